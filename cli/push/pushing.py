@@ -9,7 +9,7 @@ from pathlib import Path
 from cli.push.finding import Originals, Source
 from cli.push.notes import Notes, Owner
 from cli.push.report import Report
-from common.images import DEFAULT_NAME
+from common.images import DEFAULT_NAME, FailureCode
 from image_processor_client import AsyncClient, Image, NotFinished, ProcessingFailed, Refused
 
 # Enough to keep a dozen workers busy. The HTTP library takes longer for each request if there are more connections.
@@ -75,8 +75,9 @@ class Pushing:
         except (Refused, ProcessingFailed) as error:
             if isinstance(error, Refused) and (error.status in HOPELESS_STATUSES or error.slug in HOPELESS_SLUGS):
                 raise
-            # The next attempt needs a new image.
-            self._notes.forget_upload(source.path)
+            # The next attempt needs a new image. But a damaged file would only fail again, and leave another failed image.
+            if isinstance(error, Refused) or error.code != FailureCode.CORRUPT_IMAGE:
+                self._notes.forget_upload(source.path)
             self._report.note_failed(source.path, error.detail)
         except NotFinished as error:
             self._report.note_failed(source.path, f"{error} Run the same command again to fetch it.")
@@ -110,6 +111,8 @@ class Pushing:
     async def _image(self, source: Source, versions: Mapping[str, str]) -> Image:
         """Uploads the picture, if that wasn't done before, and waits until it is processed."""
         version = "\n\n".join(f"{name}\n{version}" for name, version in versions.items())
+        if self._again:
+            self._notes.forget_upload(source.path)
         key, image_id = self._notes.upload(source.path, version)
         if image_id is not None:
             try:

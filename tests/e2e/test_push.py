@@ -88,6 +88,24 @@ def test_only_what_is_new_or_changed_is_sent(stack: Stack, tmp_path: Path) -> No
     assert uploads(stack) == before + 5
 
 
+def test_a_damaged_file_is_sent_once_and_reported_each_time(embedded_stack: Stack, tmp_path: Path) -> None:
+    # given
+    write(tmp_path / "bad.jpg", photo_jpeg(640, 480)[:9000])
+    first = push(embedded_stack, tmp_path, "bad.jpg")
+    before = uploads(embedded_stack)
+
+    # when
+    second = push(embedded_stack, tmp_path, "bad.jpg")
+
+    # then
+    assert (second.returncode, second.stderr) == (1, first.stderr)
+    assert uploads(embedded_stack) == before
+
+    # unless the user insists
+    assert push(embedded_stack, tmp_path, "bad.jpg", "--again").returncode == 1
+    assert uploads(embedded_stack) == before + 1
+
+
 def test_originals_stay_as_they_are(stack: Stack, tmp_path: Path) -> None:
     original = photo_jpeg(64, 48)
     write(tmp_path / "cat.jpg", original)
