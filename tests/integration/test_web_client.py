@@ -48,7 +48,10 @@ async def test_the_server_cannot_choose_an_expensive_key_exchange(authority: tup
     only_dhe = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     ca.issue_cert("localhost", key_type=trustme.KeyType.RSA).configure_cert(only_dhe)
     only_dhe.maximum_version = ssl.TLSVersion.TLSv1_2
-    only_dhe.set_ciphers("DHE+AESGCM")
+    try:
+        only_dhe.set_ciphers("DHE+AESGCM")
+    except ssl.SSLError:
+        pytest.skip("this OpenSSL has no DHE, so no server can choose it")
     only_dhe.load_dh_params(str(Path(__file__).parent.parent / "data/dh-2048.pem"))
     async with Server(ScriptedHttp(http_answer("200 OK")), tls=only_dhe) as server:
         with pytest.raises(NoAnswer):

@@ -74,7 +74,8 @@ class Stack:
         self.environment = environment | {"LOG_FORMAT": "json", "LOG_LEVEL": "info", "WEBHOOK_HOSTS": "localhost"}
         self.gateway: Process | None = None
         self.workers: list[Process] = []
-        self.http = httpx.Client(base_url=self.url, timeout=60)
+        # With a limit on idle connections, httpx may close one that it has just given to another thread.
+        self.http = httpx.Client(base_url=self.url, timeout=60, limits=httpx.Limits(max_connections=100))
 
     def start(self, workers: int = 1) -> None:
         self.start_gateway()
