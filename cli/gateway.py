@@ -1,6 +1,7 @@
 """`image-processor gateway`: one process, or several that share a port, run by uvicorn."""
 
 import asyncio
+import gc
 import logging
 import multiprocessing
 import os
@@ -95,6 +96,7 @@ class GatewayProcess:
         with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), measured_lag():
             async with open_ports(settings) as ports:
                 self._app = create_app(settings, ports, stopping=stopping)
+                gc.freeze()  # what exists by now stays anyway, and searching it for garbage delays every request
                 await receive()
                 log.info("gateway started", host=settings.gateway_host, port=settings.gateway_port)
                 await send({"type": "lifespan.startup.complete"})

@@ -1,6 +1,7 @@
 """The command line. Expected errors are printed as one line; the exit code is 2 for wrong settings and options, else 1."""
 
 import asyncio
+import gc
 import signal
 import sys
 from collections.abc import Awaitable, Callable
@@ -52,6 +53,7 @@ def main() -> None:
 def run(name: str, settings: Settings, program: Callable[[asyncio.Event], Awaitable[None]]) -> None:
     """Runs a program to its end. SIGTERM and SIGINT set the event that it gets. `name` is the service's name in traces."""
     configure_logging(settings.log_level, settings.log_format)
+    gc.freeze()  # what the imports made stays anyway, and searching it for garbage stops everything else
 
     async def until_signal() -> None:
         stop = asyncio.Event()
