@@ -157,6 +157,8 @@ services:
     tmpfs: [/var/lib/postgresql/data]
     entrypoint: [sh, /secrets.sh]
     command: [make]
+    environment:
+      GATEWAY_PORT: ${GATEWAY_PORT:-3000}
     restart: "no"
     security_opt: ["no-new-privileges:true"]
     read_only: true

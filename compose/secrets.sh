@@ -42,9 +42,10 @@ make() {
 filled() { sed "$passwords" "/accounts/$1"; }
 
 # The realm's file as Keycloak imports it here: with one administrator in place of the demo users, whose password everybody knows.
+# The web page may log in from the gateway's port.
 # shellcheck disable=SC2154 # make() assigns it
 realm() {
-    sed '/^  "users": /,$d' /realm.json
+    sed -e '/^  "users": /,$d' -e "s|:3000\([/\"]\)|:${GATEWAY_PORT:-3000}\1|g" /realm.json
     cat << JSON
   "users": [
     {

@@ -3,6 +3,7 @@
 import os
 import shutil
 from collections.abc import Iterator
+from contextlib import contextmanager
 
 import pytest
 from playwright.sync_api import Browser, ConsoleMessage, Error, Page, ViewportSize, expect, sync_playwright
@@ -15,6 +16,12 @@ WINDOW = ViewportSize(width=1280, height=900)
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
     """Not for the whole session, because Playwright's event loop runs meanwhile, and asynchronous tests couldn't run theirs."""
+    with started_browser() as browser:
+        yield browser
+
+
+@contextmanager
+def started_browser() -> Iterator[Browser]:
     expect.set_options(timeout=30_000)
     program = shutil.which("chromium")
     with sync_playwright() as playwright:

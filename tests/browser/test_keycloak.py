@@ -50,9 +50,9 @@ def services_stack(settings: Settings, realm: KeycloakRealm, tmp_path: Path) -> 
             thread.submit(services.__exit__, None, None, None).result()
 
 
-def log_in(window: Page) -> None:
-    window.get_by_label("Username").fill("user")
-    window.get_by_label("Password", exact=True).fill("password")
+def log_in(window: Page, user: str = "user", password: str = "password") -> None:  # noqa: S107 - the demo user's
+    window.get_by_label("Username").fill(user)
+    window.get_by_label("Password", exact=True).fill(password)
     window.get_by_role("button", name="Sign In").click()
 
 

@@ -13,9 +13,13 @@ from concurrent.futures import ThreadPoolExecutor
 import httpx
 import pytest
 from PIL import Image
+from playwright.sync_api import expect
 from rich.console import Console
 
 from bench.workers import QUICK, measure
+from tests.browser.conftest import started_browser
+from tests.browser.test_keycloak import log_in
+from tests.browser.test_page import file, row, send
 from tests.support.docker_engine import ROOT, ProductionStack, docker, engine_answers
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
@@ -124,6 +128,16 @@ def test_how_much_several_workers_gain_can_be_measured(stack: ProductionStack) -
     assert [row["workers"] for row in rows] == [1, 2]
     assert all(row["images_per_second"] > 0 for row in rows)
     assert rows[0]["times_one"] == 1
+
+
+def test_the_administrator_logs_in_to_the_web_page_on_any_port(stack: ProductionStack) -> None:
+    with started_browser() as browser:
+        page = browser.new_page()
+        page.goto(str(stack.http.base_url))
+        page.get_by_role("button", name="Log in").click()
+        log_in(page, "administrator", stack.secret("administrator_password"))
+        send(page, file("in-containers.jpg"))
+        expect(row(page, "in-containers.jpg")).to_contain_text("3 pictures")
 
 
 def test_a_page_shows_three_pictures_of_one_upload_from_links(stack: ProductionStack, pictures: list[bytes]) -> None:
