@@ -82,11 +82,12 @@ def steps(
 
 @app.command()
 def renditions(
+    pictures: Annotated[list[Path] | None, typer.Argument(exists=True, dir_okay=False, help="photos of your own")] = None,
     quick: Annotated[bool, typer.Option("--quick", help="one turn each: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """CPU time of five renditions of one picture: as five uploads, as one, and with libvips and sharp from one decode."""
-    several_renditions.run(out, quick=quick)
+    several_renditions.run(out, pictures or [], quick=quick)
 
 
 @app.command()
