@@ -6,6 +6,7 @@ Sources: ISO/IEC 14496-12, 8.11 (boxes of items); ISO/IEC 23008-12, 6.5 (propert
 from collections.abc import Iterator
 from dataclasses import dataclass
 from fractions import Fraction
+from graphlib import CycleError, TopologicalSorter
 from itertools import chain
 
 from common.errors import TooLarge
@@ -108,6 +109,7 @@ class _Items:
         self._tiles_of = {of: tiles for name, of, tiles in reversed(self._references) if name == b"dimg" and tiles}
 
     def header(self) -> HeifHeader:
+        self._refuse_cycles()
         file, box = self._file, self._box(b"pitm")
         item = box.number(2 if box.versioned()[0] == 0 else 4)
         tiles = self._tiles(item)
@@ -141,6 +143,20 @@ class _Items:
                 }
             ),
         )
+
+    def _refuse_cycles(self) -> None:
+        """libheif waits for ever if it needs a picture to decode that picture's own transparency."""
+        needs: TopologicalSorter[int] = TopologicalSorter()
+        for name, of, named in self._references:
+            if name == b"dimg":
+                needs.add(of, *named)
+            elif name == b"auxl":
+                for picture in named:
+                    needs.add(picture, of)
+        try:
+            needs.prepare()
+        except CycleError:
+            raise self._file.damaged("its parts refer to each other in a circle") from None
 
     def _box(self, name: bytes) -> _Span:
         if name not in self._boxes:
@@ -237,7 +253,10 @@ class _Items:
 
 
 def _inside_meta(file: _Span) -> dict[bytes, _Span]:
-    """Returns the boxes inside `meta`. The rest of the file doesn't matter."""
+    """Returns the boxes inside `meta`."""
+    if sum(name in (b"meta", b"mini") for name in _names(file)) > 1:
+        # libheif would use the last one, which isn't checked here.
+        raise file.file.damaged("it has several lists of its contents")
     for name, box in file.boxes():
         if name == b"meta":
             box.versioned()
@@ -247,6 +266,17 @@ def _inside_meta(file: _Span) -> dict[bytes, _Span]:
                 raise file.file.unsupported("a video without a still picture", "JPEG")
             return found
     raise file.file.damaged("it has no list of its contents")
+
+
+def _names(file: _Span) -> Iterator[bytes]:
+    """Yields the names of the file's boxes. It accepts any length, because some programs append bytes that aren't a box."""
+    at = 0
+    while at < file.end:
+        file.spend()
+        head = file.file.content[at : at + 16]
+        yield head[4:8]
+        length = int.from_bytes(head[:4], "big")
+        at += (int.from_bytes(head[8:], "big") if length == 1 else length) or file.end
 
 
 def _kinds(box: _Span) -> Iterator[tuple[int, bytes]]:
@@ -263,11 +293,11 @@ def _kinds(box: _Span) -> Iterator[tuple[int, bytes]]:
 def _properties(box: _Span) -> dict[int, list[tuple[bytes, _Span]]]:
     """Returns the properties of each item. The file has one list of properties, and another list that assigns them to items."""
     found: dict[int, list[tuple[bytes, _Span]]] = {}
-    listed: list[tuple[bytes, _Span]] = []
-    for name, part in box.boxes():
-        if name == b"ipco":
-            listed = list(part.boxes())
-        elif name == b"ipma":
+    parts = list(box.boxes())
+    # As for libheif, the first list counts, wherever it is.
+    listed = next((list(part.boxes()) for name, part in parts if name == b"ipco"), [])
+    for name, part in parts:
+        if name == b"ipma":
             version, flags = part.versioned()
             for _ in range(part.number(4)):
                 item, count = part.number(4 if version else 2), part.number(1)
@@ -283,4 +313,7 @@ def _references(box: _Span) -> Iterator[tuple[bytes, int, tuple[int, ...]]]:
     for name, entry in box.boxes():
         item, count = entry.number(width), entry.number(2)
         entry.spend(count)
+        # libheif ignores a reference's length, and skips 16 bytes after `uuid`. It could find references that aren't checked here.
+        if entry.end - entry.at != count * width or name == b"uuid":
+            raise box.file.damaged("one of its references has the wrong length")
         yield name, item, tuple(entry.number(width) for _ in range(count))

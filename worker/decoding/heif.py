@@ -77,6 +77,8 @@ def _decoded_by_libheif(data: bytes, header: HeifHeader) -> Image.Image:
         file = pi_heif.open_heif(bytes(coloured))
         if not file.info["primary"]:
             raise Damaged("what it shows is no picture of its own")
+        if not file.mode.startswith("RGB"):
+            raise Damaged("its parts do not agree on its colours")
         pixels = file.data
         image = Image.frombytes(file.mode, file.size, pixels, "raw", file.mode, file.stride)
     if image.mode == "RGBa":

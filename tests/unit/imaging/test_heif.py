@@ -1,16 +1,22 @@
 """HEIC and AVIF: what is shown of them, and that nothing is shown of what lacks pixels."""
 
 import io
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from PIL import Image
 
 from common.formats import Format, Limits
+from common.formats.header import FileBytes
+from common.formats.heif import read_heif
 from common.images import FailureCode
+from common.processing import Processing
 from tests.support.heif_files import Coded, coded, heif, mirrored, shown, turned
 from tests.support.pictures import exif_block, stored
 from tests.support.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, quarters, refusal, render
+from worker.decoding.damage import Damaged
+from worker.decoding.heif import decode_heif
 
 
 def _avif(picture: Image.Image, **options: object) -> bytes:
@@ -38,6 +44,14 @@ def test_gray_stays_gray_at_any_depth(name: str, tmp_path: Path) -> None:
 
     assert result.mode == "L"
     assert is_near([result.getpixel((x, 32)) for x in range(256)], list(range(256)), by=2)
+
+
+def test_nothing_is_decoded_as_gray_even_if_the_header_check_misses_its_settings() -> None:
+    content = stored("ramp8-gray.heic")
+    header = replace(read_heif(FileBytes(Format.HEIC, content, Limits())), hevc_settings=())
+
+    with pytest.raises(Damaged):
+        decode_heif(content, header, Processing())
 
 
 def test_a_heic_becomes_a_jpeg_and_an_avif_stays_one(tmp_path: Path) -> None:

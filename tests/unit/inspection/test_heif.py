@@ -2,6 +2,7 @@
 
 import struct
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -66,7 +67,7 @@ def test_what_cannot_be_shown_is_refused_with_a_word_about_why(content: bytes, w
 
 def _with_tiles(count: int, *references: bytes, extents: int = 1) -> bytes:
     """So many times the same tile, and its pixels in so many stretches."""
-    layout = heif(HEVC, ALPHA, grid=(2, 1))
+    layout = heif(replace(HEVC, config=ALPHA), grid=(2, 1))
     places = struct.pack(">IHH", 0, 0x4400, 1) + struct.pack(">HHH", 1, 0, extents) + struct.pack(">II", 8, 8) * extents
     dimg = box(b"dimg", struct.pack(">HH", 3, count), struct.pack(">H", 1) * count)
     end = layout.index(b"iref") - 4
@@ -105,6 +106,46 @@ def test_more_parts_than_any_honest_file_has(name: str, inspected: Inspect) -> N
 
 
 def test_a_transparency_that_is_named_many_times_is_one() -> None:
-    named = box(b"auxl", struct.pack(">HHH", 3, 1, 3))
+    named = box(b"auxl", struct.pack(">HHH", 1, 1, 3))
 
-    assert len(read_heif(FileBytes(Format.HEIC, _with_tiles(900, *[named] * 500), Limits())).coded) == 2 * 900
+    assert len(read_heif(FileBytes(Format.HEIC, _with_tiles(900, *[named] * 500), Limits())).coded) == 900 + 1
+
+
+# Makes the whole picture the transparency of one of its tiles.
+_CIRCLE = box(b"auxl", struct.pack(">HHH", 3, 1, 1))
+
+
+@pytest.mark.parametrize(
+    "reference",
+    [
+        _CIRCLE,
+        box(b"cdsc", struct.pack(">HHH", 2, 1, 1), _CIRCLE),
+        box(b"uuid", struct.pack(">HH12xHHH", 2, 16, 2, 1, 1), _CIRCLE),
+    ],
+    ids=["plain", "behind another", "behind a long name"],
+)
+def test_a_picture_that_is_made_from_itself_is_refused(reference: bytes, inspected: Inspect) -> None:
+    """libheif would wait for itself for ever."""
+    with pytest.raises(UnsupportedMedia, match="refer"):
+        inspected(_with_tiles(2, reference))
+
+
+@pytest.mark.parametrize("name", [b"meta", b"mini"])
+def test_a_second_list_of_contents_is_refused(name: bytes, inspected: Inspect) -> None:
+    """libheif would use it instead of the one that was checked."""
+    with pytest.raises(UnsupportedMedia, match="several lists"):
+        inspected(heif(HEVC) + box(name, bytes(4)))
+
+
+@pytest.mark.parametrize("appended", [b"x", bytes(20), b"what a phone has appended", b"\0\0\0\1free"])
+def test_other_bytes_may_follow_the_picture(appended: bytes, inspected: Inspect) -> None:
+    assert inspected(heif(HEVC) + appended).upright_size == HEVC.size
+
+
+def test_of_two_lists_of_properties_the_first_counts_as_for_libheif() -> None:
+    layout = heif(HEVC)
+    pitm, iprp, ipco, ipma, mdat = (layout.index(name) - 4 for name in (b"pitm", b"iprp", b"ipco", b"ipma", b"mdat"))
+    meta = box(b"meta", bytes(4), layout[pitm:iprp], box(b"iprp", layout[ipco:ipma] * 2, layout[ipma:mdat]))
+    content = box(b"ftyp", b"heic", bytes(4)) + meta + layout[mdat:]
+
+    assert read_heif(FileBytes(Format.HEIC, content, Limits())).hevc_settings == (content.index(b"hvcC") + 4,)
