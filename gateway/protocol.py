@@ -9,10 +9,13 @@ from collections import defaultdict
 from typing import Any, ClassVar, NoReturn
 
 from uuid6 import uuid7
+from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
+from common.images import Principal
 from common.serving import most_connections
 from common.telemetry import HTTP_REQUESTS, log
+from gateway.places import Turns
 from gateway.problems import BAD_REQUEST, HEADERS_TOO_LARGE, Kind, problem
 
 # Both limits are higher than the middleware's, because its answer explains more. They are checked after each read of the socket, so
@@ -30,11 +33,39 @@ MAX_UNREAD = 1000
 SHORT_CHUNK_BYTES = 64
 MAX_SHORT_CHUNKS = 4096
 MAX_REQUESTS_AHEAD = 10
+# A connection pauses for this time for every so many chunks in one read, and after each read of a body that was refused.
+PAUSE_SECONDS = 0.001
+CHUNKS_PER_PAUSE = 200
+
+
+class _Flow(FlowControl):
+    """uvicorn's flow control, with pauses that uvicorn can't end."""
+
+    # The connections of a caller pause one after the other, and so do all without a token. So it doesn't help to open more.
+    _turns: ClassVar[Turns] = Turns()
+    pausing: asyncio.Task[None] | None = None
+
+    def pause_for(self, seconds: float, caller: str | None) -> None:
+        async def pause() -> None:
+            async with self._turns.of(Principal(subject=caller or "")):
+                await asyncio.sleep(seconds)
+            self.pausing = None
+            if not self.read_paused and not self._transport.is_closing():
+                self._transport.resume_reading()
+
+        self._transport.pause_reading()
+        self.pausing = asyncio.create_task(pause())
+
+    def resume_reading(self) -> None:
+        if self.pausing:
+            self.read_paused = False
+        super().resume_reading()
 
 
 class LimitedProtocol(HttpToolsProtocol):
     """uvicorn's protocol with the limits above. uvicorn creates an object for each connection."""
 
+    flow: _Flow
     # The connections whose clients don't read their answers, those that have waited longest first.
     _unread: ClassVar[dict["LimitedProtocol", None]] = {}
 
@@ -43,11 +74,13 @@ class LimitedProtocol(HttpToolsProtocol):
         # Bytes of a head, or of a chunked body's trailers, that the parser is still collecting.
         self._unparsed_bytes = 0
         self._short_chunks = 0
+        self._chunks_in_read = 0
         self._unread_timer: asyncio.TimerHandle | None = None
         self.idle_since = self.loop.time()
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
         super().connection_made(transport)
+        self.flow = _Flow(transport)
         self._head_timer = self.loop.call_later(HEAD_SECONDS, transport.close)
         if len(self.connections) > most_connections():
             self._make_room()
@@ -113,13 +146,20 @@ class LimitedProtocol(HttpToolsProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._head_timer.cancel()
         self._is_read()
+        if self.flow.pausing:
+            self.flow.pausing.cancel()
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
         self._unparsed_bytes += len(data)
+        self._chunks_in_read = 0
         super().data_received(data)
         if self._unparsed_bytes > MAX_HEAD_BYTES:
             self._refuse(HEADERS_TOO_LARGE, f"The head of a request may have {MAX_HEAD_BYTES} bytes.")
+        is_refused = self._chunks_in_read > 0 and self.is_idle
+        pauses = self._chunks_in_read // CHUNKS_PER_PAUSE + is_refused
+        if pauses and not self.transport.is_closing():
+            self.flow.pause_for(pauses * PAUSE_SECONDS, self.caller)
 
     def send_400_response(self, msg: str) -> None:
         self._refuse(BAD_REQUEST, "This is not a valid HTTP/1.1 request (RFC 9112).")
@@ -146,6 +186,7 @@ class LimitedProtocol(HttpToolsProtocol):
 
     def on_body(self, body: bytes) -> None:
         self._unparsed_bytes = 0
+        self._chunks_in_read += 1
         self._short_chunks += len(body) < SHORT_CHUNK_BYTES
         if self._short_chunks > MAX_SHORT_CHUNKS:
             self._stop(f"The body comes in pieces of less than {SHORT_CHUNK_BYTES} bytes; send larger ones.")

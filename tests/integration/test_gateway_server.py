@@ -261,6 +261,32 @@ async def test_a_body_in_tiny_pieces_is_refused_before_it_costs_anything(server:
     assert "larger" in json.loads(body)["detail"]
 
 
+@pytest.mark.parametrize("headers", [[], [TOKEN]], ids=["stranger", "caller"])
+async def test_bodies_in_many_pieces_wait_and_other_uploads_do_not(
+    server: Server, headers: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(protocol, "PAUSE_SECONDS", 60)
+    async with client(server) as http:
+        http.head("POST", "/upload", FORM, *headers, "Transfer-Encoding: chunked", "Connection: close", "Expect: 100-continue")
+        await http.answer()
+        http.writer.write(b"%x\r\n%s\r\n" % (len(PART), PART) + b"40\r\n%s\r\n" % bytes(64) * 10_000 + b"0\r\n\r\n")
+
+        await uploaded(server)
+
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(http.is_closed(), 0.3)
+        http.writer.transport.abort()
+
+
+async def test_an_upload_in_many_pieces_arrives(server: Server) -> None:
+    pieces = [PART + PICTURE, *[bytes(64)] * 10_000, END, b""]
+    async with client(server) as http:
+        http.head("POST", "/upload", FORM, TOKEN, "Transfer-Encoding: chunked")
+        http.writer.write(b"".join(b"%x\r\n%s\r\n" % (len(piece), piece) for piece in pieces))
+
+        assert (await http.answer())[0] == 202
+
+
 async def test_nonsense_after_an_upload_is_not_answered_in_its_place(server: Server) -> None:
     body = PART + PICTURE + END
     async with client(server) as http:
