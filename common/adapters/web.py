@@ -27,6 +27,11 @@ CONNECT_SECONDS = 5.0
 # All that is read of an answer. Its status and headers take less.
 MOST_BYTES = 8 * 1024
 PIECE_BYTES = 128
+# The same below TLS, where the server's certificates count too.
+MOST_TLS_BYTES = 64 * 1024
+TLS_PIECE_BYTES = 512
+# DNS can answer with thousands of addresses, and each takes time to check and to try.
+MOST_ADDRESSES = 16
 # Lookups can't be stopped, and may take longer than a call. Each has a thread, so that slow DNS servers delay nobody else.
 LOOKUPS_AT_ONCE = 200
 
@@ -153,6 +158,7 @@ class _CheckedNetwork(httpcore.AsyncNetworkBackend):
             addresses = await asyncio.get_running_loop().run_in_executor(self._threads, self._look_up, host, port)
         except (OSError, UnicodeError):
             addresses = []
+        addresses = list(addresses)[:MOST_ADDRESSES]
         if host not in self._private_hosts:
             _check_public(host, addresses)
         failure: Exception = httpcore.ConnectError("no such host")
@@ -189,10 +195,31 @@ class _Bounded(httpcore.AsyncNetworkStream):
     async def start_tls(
         self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
     ) -> httpcore.AsyncNetworkStream:
+        _bound_below_tls(self._stream)
         return _Bounded(await self._stream.start_tls(ssl_context, server_hostname, timeout))
 
     def get_extra_info(self, info: str) -> Any:
         return self._stream.get_extra_info(info)
+
+
+def _bound_below_tls(stream: httpcore.AsyncNetworkStream) -> None:
+    """Limits what TLS reads. A server can send it messages without end, such as session tickets, which `_Bounded` never sees.
+
+    httpcore has no public name for the connection that TLS reads from. Its mocks have no such connection."""
+    connection = getattr(stream, "_stream", None)
+    if connection is None:
+        return
+    receive, left = connection.receive, MOST_TLS_BYTES
+
+    async def receive_piece(max_bytes: int = TLS_PIECE_BYTES) -> bytes:
+        nonlocal left
+        if left <= 0:
+            raise httpcore.RemoteProtocolError
+        piece: bytes = await receive(min(max_bytes, TLS_PIECE_BYTES))
+        left -= len(piece)
+        return piece
+
+    connection.receive = receive_piece
 
 
 def _check_public(host: str, addresses: Collection[str]) -> None:

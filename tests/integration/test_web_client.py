@@ -104,6 +104,17 @@ async def test_headers_without_an_end_are_given_up_and_not_quoted(endless: bytes
     assert "ecret" not in raised.value.detail
 
 
+async def test_a_tls_handshake_without_an_end_is_given_up() -> None:
+    async def flood(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        # Records full of HelloRequests, which a client ignores (RFC 5246, section 7.4.1.1).
+        writer.write((b"\x16\3\3\x40\0" + bytes(0x4000)) * 10)
+        await reader.read()
+
+    async with Server(flood) as server:
+        with pytest.raises(NoAnswer, match="too long"):
+            await post(server, scheme="https")
+
+
 async def test_a_server_that_never_answers_is_given_up() -> None:
     async with Server(silence) as server:
         began = time.monotonic()

@@ -190,3 +190,12 @@ async def test_a_listed_host_may_be_private_and_use_http_and_no_other_may() -> N
 
 def test_the_system_resolves_numbers_too() -> None:
     assert look_up("0x7f.1", 0, socket.AI_NUMERICHOST) == ["127.0.0.1"]
+
+
+async def test_only_a_few_of_very_many_addresses_are_tried() -> None:
+    many = [f"93.184.216.{number}" for number in range(200)]
+    network = Network(*many)
+    async with client(network, dns(many)) as web:
+        with pytest.raises(NoAnswer):
+            await web.post(URL, {}, b"{}")
+    assert len(network.connected) <= 20
