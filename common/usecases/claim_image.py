@@ -33,7 +33,7 @@ HEAD_START = {Priority.HIGH: 2.0, Priority.NORMAL: 0.0, Priority.LOW: -2.0}
 CLAIMED_SECONDS = 0.01
 # To claim the next image while all processes are busy saves nothing worth mentioning if pictures take longer than this.
 SLOW_SECONDS = 1.0
-# What an image counts beside its rendering, because it also has to be claimed, fetched and stored.
+# What a rendition counts beside its rendering, because it also has to be claimed, fetched and stored.
 OTHER_SECONDS = 0.02
 # How many owners are remembered whose images don't wait.
 MOST_OWNERS = 10_000
@@ -134,6 +134,10 @@ class FairClaims:
         self._seconds[owner] += OTHER_SECONDS
         if len(self._seconds) > MOST_OWNERS + len(self._waiting):
             self._seconds = {each: self._seconds[each] for each in self._waiting}
+
+    def count_others(self, image: Image, count: int) -> None:
+        """Counts the other renditions that were claimed together with this one. They take time even if they are given back."""
+        self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + count * OTHER_SECONDS
 
     @asynccontextmanager
     async def rendering(self, image: Image) -> AsyncIterator[None]:

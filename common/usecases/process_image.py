@@ -74,6 +74,7 @@ async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, 
     others: deque[Image] = deque()
     with _Folder(ports) as folder:
         are_claimed = await _claim_others(ports, policy, image, others)
+        claims.count_others(image, len(others))
         folder.unshared = [processing.parse(each.processing) for each in (image, *others)] if others else []
         leave_at = now() + TOGETHER_SECONDS
         try:

@@ -21,6 +21,7 @@ from common.ports import Bucket
 from common.tracing import span
 from common.usecases import end_attempt
 from common.usecases import process_image as process
+from common.usecases.claim_image import FairClaims
 from common.usecases.delete_image import delete_image
 from common.usecases.dispatch_due import BATCH, HOLD, DispatchPolicy, dispatch_due
 from common.usecases.get_image import get_image
@@ -238,6 +239,23 @@ async def test_renditions_that_take_long_are_left_while_others_wait(world: World
     assert alone.status is ImageStatus.COMPLETED
     assert done is not None
     assert [row.status for row in done.rows] == [ImageStatus.COMPLETED, ImageStatus.QUEUED, ImageStatus.QUEUED]
+
+
+async def test_each_rendition_counts_in_its_owners_share(world: World) -> None:
+    # given a backlog of pictures that take no time to render: Alice's have ten renditions, and Bob's one
+    claims = FairClaims(1, lambda: 0.0)
+    for _ in range(5):
+        await world.submit(world.upload_of(b"good", further=tuple(f"resize:{width}" for width in range(1, 10))))
+    of_bob = [await world.submit(principal=BOB) for _ in range(5)]
+
+    # when
+    for _ in range(7):
+        await process_image(
+            world.ports, world.renderer, POLICY, Job(image_id=UUID(int=0), request_id="", queue=Priority.NORMAL), claims
+        )
+
+    # then
+    assert {world.images.rows[each.id].image.status for each in of_bob} == {ImageStatus.COMPLETED}
 
 
 async def test_a_missing_upload_fails_at_once(world: World) -> None:
