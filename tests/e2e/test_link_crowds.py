@@ -1,0 +1,80 @@
+"""A thousand clients ask two gateways for a size that isn't there yet."""
+
+import asyncio
+import signal
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from urllib.parse import urlsplit
+
+import pytest
+
+from common.serving import allow_open_files
+from common.settings import Settings
+from tests.e2e.conftest import migrate, own_services
+from tests.support.databases import poll
+from tests.support.pictures import photo_jpeg
+from tests.support.stack import Stack
+
+pytestmark = pytest.mark.slow
+
+CLIENTS = 1000
+# Takes about a second, so that there is a middle in which to kill.
+STEPS = "resize:4000|blur:2|blur:3|blur:4|blur:5|resize:300"
+OF_THE_LINK = "FROM images WHERE upload_id IS NOT NULL"
+
+
+@pytest.fixture
+def stacks(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Stack]]:
+    """Two gateways of one service. The first has the worker."""
+    allow_open_files()
+    with own_services(settings) as environment, ExitStack() as running:
+        migrate(environment)
+        stacks = []
+        for workers in (1, 0):
+            stack = Stack(tmp_path_factory.mktemp("crowd"), environment | {"LEASE_SECONDS": "6"}, settings.issuer)
+            running.enter_context(closing(stack)).start(workers)
+            stacks.append(stack)
+        yield stacks
+
+
+async def ask(stack: Stack, path: str) -> bytes | None:
+    """Returns the picture, or None if the gateway died. httpx would take minutes for so many connections."""
+    try:
+        reader, writer = await asyncio.open_connection("127.0.0.1", stack.port)
+        with closing(writer):
+            writer.write(f"GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
+            answer = await reader.read()
+    except ConnectionError:
+        return None
+    assert not answer or answer.startswith(b"HTTP/1.1 200"), answer
+    return answer.partition(b"\r\n\r\n")[2] or None
+
+
+@pytest.mark.parametrize("killed", ["nobody", "gateway", "worker"])
+async def test_all_get_the_picture_and_it_is_made_once(stacks: list[Stack], killed: str) -> None:
+    # given
+    first, second = stacks
+    user, database = first.as_user(), first.environment["POSTGRES_URL"]
+    image = first.final(user, first.upload(user, photo_jpeg(640, 480)).json()["id"])
+    link = first.http.post(f"/api/v1/images/{image['id']}/links", headers=user, json={"processing": STEPS})
+    path = urlsplit(link.json()["url"]).path
+
+    # when the worker begins only after the crowd has come
+    first.workers[0].send(signal.SIGSTOP)
+    crowd = asyncio.gather(*(ask(stacks[number % 2], path) for number in range(CLIENTS)))
+    await poll(database, f"SELECT count(*) {OF_THE_LINK} AND status = 'queued'", 1)
+    first.workers[0].send(signal.SIGCONT)
+    await poll(database, f"SELECT sum(attempts) {OF_THE_LINK}", 1)
+    if killed == "gateway":
+        second.kill()
+    elif killed == "worker":
+        first.workers[0].kill()
+        first.start_worker()
+    pictures = await crowd
+
+    # then only the clients of a dead gateway have to ask again
+    assert pictures.count(None) == (CLIENTS // 2 if killed == "gateway" else 0)
+    [picture] = {each or await ask(first, path) for each in pictures}
+    assert picture is not None
+    assert picture.startswith(b"\xff\xd8")
+    await poll(database, f"SELECT sum(attempts) {OF_THE_LINK}", 2 if killed == "worker" else 1)
