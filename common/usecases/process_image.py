@@ -78,16 +78,16 @@ async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, 
         folder.unshared = [processing.parse(each.processing) for each in (image, *others)] if others else []
         leave_at = now() + TOGETHER_SECONDS
         try:
-            await _announce_claimed(ports, [image, *others])
+            await _announce_all(ports, [image, *others])
             async with _leases_kept(ports, others, policy.lease):
                 await _process(ports, renderer, policy, image, claims, folder)
                 if not are_claimed and await _claim_others(ports, policy, image, others):
-                    await _announce_claimed(ports, others)
+                    await _announce_all(ports, others)
                 while others and (now() < leave_at or not await ports.images.next_owners(dict.fromkeys(Priority, ""))):
                     await _process(ports, renderer, policy, others.popleft(), claims, folder)
         finally:
-            for each in others:
-                await asyncio.shield(_give_back(ports, each))
+            if others:
+                await asyncio.shield(_give_back(ports, others))
 
 
 async def _claim_others(ports: Ports, policy: ProcessPolicy, image: Image, others: deque[Image]) -> bool:
@@ -101,24 +101,27 @@ async def _claim_others(ports: Ports, policy: ProcessPolicy, image: Image, other
         log.warning("other renditions not claimed", service=error.service, reason=error.reason)
         return False
     except asyncio.CancelledError:
-        await asyncio.shield(_give_back(ports, image))
+        await asyncio.shield(_give_back(ports, [image]))
         raise
 
 
-async def _announce_claimed(ports: Ports, claimed: Collection[Image]) -> None:
+async def _announce_all(ports: Ports, changed: Collection[Image]) -> None:
     """Announces all of them at once, because the cache holds an image as a whole."""
-    seen = next((each for each in claimed if each.asked_by is not AskedBy.LINK), None)
+    seen = next((each for each in changed if each.asked_by is not AskedBy.LINK), None)
     if seen is not None:
         await announce(ports, seen)
 
 
-async def _give_back(ports: Ports, image: Image) -> None:
-    """For a rendition that this worker hasn't begun. The next one may claim it at once."""
-    try:
-        if (queued := await ports.images.give_back(image.id, image.fence)) is not None:
-            await announce(ports, queued)
-    except Unavailable as away:
-        log.warning("lease left to end by itself", service=away.service, reason=away.reason)
+async def _give_back(ports: Ports, images: Collection[Image]) -> None:
+    """For renditions that this worker hasn't begun. The next one may claim them at once."""
+    queued = []
+    for image in images:
+        try:
+            if (row := await ports.images.give_back(image.id, image.fence)) is not None:
+                queued.append(row)
+        except Unavailable as away:
+            log.warning("lease left to end by itself", service=away.service, reason=away.reason)
+    await _announce_all(ports, queued)
 
 
 class _Folder:
