@@ -54,6 +54,10 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         self._rendition = self.prepared(
             select(IMAGES).where(made, _C.processing == bindparam("of_processing", type_=Text), ~_C.deleted)
         )
+        # With the uploads' own rows, because all rows of an upload have to be as they were at the same moment.
+        uploads = bindparam("of_uploads", type_=_C.id.type, expanding=True)
+        seen = or_(_C.id.in_(uploads), _C.upload_id.in_(uploads) & (_C.asked_by != AskedBy.LINK))
+        self._rows_of = select(IMAGES).where(seen, ~_C.deleted).order_by(_C.id)
 
     async def add(
         self, image: Image, due_in: timedelta, key: IdempotencyKey | None = None, max_stored_bytes: int | None = None
@@ -143,10 +147,8 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         with_more = [upload.id for upload in uploads if upload.has_more]
         if not with_more:
             return list(uploads)
-        # Their own rows once more, because all rows of an upload have to be as they were at the same moment.
-        seen = or_(_C.id.in_(with_more), _C.upload_id.in_(with_more) & (_C.asked_by != AskedBy.LINK))
         rows: dict[UUID, list[Image]] = {upload.id: [] if upload.has_more else [upload] for upload in uploads}
-        for row in (await connection.execute(select(IMAGES).where(seen, ~_C.deleted).order_by(_C.id))).mappings():
+        for row in (await connection.execute(self._rows_of, {"of_uploads": with_more})).mappings():
             rows[row["upload_id"] or row["id"]].append(to_image(row))
         return [upload.as_whole(further) if further else upload for upload, *further in filter(None, rows.values())]
 
