@@ -10,9 +10,8 @@ import struct
 from collections.abc import Iterator, Sequence
 from math import ceil
 from pathlib import Path
-from typing import Any
 
-from PIL import Image
+from PIL import Image, _imaging
 
 from common import processing
 from common.formats import Limits, Size
@@ -31,6 +30,8 @@ _SMALLEST = 1_000_000
 _MOST_PIXELS = 8_000_000
 # By how much the shared picture is larger than one that is cut from it: the cut may begin within a pixel.
 _ROOM_TO_CUT = 1.25
+# So many rows stay in the processor's cache while they are copied. All at once would take twice as long.
+_ROWS_AT_ONCE = 16
 # The mode, width and height.
 _HEAD = struct.Struct("<4s2I4x")
 
@@ -72,13 +73,14 @@ def share_file(source: Path, target: Path, text: str, limits: Limits) -> None:
     if image.mode in ("LA", "RGBA") or header.frames > 1:
         return
     image = steps.carried_out(wanted, image, header.upright_size)
-    # As Pillow has them in memory, so that nothing needs to be converted.
-    mode = "RGBX" if image.mode == "RGB" else image.mode
     unfinished = target.with_suffix(".unfinished")
     try:
         with unfinished.open("wb") as file:
-            file.write(_HEAD.pack(mode.encode(), *image.size))
-            file.write(image.tobytes("raw", mode))
+            file.write(_HEAD.pack(image.mode.encode(), *image.size))
+            # As Pillow has them in memory, so that nothing needs to be converted.
+            layout = "RGBX" if image.mode == "RGB" else image.mode
+            for top in range(0, image.height, _ROWS_AT_ONCE):
+                file.write(image.crop((0, top, image.width, min(top + _ROWS_AT_ONCE, image.height))).tobytes("raw", layout))
         unfinished.rename(target)
     finally:
         unfinished.unlink(missing_ok=True)  # if the disk is full, the renditions need the space
@@ -98,14 +100,17 @@ def decode_or_share(source: Path, data: bytes, wanted: Processing, limits: Limit
         resize, whole, image = wanted.leading_resize, _whole(header.upright_size, wanted), _read(pixels)
         if resize and whole and whole[0] <= image.width and whole[1] <= image.height:
             resized = steps.resize(image, resize, resize.size_after(header.upright_size))
-            return header, iter([Frame(image=resized.convert("RGB") if resized.mode == "RGBX" else resized)])
+            return header, iter([Frame(image=resized)])
     return decode(data, wanted, limits)
 
 
 def _read(pixels: Path) -> Image.Image:
+    """Returns a picture that uses the file's memory. Pillow's public `frombuffer` would copy an RGB picture."""
     with pixels.open("rb") as file:
         content = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
     name, width, height = _HEAD.unpack_from(content)
     mode = name.rstrip(b"\0").decode()
-    levels: Any = memoryview(content)[_HEAD.size :]  # Pillow's annotations know of bytes alone
-    return Image.frombuffer(mode, (width, height), levels, "raw", mode, 0, 1)
+    mapped = _imaging.map_buffer(content, (width, height), "raw", _HEAD.size, (mode, 0, 1))
+    image = Image.new(mode, (0, 0))._new(mapped)
+    image.readonly = True
+    return image
