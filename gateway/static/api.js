@@ -47,7 +47,7 @@ export const read = async (path, options) => (await request(path, options)).json
 
 export const imagePath = (id) => `api/v1/images/${id}`
 
-export const renditionPath = (id, name) => `${imagePath(id)}/renditions/${name}`
+export const addRendition = (id, name, processing) => request(`${imagePath(id)}/renditions/${name}`, { method: "PUT", json: { processing } })
 
 // A public link as an address on this page's own origin, which serves it, whatever PUBLIC_URL is.
 export const shown = (url) => url.slice(url.lastIndexOf("/i/") + 1)

@@ -1,16 +1,16 @@
 // One picture, opened: its original beside what was made from it, and what can be copied, added and deleted. The address names it.
 
-import { imagePath, read, renditionPath, request, shown } from "./api.js"
-import { button, copy, find, make, say } from "./dom.js"
+import { addRendition, imagePath, read, request, shown } from "./api.js"
+import { button, copy, find, make, say, sayError } from "./dom.js"
 import { remove, update } from "./list.js"
-import { user } from "./session.js"
 import { sizeForm } from "./sizes.js"
-import { fileName, snippets } from "./snippets.js"
+import { fileName, isSameShape, snippets } from "./snippets.js"
 import { bytes, failure, format, mayRetry, progress, results, when } from "./words.js"
 
 const SHOWN_BY_BROWSERS = ["image/jpeg", "image/png", "image/webp", "image/gif", "image/avif", "image/bmp"]
 
 const dialog = find("detail")
+const compare = find("compare")
 let image = null
 let chosen = null
 
@@ -25,9 +25,8 @@ export async function openAddressed() {
   try {
     const found = await read(imagePath(id))
     if (addressed() !== id) return
-    image = null
     chosen = null
-    find("compare").replaceChildren()
+    compare.replaceChildren()
     offerSize()
     show(found)
     if (!dialog.open) dialog.showModal()
@@ -40,7 +39,8 @@ export async function openAddressed() {
 
 function offerSize() {
   const add = async (name, processing) => {
-    if (await ask(name, processing)) offerSize()
+    await ask(name, processing)
+    offerSize()
   }
   find("add-rendition").replaceChildren(sizeForm(add, "Make"))
 }
@@ -106,22 +106,16 @@ function line(name, { status, processing, error, result }) {
     show(image)
     find("renditions").querySelector(":checked").focus()
   }
-  const retry = error && mayRetry(error, user()) && button("Try again", () => ask(name, processing))
+  const retry = error && mayRetry(error) && button("Try again", () => ask(name, processing).catch(sayError))
   const label = make("label", { title: processing }, pick, make("b", {}, name), make("span", {}, about))
   return make("li", { "data-state": status }, label, retry)
 }
 
 async function ask(name, processing) {
   const { id } = image
-  try {
-    await request(renditionPath(id, name), { method: "PUT", json: { processing } })
-    chosen = name
-    await refresh(id)
-    return true
-  } catch (error) {
-    say(error.message)
-    return false
-  }
+  await addRendition(id, name, processing)
+  chosen = name
+  await refresh(id)
 }
 
 function choose(result, made) {
@@ -129,10 +123,8 @@ function choose(result, made) {
   const download = make("a", { href: shown(result.url), download: fileName(image, result), className: "button" }, "Download")
   const copies = Object.entries(snippets(image, result, made)).map(([what, text]) => button(what, () => copy(text, what), { title: text }))
   find("detail-copy").replaceChildren(download, "Copy: ", ...copies)
-  const stage = find("compare")
-  const sameShape = Math.abs(result.width / result.height / (image.width / image.height) - 1) < 0.02
-  const after = stage.querySelector(".after") ?? make("img", { className: "after" })
-  after.classList.toggle("other-shape", !sameShape)
+  const after = compare.querySelector(".after") ?? make("img", { className: "after" })
+  after.classList.toggle("other-shape", !isSameShape(image, result))
   if (SHOWN_BY_BROWSERS.includes(result.content_type)) {
     after.alt = result.name
     if (after.getAttribute("src") !== shown(result.url)) after.src = shown(result.url)
@@ -140,13 +132,12 @@ function choose(result, made) {
     after.removeAttribute("src")
     say(`Browsers can't show ${format(result.content_type)}. Download it to see it.`)
   }
-  stage.append(after)
+  compare.append(after)
   find("after-name").textContent = result.name
 }
 
 async function showOriginal({ id, content_type, width, height }) {
-  const stage = find("compare")
-  stage.style.aspectRatio = `${width} / ${height}`
+  compare.style.aspectRatio = `${width} / ${height}`
   let src
   if (SHOWN_BY_BROWSERS.includes(content_type)) {
     src = URL.createObjectURL(await (await request(`${imagePath(id)}/original`)).blob())
@@ -154,7 +145,7 @@ async function showOriginal({ id, content_type, width, height }) {
     const json = { processing: "resize:1600x1600:down|format:auto" }
     src = shown((await read(`${imagePath(id)}/links`, { method: "POST", json })).url)
   }
-  if (image?.id === id) stage.prepend(make("img", { src, className: "before", alt: "Original" }))
+  if (image?.id === id) compare.prepend(make("img", { src, className: "before", alt: "Original" }))
 }
 
 find("slider").oninput = ({ target }) => find("stage").style.setProperty("--at", `${target.value}%`)

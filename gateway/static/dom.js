@@ -7,7 +7,7 @@ export function make(name, properties = {}, ...children) {
     if (key.includes("-")) element.setAttribute(key, value)
     else element[key] = value
   }
-  element.append(...children.filter((child) => child != null && child !== false))
+  element.append(...children.filter(Boolean))
   return element
 }
 
@@ -25,6 +25,8 @@ export function say(text) {
   clearTimeout(fading)
   fading = setTimeout(() => (said.textContent = ""), 6000)
 }
+
+export const sayError = (error) => say(error.message)
 
 // Where the browser doesn't let pages write to the clipboard, the text is shown to be copied by hand.
 export async function copy(text, what) {

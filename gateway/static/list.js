@@ -1,9 +1,8 @@
 // The list of pictures, newest first: pages that come as one scrolls, uploads on top, and changes as events tell of them.
 
-import { imagePath, read, renditionPath, request, sleep } from "./api.js"
-import { confirmed, find, make, say, settled } from "./dom.js"
+import { addRendition, imagePath, read, request, sleep } from "./api.js"
+import { confirmed, find, make, say, sayError, settled } from "./dom.js"
 import { Row } from "./row.js"
-import { user } from "./session.js"
 import { chosenSizes } from "./sizes.js"
 import { upload } from "./uploads.js"
 import { isFinal } from "./words.js"
@@ -15,7 +14,7 @@ const LOOK_MILLISECONDS = 1500
 const list = find("pictures")
 const rows = new Map()
 const newestFirst = (a, b) => (a.image.id < b.image.id ? 1 : -1)
-const does = { user, retry, remove }
+const does = { retry, remove }
 let cursor = null
 let reading = null
 
@@ -46,12 +45,14 @@ export async function readList() {
 // Each page is a list of its own, which the browser leaves out while it is far from the window.
 function elementsOf(page, known) {
   cursor = page.next_cursor
-  return page.items.map((image) => {
-    const row = known.get(image.id) ?? Row.of(image, does)
-    row.show(image)
-    rows.set(image.id, row)
-    return row.element
-  })
+  return page.items.map((image) => listed(image, known.get(image.id)))
+}
+
+// Shows the image in a row, and returns its element.
+function listed(image, row = new Row(image.filename, does)) {
+  row.show(image)
+  rows.set(image.id, row)
+  return row.element
 }
 
 async function readMore() {
@@ -80,7 +81,7 @@ function afterChange() {
 }
 
 export function watchFilter() {
-  const changed = () => readList().catch((error) => say(error.message))
+  const changed = () => readList().catch(sayError)
   find("name").oninput = settled(changed)
   find("status").onchange = changed
 }
@@ -99,21 +100,20 @@ export function add(files) {
 async function send(file, row) {
   const stopping = new AbortController()
   const forget = () => {
+    stopping.abort()
     row.element.remove()
     afterChange()
   }
-  const tell = (part) => row.sending(part, () => stopping.abort())
+  const tell = (part) => row.sending(part, forget)
   tell("Waiting to be sent …")
   try {
     const image = await upload(file, chosenSizes(), tell, stopping.signal)
     // Its event may have been faster than the answer.
     const other = rows.get(image.id)
     other?.element.remove()
-    rows.set(image.id, row)
-    row.show(other?.image ?? image)
+    listed(other?.image ?? image, row)
   } catch (error) {
-    if (error.name === "AbortError") forget()
-    else row.refused(error, () => send(file, row), forget)
+    row.refused(error, () => send(file, row), forget)
   }
 }
 
@@ -140,10 +140,8 @@ export function update(image) {
   // Ids grow with time. What is older than all pages that were read will come with its own page.
   const [older] = [...rows.values()].filter((each) => each.image.id < image.id).sort(newestFirst)
   if (!older && cursor) return
-  const added = Row.of(image, does)
-  rows.set(image.id, added)
-  if (older) older.element.before(added.element)
-  else list.lastElementChild.append(added.element)
+  if (older) older.element.before(listed(image))
+  else list.lastElementChild.append(listed(image))
   afterChange()
 }
 
@@ -171,11 +169,11 @@ export async function watchProgress() {
 async function retry({ image }) {
   try {
     for (const [name, { status, processing }] of Object.entries(image.renditions)) {
-      if (status === "failed") await request(renditionPath(image.id, name), { method: "PUT", json: { processing } })
+      if (status === "failed") await addRendition(image.id, name, processing)
     }
     update(await read(imagePath(image.id)))
   } catch (error) {
-    say(error.message)
+    sayError(error)
   }
 }
 
@@ -186,7 +184,7 @@ export async function remove({ image, element }) {
     await request(imagePath(image.id), { method: "DELETE" })
   } catch (error) {
     if (error.status !== 404) {
-      say(error.message)
+      sayError(error)
       return false
     }
   }

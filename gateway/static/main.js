@@ -15,8 +15,10 @@ const CONNECTION = {
   away: "The service can't be reached. Trying again …",
 }
 
+// Whose pictures the page shows.
+let name = null
+
 function watchLogin() {
-  let name = null
   find("log-in").onclick = find("log-in-again").onclick = logIn
   find("log-in").disabled = !isSecureContext
   find("insecure").hidden = isSecureContext
@@ -28,11 +30,10 @@ function watchLogin() {
     // Nobody else may see what is on the page.
     if (name && name !== user().name) location.reload()
   })
-  return () => (name = user().name)
 }
 
 function showUser() {
-  const { name } = user()
+  name = user().name
   if (settings.embedded) {
     const names = DEMO_USERS.map((each) => make("option", { selected: each === name }, each))
     find("user").append(make("select", { "aria-label": "Demo user", onchange: ({ target }) => become(target.value) }, ...names))
@@ -85,10 +86,9 @@ async function reached(action) {
 const showConnection = (state) => (find("connection").textContent = CONNECTION[state])
 
 async function start() {
-  const begun = watchLogin()
+  watchLogin()
   if (!(await reached(returned))) return
   await reached(token)
-  begun()
   showUser()
   await reached(showSizes)
   find("page").hidden = false

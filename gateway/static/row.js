@@ -3,7 +3,7 @@
 import { shown } from "./api.js"
 import { button, copy, make } from "./dom.js"
 import { drawThumbHash } from "./thumbhash.js"
-import { bytes, done, failure, isFinal, mayRetry, progress, results } from "./words.js"
+import { done, failure, isFinal, mayRetry, progress, results } from "./words.js"
 
 export class Row {
   image = null
@@ -20,13 +20,7 @@ export class Row {
     this.#name.textContent = this.#name.title = name
     this.does = does
     // Not every browser shows every format. Then the colour stays.
-    this.#preview.onerror = () => this.#preview.remove()
-  }
-
-  static of(image, does) {
-    const row = new Row(image.filename, does)
-    row.show(image)
-    return row
+    this.#preview.onerror = () => this.#preview.removeAttribute("src")
   }
 
   preview(file) {
@@ -60,7 +54,7 @@ export class Row {
     if (image.status === "completed") {
       this.#tell("completed", done(image), [["Copy link", () => copy(image.result.url, "Link")], remove])
     } else if (image.status === "failed") {
-      const retry = mayRetry(image.error, this.does.user()) && ["Try again", () => this.does.retry(this)]
+      const retry = mayRetry(image.error) && ["Try again", () => this.does.retry(this)]
       this.#tell("failed", failure(image.error), [retry, remove])
     } else {
       this.#tell(image.status === "processing" ? "processing" : "waiting", progress(image.status, before), [remove])

@@ -1,7 +1,7 @@
 // Which pictures are made from an upload: the operator's presets or three usual sizes, and those that the user adds.
 
 import { read } from "./api.js"
-import { button, find, make, say, settled } from "./dom.js"
+import { button, find, make, sayError, settled } from "./dom.js"
 
 const USUAL = { large: "resize:1600:down|format:webp", medium: "resize:800:down|format:webp", thumb: "resize:200x200:fill|format:webp" }
 const EXAMPLES = ["resize:1200", "resize:400x400:fill|format:webp", "resize:800|grayscale", "format:avif|quality:60", "trim|pad:1000x1000"]
@@ -30,8 +30,7 @@ export async function showSizes() {
     }
     const form = sizeForm((name, steps) => {
       available[name] = steps
-      const same = [...find("sizes").children].find((each) => each.textContent === name)
-      same?.remove()
+      find("sizes").querySelector(`[value="${name}"]`)?.parentNode.remove()
       find("sizes").append(choice(name, steps, true, presets))
       save()
       form.remove()
@@ -87,7 +86,7 @@ export function sizeForm(onAdd, action = "Add") {
     try {
       await onAdd(name.value, steps.value)
     } catch (error) {
-      say(error.message)
+      sayError(error)
     }
   }
   const form = make(

@@ -10,7 +10,7 @@ export function fileName(image, result) {
 
 const title = (image) => image.filename.replace(/\.[^.]*$/, "")
 
-const isSameShape = (a, b) => Math.abs(a.width / a.height - b.width / b.height) < 0.02 * (a.width / a.height)
+export const isSameShape = (a, b) => Math.abs(a.width / a.height - b.width / b.height) < 0.02 * (a.width / a.height)
 
 // `made`: all finished results of the image, each with its name.
 export function snippets(image, result, made) {

@@ -6,7 +6,7 @@ import { bytes } from "./words.js"
 
 const AT_ONCE = 3
 const LONGEST_SECONDS = 10
-const GONE = "The file can't be read. It may have been moved or changed, so choose it again."
+const GONE = "This is a folder, or a file that was moved or changed. Choose the pictures again."
 
 const waiting = []
 let running = 0
@@ -15,22 +15,19 @@ let running = 0
 // or an AbortError if `signal` stops it.
 export function upload(file, sizes, tell, signal) {
   const limit = settings.max_upload_bytes
-  if (file.size > limit) throw new Problem(413, `This file has ${bytes(file.size)}, and ${bytes(limit)} are allowed. Send a smaller one.`)
+  if (file.size > limit) throw new Problem(413, `This file is larger than ${bytes(limit)}. Send a smaller one.`)
   return new Promise((resolve, reject) => {
     waiting.push(() => send(file, sizes, tell, signal).then(resolve, reject))
     next()
   })
 }
 
-function next() {
+async function next() {
   if (running >= AT_ONCE || !waiting.length) return
   running += 1
-  waiting
-    .shift()()
-    .finally(() => {
-      running -= 1
-      next()
-    })
+  await waiting.shift()()
+  running -= 1
+  next()
 }
 
 async function send(file, sizes, tell, signal) {
@@ -60,13 +57,11 @@ async function send(file, sizes, tell, signal) {
 function post(form, headers, tell, signal) {
   return new Promise((resolve, reject) => {
     const sending = new XMLHttpRequest()
-    const stop = () => sending.abort()
-    signal.addEventListener("abort", stop)
+    signal.onabort = () => sending.abort()
     sending.open("POST", "api/v1/images")
     for (const [name, value] of Object.entries(headers)) sending.setRequestHeader(name, value)
     sending.upload.onprogress = ({ loaded, total }) => tell(loaded / total)
     sending.onloadend = () => {
-      signal.removeEventListener("abort", stop)
       if (signal.aborted) reject(signal.reason)
       else if (sending.status === 202) resolve(JSON.parse(sending.responseText))
       else if (sending.status) reject(problemOf(sending.status, sending.responseText, sending.getResponseHeader("Retry-After")))

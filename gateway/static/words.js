@@ -1,5 +1,7 @@
 // Sizes, formats and states in words.
 
+import { user } from "./session.js"
+
 const KB = 1024
 const number = new Intl.NumberFormat("en", { maximumFractionDigits: 1 })
 
@@ -8,7 +10,7 @@ export function bytes(count) {
   return count < KB * KB ? `${Math.round(count / KB)} KB` : `${number.format(count / KB / KB)} MB`
 }
 
-export const plural = (count, word) => `${number.format(count)} ${word}${count === 1 ? "" : "s"}`
+const plural = (count, word) => `${number.format(count)} ${word}${count === 1 ? "" : "s"}`
 
 export const format = (type) => type.replace("image/", "").toUpperCase().replace("WEBP", "WebP")
 
@@ -36,7 +38,7 @@ export function progress(status, before = 0) {
 }
 
 // After these, the same can succeed without a change. An admin may also have raised a limit.
-export const mayRetry = (error, user) => error.code === "attempts-exhausted" || (user.isAdmin && error.code !== "corrupt-image")
+export const mayRetry = ({ code }) => code === "attempts-exhausted" || (user().isAdmin && code !== "corrupt-image")
 
 const ADVICE = {
   "attempts-exhausted": "That is not the picture's fault.",

@@ -144,7 +144,7 @@ def test_what_cannot_become_a_picture_says_why(opened: Page) -> None:
     send(opened, file("notes.txt", b"Buy milk."), file("huge.jpg", b"x" * 10_485_761), file("broken.jpg", CUT_OFF))
 
     expect(row(opened, "notes.txt")).to_contain_text("not an image of an allowed format")
-    expect(row(opened, "huge.jpg")).to_contain_text("This file has 10 MB")
+    expect(row(opened, "huge.jpg")).to_contain_text("This file is larger than 10 MB")
     expect(row(opened, "broken.jpg")).to_contain_text("damaged or cut off")
     row(opened, "notes.txt").get_by_role("button", name="Remove").click()
     expect(row(opened, "notes.txt")).to_have_count(0)
@@ -210,3 +210,27 @@ def test_an_admin_sees_everybodys_pictures_and_tries_again(opened: Page, stack: 
         picture.get_by_role("button", name="Try again").click()
     assert asked.value.url.endswith(f"{image_id}/renditions/default")
     expect(picture).to_contain_text("1 picture ·")
+
+
+def test_the_list_shows_the_result_if_browsers_cannot_show_the_file(opened: Page) -> None:
+    send(opened, file("listed.heic", stored("alpha.heic")))
+    expect(row(opened, "listed.heic")).to_contain_text("3 pictures")
+
+    expect(row(opened, "listed.heic").locator("img")).to_be_visible(timeout=5000)
+
+
+def test_an_upload_that_waits_is_cancelled_at_once(opened: Page) -> None:
+    opened.route("**/api/v1/images", lambda route: route.abort())
+    send(opened, *(file(f"waits-{number}.jpg") for number in range(4)))
+
+    opened.get_by_label("Cancel: waits-0.jpg").click()
+
+    assert row(opened, "waits-").count() == 3
+
+
+def test_a_long_name_fits_into_the_question(opened: Page) -> None:
+    send(opened, file("long" * 40 + ".jpg"))
+
+    opened.get_by_label("Delete: longlong").click()
+
+    assert opened.get_by_role("dialog").evaluate("(dialog) => dialog.scrollWidth === dialog.clientWidth")

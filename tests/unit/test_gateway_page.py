@@ -12,7 +12,7 @@ import pytest
 from gateway.page import FILES
 from tests.support.gateway import World, running
 
-MOST_BYTES = 60 * 1024
+MOST_BYTES = 60_000
 
 
 @pytest.fixture
