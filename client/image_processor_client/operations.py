@@ -107,7 +107,7 @@ class Operations:
         """Returns a link by which anybody can see a picture made from the image, for `expires_in` seconds or for ever.
 
         The picture is made when the link is first used."""
-        wanted = {"processing": processing, **({"expires_in": expires_in} if expires_in else {})}
+        wanted = {"processing": processing, **({"expires_in": expires_in} if expires_in is not None else {})}
         return str((await self._service.request("POST", _address(image_id, "links"), json=wanted)).json()["url"])
 
     async def delete(self, image_id: str) -> None:
@@ -176,7 +176,9 @@ class Operations:
                 await self._service.network.sleep(1)
 
 
-def _address(image_id: str, *parts: str) -> str:
+def _address(image_id: object, *parts: str) -> str:
+    if isinstance(image_id, Mapping):
+        raise TypeError('Pass the id of the image, as in image["id"].')
     return "/".join([IMAGES, *(quote(str(part), safe="") for part in (image_id, *parts))])
 
 

@@ -25,6 +25,8 @@ class Service:
     """The service as one client sees it."""
 
     def __init__(self, network: Awaiting | Blocking, url: str, login: Login, max_attempts: int, max_seconds: float) -> None:
+        if not (callable(login) or isinstance(login, Password | ClientCredentials)):
+            raise TypeError("The login must be a Password, ClientCredentials, or a function that returns a token.")
         self.network = network
         self._url = url.rstrip("/")
         self._login = login

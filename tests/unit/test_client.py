@@ -397,3 +397,23 @@ async def test_an_address_without_http_is_refused_at_once() -> None:
 )
 def test_the_types_have_the_fields_of_the_service(ours: Any, theirs: Any) -> None:
     assert set(ours.__annotations__) == {*theirs.model_fields, *theirs.model_computed_fields}
+
+
+async def test_an_image_in_place_of_its_id_is_an_error(client: Either) -> None:
+    with pytest.raises(TypeError, match=r'image\["id"\]'):
+        await client.delete({"id": ID})
+
+
+@pytest.mark.parametrize("login", ["a token", ("user", "password")])
+def test_a_wrong_kind_of_login_is_an_error(connect: Callable[..., Either], login: object) -> None:
+    with pytest.raises(TypeError, match="Password"):
+        connect(login)
+
+
+async def test_a_link_for_zero_seconds_does_not_last_for_ever(client: Either, server: Server) -> None:
+    server.on("POST", f"{IMAGE}/links", problem(422, "validation"))
+
+    with pytest.raises(Refused):
+        await client.link(ID, "resize:9", expires_in=0)
+
+    assert json.loads(server.requests[0].content)["expires_in"] == 0
