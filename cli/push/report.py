@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import typer
 
 from cli.text import counted, printable
+from common.errors import readable_size
 
 if TYPE_CHECKING:
     from rich.progress import Progress
@@ -78,7 +79,7 @@ class Report:
         self._tell(line, is_error=True, file=str(source), status="failed", error=error)
 
     def summarize(self) -> None:
-        """Says how it went, if there was more than one file."""
+        """Says how it went, unless a single picture's line has said it all."""
         files = self.done + self.done_before + self.no_pictures + self.failed
         seconds = time.monotonic() - self._started
         if self._as_json:
@@ -86,11 +87,11 @@ class Report:
             sizes = {"bytes_before": self._bytes_before, "bytes_after": self._bytes_after}
             typer.echo(json.dumps({"status": "summary", **counts, **sizes, "seconds": round(seconds, 1)}))
             return
-        if files < 2:
+        if files == 1 and not self.no_pictures:
             return
         parts = [f"{counted(self.done, 'picture')} done in {seconds:.0f} s"]
         if self.done:
-            parts[0] += f", {_megabytes(self._bytes_before)} became {_megabytes(self._bytes_after)}"
+            parts[0] += f", {readable_size(self._bytes_before)} became {readable_size(self._bytes_after)}"
         if self.done_before:
             parts.append(f"{self.done_before:,} done before")
         if self.no_pictures:
@@ -110,12 +111,13 @@ class Report:
         if self._as_json:
             typer.echo(json.dumps(content))
         elif self._progress is not None:
-            self._progress.advance(self._progress.task_ids[0])
+            task = self._progress.tasks[0]
+            if content["status"] in ("done", "failed"):
+                self._progress.advance(task.id)
+            else:
+                # Skipped files take no time. `advance` would count them for the rate and the time left.
+                task.completed += 1
             if is_error:
                 self._progress.console.print(printable(line), markup=False, highlight=False, soft_wrap=True)
         elif line is not None:
             typer.echo(printable(line), err=is_error)
-
-
-def _megabytes(size: int) -> str:
-    return f"{size / 1e6:,.1f} MB"

@@ -1,0 +1,34 @@
+"""What `push` says about its progress."""
+
+from pathlib import Path
+
+import pytest
+
+from cli.push.report import Report
+
+
+def test_it_says_when_there_was_no_picture(capsys: pytest.CaptureFixture[str]) -> None:
+    Report().summarize()
+
+    assert capsys.readouterr().out.startswith("0 pictures done")
+
+
+def test_small_sizes_are_not_rounded_to_zero(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    report, picture = Report(), tmp_path / "cat.jpg"
+    picture.write_bytes(bytes(1024))
+
+    for _ in range(2):
+        report.note_done(picture, {"web": picture}, 1)
+    report.summarize()
+
+    assert "2 KB became 2 KB" in capsys.readouterr().out
+
+
+def test_what_was_done_before_does_not_count_for_the_rate(capsys: pytest.CaptureFixture[str]) -> None:
+    report = Report()
+
+    with report.bar(10):
+        for _ in range(4):
+            report.note_done_before(Path("cat.jpg"), {})
+
+    assert "/s" not in capsys.readouterr().out
