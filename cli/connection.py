@@ -2,11 +2,11 @@
 
 import httpx
 
-from cli.errors import RequestFailed
+from cli.errors import RequestFailed, WrongUsage
 from common.loopback import DIRECT
 from common.settings import Settings
 from common.tls import trusting_also
-from image_processor_client import AsyncClient, ImageProcessorError, Password
+from image_processor_client import AsyncClient, ImageProcessorError, Password, Refused
 
 TIMEOUT_SECONDS = 60
 # How long a command waits for a service that restarts. Only the time limits the attempts.
@@ -37,10 +37,15 @@ def connect(
 
 async def fetch_token(settings: Settings, url: str, user: str, password: str, token_url: str | None = None) -> str:
     """Returns an access token, without waiting for a service that is away. The arguments are those of `connect`. Raises
-    RequestFailed."""
+    RequestFailed and WrongUsage."""
     async with connect(settings, url, user, password, token_url=token_url, patience_seconds=0) as client:
         try:
             return await client.token()
+        except httpx.InvalidURL as error:
+            raise WrongUsage(f"--url: {error}; write the address as in http://localhost:3000") from None
+        except Refused as error:
+            advice = "; check --user and --password" if error.status == 401 else ""
+            raise RequestFailed(f"No token: {error}{advice}") from None
         except ImageProcessorError as error:
             raise RequestFailed(f"No token: {error}") from None
 

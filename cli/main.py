@@ -23,7 +23,7 @@ from common.settings import Settings, load
 from common.telemetry import configure_logging
 from common.tracing import exporting, propagate_w3c_alone
 
-OUT = Annotated[Path, typer.Option(metavar="DIR", help="where to write results; never replaces the pictures themselves")]
+OUT = Annotated[Path, typer.Option(metavar="DIR", help="where to write results; replaces nothing but earlier results")]
 PROCESSING = Annotated[
     str | None, typer.Option(metavar="STEPS", help=f"what to do, as in 'resize:400x400:fill|format:webp'; default: {DEFAULT}")
 ]

@@ -5,12 +5,12 @@ from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from pathlib import Path
 
-from cli.errors import RequestFailed
-from cli.push.finding import Originals, find
+from cli.errors import RequestFailed, WrongUsage
+from cli.push.finding import find
 from cli.push.notes import open_notes
 from cli.push.pushing import Pushing
 from cli.push.report import Report
-from image_processor_client import AsyncClient, ImageProcessorError
+from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
 
 async def push(
@@ -26,12 +26,12 @@ async def push(
     """Sends files and folders, writes the results to `out`, and reports on each file. Returns False if `stop` ended it early.
 
     `renditions`: what to make from each picture, by name. `again`: also make what is there already. Raises RequestFailed if the
-    service doesn't let this go on, and WrongUsage if `out` can't be used."""
+    service doesn't let this go on, and WrongUsage if `out` or a rendition's name can't be used."""
     with open_notes(out) as notes:
         is_counted = report.may_have_bar and any(path.is_dir() for path in given)
         total = await asyncio.to_thread(lambda: sum(1 for _ in find(given, out))) if is_counted else 0
         with report.bar(total) if is_counted else nullcontext():
-            work = Pushing(client, out, renditions, notes, Originals(given, out), report, again=again).run(find(given, out))
+            work = Pushing(client, out, renditions, notes, report, again=again).run(find(given, out))
             pushing, stopping = asyncio.create_task(work), asyncio.create_task(stop.wait())
             try:
                 await asyncio.wait([pushing, stopping], return_when=asyncio.FIRST_COMPLETED)
@@ -40,6 +40,8 @@ async def push(
                 return pushing.done()
             except ExceptionGroup as group:
                 error = group.exceptions[0]
+                if isinstance(error, Refused) and error.slug == "validation":
+                    raise WrongUsage(error.detail) from None
                 if isinstance(error, ImageProcessorError):
                     raise RequestFailed(f"{error} Run the same command again to go on.") from None
                 raise

@@ -66,22 +66,3 @@ def _identity(folder: Path) -> tuple[int, int] | None:
     except FileNotFoundError:
         return None
     return found.st_dev, found.st_ino
-
-
-class Originals:
-    """Knows the user's own pictures, so that no result replaces one."""
-
-    def __init__(self, given: Sequence[Path], out: Path) -> None:
-        self._files = [path for path in given if path.is_file()]
-        out = out.resolve()
-        folders = [path.resolve() for path in given if path.is_dir()]
-        # Nothing is read from `out` if it is within the folder.
-        self._folders = [folder for folder in folders if folder == out or folder not in out.parents]
-
-    def contain(self, path: Path) -> bool:
-        if not path.exists():
-            return False
-        # On a Mac, cat.jpg and cat.JPG are the same file.
-        return any(path.resolve().is_relative_to(folder) for folder in self._folders) or any(
-            path.samefile(file) for file in self._files
-        )

@@ -78,6 +78,10 @@ class Notes:
                 return path
         return None
 
+    def reserve(self, target: Path, source: Path, name: str) -> None:
+        """Notes whose result a file will be. Without this, the run after a kill could take it for a file of the user."""
+        self.note_result(target, source, name, version="")
+
     def note_result(self, target: Path, source: Path, name: str, version: str) -> None:
         self._database.execute("REPLACE INTO results VALUES (?, ?, ?, ?)", (self._below(target), _text(source), name, version))
 
@@ -91,7 +95,7 @@ class Notes:
 
 def _text(path: Path) -> str:
     """Returns a text for each path, even if its name isn't text."""
-    return os.fsencode(path.absolute()).decode("latin-1")
+    return os.fsencode(os.path.normpath(path.absolute())).decode("latin-1")
 
 
 @contextmanager

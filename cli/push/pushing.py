@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from cli.push.finding import Originals, Source
+from cli.push.finding import Source
 from cli.push.notes import Notes, Owner
 from cli.push.report import Report
 from common.images import DEFAULT_NAME, FailureCode
@@ -31,13 +31,12 @@ class Pushing:
         out: Path,
         renditions: Mapping[str, str],
         notes: Notes,
-        originals: Originals,
         report: Report,
         *,
         again: bool,
     ) -> None:
         self._client, self._out, self._renditions = client, out, renditions
-        self._notes, self._originals, self._report, self._again = notes, originals, report, again
+        self._notes, self._report, self._again = notes, report, again
         self._uploads = asyncio.Semaphore(UPLOADS_AT_ONCE)
 
     async def run(self, sources: Iterator[Source]) -> None:
@@ -103,6 +102,7 @@ class Pushing:
             # From here to the end, no other task runs. So no other picture takes the same name.
             target = self._target(source, name, _content_type(image, name))
             target.parent.mkdir(parents=True, exist_ok=True)
+            self._notes.reserve(target, source.path, name)
             targets[name] = part.replace(target)
             self._notes.note_result(target, source.path, name, version)
         self._notes.forget_upload(source.path)
@@ -129,7 +129,7 @@ class Pushing:
         return await self._client.wait(image["id"], WAIT_SECONDS)
 
     def _target(self, source: Source, name: str, content_type: str) -> Path:
-        """Returns the file for a result. Adds a number to its name if that would replace a picture or another one's result."""
+        """Returns the file for a result. Adds a number to its name if that would replace any file but its own earlier result."""
         folder = self._out if list(self._renditions) == [DEFAULT_NAME] else self._out / name
         wanted = folder / source.place
         if mimetypes.guess_type(wanted.name, strict=False)[0] != content_type:
@@ -142,7 +142,7 @@ class Pushing:
 
     def _may_write(self, target: Path, source: Source, name: str) -> bool:
         owner = self._notes.owner_of(target)
-        return not self._originals.contain(target) if owner is None else owner == Owner.of(source.path, name)
+        return not target.exists() if owner is None else owner == Owner.of(source.path, name)
 
 
 def _content_type(image: Image, name: str) -> str:

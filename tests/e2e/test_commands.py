@@ -129,12 +129,11 @@ def test_token_and_push_work_on_an_embedded_service(embedded: Stack, tmp_path: P
     assert not_ours.stderr.endswith("is not an image processor.\n")
 
 
-def test_push_replaces_earlier_results_and_no_picture(embedded: Stack, tmp_path: Path) -> None:
+def test_push_replaces_no_picture(embedded: Stack, tmp_path: Path) -> None:
     original, another = photo_jpeg(64, 48), photo_jpeg(48, 64)
     (tmp_path / "a").mkdir()
     (tmp_path / "cat.jpg").write_bytes(original)
     (tmp_path / "a/cat.jpg").write_bytes(another)
-    (tmp_path / "cat-2.jpg").write_bytes(b"an earlier result")
 
     pushed = run_command(
         *("push", "--url", embedded.url, "--out", ".", "--processing", "resize:20x20:stretch", "cat.jpg", "a/cat.jpg"),

@@ -242,3 +242,39 @@ def test_an_unreadable_file_is_named(stack: Stack, tmp_path: Path) -> None:
     assert ended.returncode == 1
     assert "photos/gone.jpg: No such file or directory" in ended.stderr
     assert len(files(tmp_path / "out")) == 1
+
+
+def test_a_file_that_push_did_not_write_is_never_replaced(embedded_stack: Stack, tmp_path: Path) -> None:
+    write(tmp_path / "cat.jpg", photo_jpeg(64, 48))
+    write(tmp_path / "out/cat.jpg", b"another cat")
+
+    push(embedded_stack, tmp_path, "cat.jpg")
+
+    assert (tmp_path / "out/cat.jpg").read_bytes() == b"another cat"
+    assert files(tmp_path / "out") == ["cat-2.jpg", "cat.jpg"]
+
+
+def test_another_path_to_the_same_folder_sends_nothing_again(embedded_stack: Stack, tmp_path: Path) -> None:
+    write(tmp_path / "photos/cat.jpg", photo_jpeg(64, 48))
+
+    for folder in ("photos", "out/../photos"):
+        assert push(embedded_stack, tmp_path, folder).returncode == 0
+
+    assert files(tmp_path / "out") == ["cat.jpg"]
+
+
+def test_a_rendition_without_a_name_is_a_wrong_option(embedded_stack: Stack, tmp_path: Path) -> None:
+    write(tmp_path / "cat.jpg", photo_jpeg(64, 48))
+
+    ended = push(embedded_stack, tmp_path, "--rendition", "resize:100", "cat.jpg")
+
+    assert ended.returncode == 2
+    assert "write NAME=STEPS" in ended.stderr
+    assert "same command" not in ended.stderr
+
+
+def test_a_mistyped_address_is_a_wrong_option(tmp_path: Path) -> None:
+    ended = run_command("push", "--url", "http://localhost:3ooo", "cat.jpg", cwd=tmp_path)
+
+    assert ended.returncode == 2
+    assert "as in http://localhost:3000" in ended.stderr

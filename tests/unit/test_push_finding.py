@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from cli.push.finding import Originals, find
+from cli.push.finding import find
 
 JPEG = b"\xff\xd8\xff\xe0"
 
@@ -57,15 +57,3 @@ def test_what_cannot_be_read_is_named(tmp_path: Path) -> None:
     except FileNotFoundError:
         return
     raise AssertionError("a link to nothing is no picture")
-
-
-def test_originals_are_what_would_be_read(tmp_path: Path) -> None:
-    photos, single = tmp_path / "photos", tmp_path / "single.jpg"
-    write(photos / "a.jpg", photos / "web/a.jpg", single)
-
-    assert Originals([photos], photos).contain(photos / "a.jpg")
-    assert not Originals([photos], photos).contain(photos / "b.jpg")
-    assert not Originals([photos], photos / "web").contain(photos / "web/a.jpg")
-    assert Originals([photos / "web"], photos).contain(photos / "web/a.jpg")
-    assert Originals([single], tmp_path).contain(single)
-    assert not Originals([single], tmp_path).contain(photos / "a.jpg")
