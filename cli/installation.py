@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Annotated, TypeVar
+from urllib.parse import urlsplit
 
 import typer
 
@@ -23,9 +24,10 @@ def settings_for(data: Path | None) -> Settings:
         return load()
     if not (data / "images.db").exists():
         raise WrongConfiguration("--data", f"{data} holds no data of the embedded mode")
-    from cli.standalone import embedded_settings
+    from cli.standalone import embedded_settings, service_using
 
-    return embedded_settings(data=data)
+    # Links need the port on which the service runs.
+    return embedded_settings(urlsplit(service_using(data) or "").port, data)
 
 
 def run_with_ports(settings: Settings, work: Callable[[Ports], Awaitable[T]]) -> T:

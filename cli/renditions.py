@@ -57,9 +57,9 @@ def add(
 
     try:
         run_with_ports(settings, run)
-    finally:
         if done is None:
             typer.echo("There are no such images.")
-        else:
+    finally:
+        if done is not None:
             refused = f", and {counted(done.refused, 'image')} can't have it" if done.refused else ""
             typer.echo(f"{counted(done.added, 'image')} will get it; {done.had_it} had it already{refused}.")

@@ -227,3 +227,11 @@ def test_migrating_an_unreachable_database_says_why(tmp_path: Path) -> None:
     assert ended.returncode == 1
     assert "refused" in ended.stderr.lower() or "Connect call failed" in ended.stderr
     assert ended.stderr.count("\n") == 1
+
+
+def test_sign_uses_the_port_of_the_running_service(embedded_stack: Stack, tmp_path: Path) -> None:
+    data = str(embedded_stack.folder / "data")
+
+    ended = run_command("sign", "--data", data, "01936c2e-0000-7000-8000-000000000000", "resize:9", cwd=tmp_path)
+
+    assert httpx.URL(ended.stdout.strip()).port == httpx.URL(embedded_stack.url).port

@@ -97,3 +97,12 @@ def test_the_command_says_what_it_did(tmp_path: Path, monkeypatch: pytest.Monkey
     assert run(monkeypatch, "Thumb", "resize:7", "--data", str(tmp_path)) == 2
     assert run(monkeypatch, "thumb", "flop", "--data", str(tmp_path)) == 2
     assert "unknown step" in capsys.readouterr().err
+
+
+def test_the_command_does_not_take_an_error_for_no_images(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "images.db").touch()
+
+    assert run(monkeypatch, "thumb", "resize:7", "--data", str(tmp_path)) == 1
+    assert "no such images" not in capsys.readouterr().out
