@@ -30,6 +30,8 @@ export async function openAddressed() {
     offerSize()
     show(found)
     if (!dialog.open) dialog.showModal()
+    // An event may have come meanwhile.
+    await refresh(id)
     await showOriginal(found)
   } catch (error) {
     say(error.status === 404 ? "This picture doesn't exist any more." : error.message)
@@ -85,8 +87,7 @@ function show(found) {
   const made = results(image)
   find("detail-name").textContent = image.filename
   find("detail-size").textContent = `${image.width} × ${image.height} · ${format(image.content_type)} · ${bytes(image.size_bytes)} · ${when(image)}`
-  const rows = Object.entries(image.renditions).map(([name, rendition]) => line(name, rendition))
-  find("renditions").replaceChildren(...rows)
+  find("renditions").replaceChildren(...Object.entries(image.renditions).map(line))
   const result = made.find(({ name }) => name === chosen) ?? made.toSorted((a, b) => b.width - a.width)[0]
   find("detail-copy").hidden = !result
   find("stage").hidden = !result && Boolean(image.error)
@@ -94,7 +95,7 @@ function show(found) {
   if (result) choose(result, made)
 }
 
-function line(name, { status, processing, error, result }) {
+function line([name, { status, processing, error, result }]) {
   const about = result
     ? `${result.width} × ${result.height} · ${format(result.content_type)} · ${bytes(result.size_bytes)}`
     : error

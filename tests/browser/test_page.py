@@ -234,3 +234,13 @@ def test_a_long_name_fits_into_the_question(opened: Page) -> None:
     opened.get_by_label("Delete: longlong").click()
 
     assert opened.get_by_role("dialog").evaluate("(dialog) => dialog.scrollWidth === dialog.clientWidth")
+
+
+def test_a_picture_that_is_finished_while_it_opens(page: Page, stack: Stack) -> None:
+    made = stack.final(stack.as_user(), stack.upload(stack.as_user(), PHOTO).json()["id"])
+    earlier = made | {"status": "processing", "renditions": {"default": {"status": "processing"}}}
+    page.route(f"**/api/v1/images/{made['id']}", lambda route: route.fulfill(json=earlier), times=1)
+
+    page.goto(f"{stack.url}/#{made['id']}")
+
+    expect(page.locator("#renditions")).to_contain_text("800 × 600", timeout=10_000)
