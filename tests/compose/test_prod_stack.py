@@ -99,7 +99,7 @@ def test_a_worker_that_is_stopped_in_the_middle_loses_nothing(stack: ProductionS
     # then it went in its own time, and the others do the work
     assert exit_code == "0"
     assert {image["status"] for image in stack.wait_for(user, ids)} == {"completed"}
-    docker("start", worker)
+    stack.up("--no-recreate", "--scale", "worker=3")
 
 
 def test_scaled_down_and_up_in_the_middle_nothing_is_lost_or_done_twice(stack: ProductionStack, pictures: list[bytes]) -> None:
