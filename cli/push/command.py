@@ -10,33 +10,32 @@ import httpx
 import typer
 
 from cli.connection import connect, fetch_token
-from cli.errors import WrongUsage
+from cli.errors import RequestFailed, WrongUsage
 from cli.push import push
 from cli.push.report import Report
-from common.errors import InvalidProcessing
+from common.errors import InvalidParameter
 from common.images import DEFAULT_NAME
 from common.loopback import DIRECT
-from common.processing import parse
 from common.settings import Settings
+from gateway.renditions import check_name
+from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
 EXIT_FAILED, EXIT_STOPPED = 1, 130
 
 
 def wanted_renditions(processing: str | None, given: Sequence[str]) -> dict[str, str]:
-    """Returns steps by name. Raises WrongUsage, so that a mistake doesn't fail each picture."""
+    """Returns steps by name. Raises WrongUsage."""
     texts = [f"{DEFAULT_NAME}={processing or ''}"] if processing is not None or not given else []
     renditions: dict[str, str] = {}
     for text in [*texts, *given]:
         name, has_steps, steps = text.partition("=")
+        try:
+            check_name(name)
+        except InvalidParameter as error:
+            raise WrongUsage(f"--{error.detail}") from None
         if name in renditions:
             raise WrongUsage(f"--rendition: the name {name} is given twice")
         renditions[name] = steps if has_steps else f"@{name}"
-        # The service knows its presets.
-        if "@" not in renditions[name]:
-            try:
-                parse(steps)
-            except InvalidProcessing as error:
-                raise WrongUsage(error.detail) from None
     return renditions
 
 
@@ -60,6 +59,7 @@ async def run_push(
         # A wrong address or password is noticed at once.
         await fetch_token(settings, address, user, password)
         async with connect(settings, address, user, password) as client:
+            await _check(client, renditions)
             try:
                 is_stopped = not await push(client, given, out, renditions, report, stop, again=again)
             finally:
@@ -69,6 +69,17 @@ async def run_push(
         raise typer.Exit(EXIT_STOPPED)
     if report.failed:
         raise typer.Exit(EXIT_FAILED)
+
+
+async def _check(client: AsyncClient, renditions: dict[str, str]) -> None:
+    """Raises WrongUsage, so that a mistake in the steps doesn't fail each picture. Raises RequestFailed, too."""
+    try:
+        for steps in renditions.values():
+            await client.check(steps)
+    except ImageProcessorError as error:
+        if isinstance(error, Refused) and error.slug == "invalid-processing":
+            raise WrongUsage(error.detail) from None
+        raise RequestFailed(str(error)) from None
 
 
 @asynccontextmanager

@@ -80,6 +80,7 @@ class Client:
     save = _blocking(Operations.save)
     add_rendition = _blocking(Operations.add_rendition)
     link = _blocking(Operations.link)
+    check = _blocking(Operations.check)
     delete = _blocking(Operations.delete)
     events = _iterating(Operations.events)
     events_page = _blocking(Operations.events_page)

@@ -110,6 +110,10 @@ class Operations:
         wanted = {"processing": processing, **({"expires_in": expires_in} if expires_in is not None else {})}
         return str((await self._service.request("POST", _address(image_id, "links"), json=wanted)).json()["url"])
 
+    async def check(self, processing: str) -> None:
+        """Raises Refused if the service wouldn't accept these steps, or this preset, for any picture."""
+        await self._service.request("GET", "/api/v1/processing", params={"processing": processing})
+
     async def delete(self, image_id: str) -> None:
         """Deletes an image with all its pictures. Does nothing if there is no such image."""
         try:

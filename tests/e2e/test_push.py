@@ -211,6 +211,7 @@ def test_wrong_options_end_it_with_2(stack: Stack, tmp_path: Path) -> None:
     for options, message in (
         (["--processing", "melt"], "melt: "),
         (["--rendition", "a=resize:9", "--rendition", "a=resize:8"], "the name a is given twice"),
+        (["--rendition", "poster"], "@poster: unknown preset"),
         (["--out", "file"], "cannot write to file"),
     ):
         ended = run_command("push", "--url", stack.url, *options, "cat.jpg", cwd=tmp_path)
