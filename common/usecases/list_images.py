@@ -35,5 +35,6 @@ async def list_images(
         owner = principal.subject
     found = await ports.images.page(owner=owner, status=status, before=after, limit=limit + 1, name=name)
     items = found[:limit]
+    # The store ends a page early if its images have very many renditions.
     goes_on = len(found) > limit or sum(len(image.rows) for image in found) >= PAGE_ROWS
     return Page(items=items, last=items[-1].id if goes_on else None)
