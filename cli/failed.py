@@ -82,7 +82,7 @@ def show(
 
     image = run_with_ports(_settings(data), read)
     if image is None:
-        raise RequestFailed(f"There is no image {image_id}.")
+        raise RequestFailed(f"There is no image {image_id}. `image-processor failed list` shows the failed ones.")
     typer.echo(to_json(image, indent=2))
 
 

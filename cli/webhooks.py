@@ -87,7 +87,7 @@ def disable(webhook_id: WEBHOOK, data: DATA = None) -> None:
 async def _find(ports: Ports, webhook_id: UUID) -> Webhook:
     webhook = await ports.webhooks.webhook(webhook_id)
     if webhook is None:
-        raise RequestFailed(f"There is no webhook {webhook_id}.")
+        raise RequestFailed(f"There is no webhook {webhook_id}. `image-processor webhooks list` shows all.")
     return webhook
 
 

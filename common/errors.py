@@ -136,6 +136,9 @@ class TooManyRenditions(ImageProcessorError):
 class ImageNotFound(ImageProcessorError):
     """Unknown, or somebody else's."""
 
+    def __init__(self, detail: str = "There is no image with this id. Check the id, or upload the picture again.") -> None:
+        super().__init__(detail)
+
 
 class WebhookNotFound(ImageProcessorError):
     """Unknown, or somebody else's."""

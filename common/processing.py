@@ -83,12 +83,12 @@ class Processing:
             if width > MAX_SIDE or height > MAX_SIDE or width * height > limits.pixels:
                 raise InvalidProcessing(
                     f"{step.canonical}: would make a picture of {width} × {height} pixels; "
-                    f"a side may have {MAX_SIDE} and the whole {limits.pixels}."
+                    f"a side may have {MAX_SIDE} and the whole {limits.pixels}. Ask for a smaller one."
                 )
             if width * height * kept > limits.total_pixels:
                 raise InvalidProcessing(
                     f"{step.canonical}: would make {kept} frames of {width} × {height} pixels; "
-                    f"all frames together may have {limits.total_pixels}."
+                    f"all frames together may have {limits.total_pixels}. Ask for smaller ones."
                 )
             size = width, height
         if max(size) > output.max_side or size[0] * size[1] > output.max_pixels:
@@ -124,7 +124,9 @@ def _resize(name: str, arguments: list[str]) -> Step:
         raise InvalidProcessing(f"{modes[0]!r} does not go with one side; after it may come only down, as in resize:800:down.")
     focus = _focus(modes.pop()) if len(modes) == 2 and modes[0] == Fit.FILL else CENTER
     if len(modes) > 1 or (modes and modes[0] not in tuple(Fit)):
-        raise InvalidProcessing("after the box may come fit, fill or stretch, and then down, as in resize:800x600:fill:down.")
+        raise InvalidProcessing(
+            "after the box may come fit, fill or stretch, a position for fill, and then down, as in resize:800x600:fill:top:down."
+        )
     return Resize(width=width or None, height=height or None, fit=Fit(modes[0]) if modes else Fit.FIT, focus=focus, down=down)
 
 

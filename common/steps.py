@@ -95,7 +95,9 @@ class Crop:
 
     def size_after(self, size: Size) -> Size:
         if self.x + self.width > size[0] or self.y + self.height > size[1]:
-            raise InvalidProcessing(f"reaches beyond the picture, which has {size[0]} × {size[1]} pixels here.")
+            raise InvalidProcessing(
+                f"reaches beyond the picture, which has {size[0]} × {size[1]} pixels here. Choose an area within it."
+            )
         return self.width, self.height
 
 

@@ -117,7 +117,7 @@ async def _admit(gateway: Gateway, principal: Principal) -> None:
 async def image_id_of(image_id: Annotated[str, Path(alias="id", json_schema_extra={"format": "uuid"})]) -> UUID:
     """Reads the id in the path. An id that isn't a UUID can't belong to an image, so this raises ImageNotFound."""
     if not _UUID.fullmatch(image_id):
-        raise ImageNotFound("There is no image with this id.")
+        raise ImageNotFound
     return UUID(image_id)
 
 

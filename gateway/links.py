@@ -218,7 +218,7 @@ class LinkedPictures:
     async def _upload(self, image_id: UUID) -> Image:
         upload = await self._gateway.ports.images.row(image_id)
         if upload is None or upload.upload_id is not None:
-            raise ImageNotFound("There is no image with this id.")
+            raise ImageNotFound
         return upload
 
     async def _body(self, key: Key, row: Image) -> bytes | None:

@@ -170,7 +170,9 @@ class _FormReader:
             # Refused at the end. If there is no image either, that is the better message.
             self._unknown, self._text = name, None
         elif len(self._texts[name]) == (most := REPEATED.get(name, 1)):
-            raise InvalidParameter(name, "may be given once" if most == 1 else f"may be given {most} times")
+            raise InvalidParameter(
+                name, "may be given once" if most == 1 else f"may be given {most} times; add more after the upload"
+            )
         else:
             self._texts[name].append(bytearray())
             self._text = name, self._texts[name][-1]

@@ -56,7 +56,10 @@ def render_in_child(
     except PictureRefused as error:
         return Failure(code=error.failure_code, detail=error.detail)
     except MemoryError:
-        return Failure(code=FailureCode.MEMORY_LIMIT, detail="Rendering this picture takes more memory than a picture may have.")
+        return Failure(
+            code=FailureCode.MEMORY_LIMIT,
+            detail="Rendering this picture takes more memory than a picture may have. Send a smaller picture, or ask for less.",
+        )
     except Exception as error:  # noqa: BLE001 - whatever it is, it must cross the pipe
         return error if isinstance(error, OSError) and error.errno in DISK_FULL else traceback.format_exc()
     finally:

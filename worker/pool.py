@@ -107,7 +107,9 @@ class RenderPool:
         except TimeoutError:
             CHILDREN_LOST.labels("hung").inc()
             log.error("renderer hung")
-            raise RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer hung on this picture.") from None
+            raise RenderInterrupted(
+                FailureCode.ATTEMPTS_EXHAUSTED, "The renderer hung on this picture. Try it in another format."
+            ) from None
         except ProcessExpired as error:
             raise self._lost(error) from None
 
@@ -122,7 +124,7 @@ class RenderPool:
             return PictureRefused(FailureCode.TIME_LIMIT, detail)
         CHILDREN_LOST.labels("crashed").inc()
         log.error("renderer crashed", exit_code=error.exitcode, pid=error.pid)
-        return RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed on this picture.")
+        return RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed on this picture. Try it in another format.")
 
     async def _replace(self, broken: ProcessPool) -> None:
         """Several renders may find the same pool broken; the first replaces it. The old pool ends before the new one starts, so

@@ -83,7 +83,7 @@ class Service:
             try:
                 self._token_url = str(answer.json()["components"]["securitySchemes"]["realm"]["flows"]["password"]["tokenUrl"])
             except (ValueError, KeyError, TypeError):
-                raise Unreachable(f"The server at {self._url} is not an image processor.") from None
+                raise Unreachable(f"The server at {self._url} is not an image processor. Check the address and its port.") from None
         return self._token_url
 
     async def _send(self, request: httpx.Request, to: BinaryIO | None = None, is_stream: bool = False) -> httpx.Response:
@@ -100,7 +100,8 @@ class Service:
         if isinstance(answer, httpx.Response):
             return answer
         reason = str(answer) or type(answer).__name__
-        raise Unreachable(f"{request.url.copy_with(raw_path=b'/')} does not answer ({reason}).") from answer
+        address = request.url.copy_with(raw_path=b"/")
+        raise Unreachable(f"{address} does not answer ({reason}). Check the address, and that the service is running.") from answer
 
     async def _send_once(
         self, request: httpx.Request, to: BinaryIO | None, is_stream: bool

@@ -42,7 +42,6 @@ _IPV6_INTERNET = IPv6Network("2000::/3")
 # Networks that have only IPv6 reach IPv4 addresses by these, which end with them (RFC 6052).
 _NAT64 = IPv6Network("64:ff9b::/96")
 
-Address = tuple[str, int]
 Lookup = Callable[[str, int], Collection[str]]
 
 

@@ -78,7 +78,7 @@ async def add_rendition(ports: Ports, wanted: Image, name: str | None, policy: R
     Raises ImageNotFound if the upload is gone, TooManyRenditions, QuotaExceeded, and Unavailable if the database is away."""
     row = await ports.images.add_rendition(wanted, name, FIRST_DISPATCH, policy.most, policy.max_stored_bytes)
     if row is None:
-        raise ImageNotFound("There is no image with this id.")
+        raise ImageNotFound
     if row.id == wanted.id:
         await publish(ports, row, policy.stale_after)
     elif row.status is ImageStatus.FAILED and name is not None and _may_be_retried(row):

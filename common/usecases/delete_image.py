@@ -31,7 +31,7 @@ async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> No
     Raises ImageNotFound if the caller can't see the image, and Unavailable if the database or the object store is away."""
     image = await ports.images.mark_deleted(image_id, None if principal.is_admin else principal.subject, GRACE)
     if image is None:
-        raise ImageNotFound("There is no image with this id.")
+        raise ImageNotFound
     log.info("image deleted", image_id=str(image.id), status=image.status)
     await _finish(ports, image)
 

@@ -77,7 +77,7 @@ async def _dispatch(ports: Ports, policy: DispatchPolicy, image: Image, now: dat
         DISPATCHED.labels("dead-letter").inc()
         return
     if policy.retry.gives_up(image, outage=False):
-        detail = f"Processing was tried {image.attempts} times. The last {image.deaths} times, the worker died while it did that."
+        detail = f"Processing was tried {image.attempts} times. The last {image.deaths} times, the worker died. Tell the operator."
         await fail_image(ports, image, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail))
         DISPATCHED.labels("given-up").inc()
         return

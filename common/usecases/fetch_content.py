@@ -38,7 +38,7 @@ async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, nam
 
     row = (await get_image(ports, principal, image_id, is_final)).named().get(name)
     if row is None:
-        raise ImageNotFound("The image has no rendition with this name.")
+        raise ImageNotFound("The image has no rendition with this name. Choose one of its `renditions`, or make it with PUT.")
     return row
 
 
@@ -85,4 +85,4 @@ async def opened(ports: Ports, content: Content, part: range | None = None) -> A
         async with ports.blobs.open(content.bucket, content.key, part) as blob:
             yield blob
     except BlobNotFound:
-        raise ImageNotFound("There is no image with this id.") from None
+        raise ImageNotFound from None

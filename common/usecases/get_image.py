@@ -26,7 +26,7 @@ async def get_image(ports: Ports, principal: Principal, image_id: UUID, is_enoug
     started = time.monotonic()
     image = await ports.images.get(image_id)
     if image is None or not principal.may_see(image):
-        raise ImageNotFound("There is no image with this id.")
+        raise ImageNotFound
     # A row that took long to read may be older than a version that the cache has already forgotten.
     if time.monotonic() - started < CACHED_SECONDS / 2:
         await _remember(ports, image)

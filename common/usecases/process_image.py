@@ -166,7 +166,7 @@ async def _process(
     except PictureRefused as error:
         await fail_image(ports, image, Failure(code=error.failure_code, detail=error.detail), error.detail)
     except BlobNotFound:
-        missing = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store.")
+        missing = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again.")
         await fail_image(ports, image, missing, missing.detail)
     except RenderInterrupted as error:
         failure = Failure(code=error.failure_code, detail=error.detail)
@@ -174,14 +174,14 @@ async def _process(
     except Unavailable as error:
         log.warning("attempt ended by an outage", service=error.service, reason=error.reason)
         what = f"The {error.service} was {'full' if isinstance(error, Full) else 'away'}"
-        failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=f"{what} each time this was tried.")
+        failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=f"{what} each time this was tried. Try again later.")
         await retry_after_outage(ports, image, policy.retry, policy.patience, failure, f"{what}.", error.service)
     except asyncio.CancelledError:
         await asyncio.shield(requeue_at_once(ports, image))
         raise
     except Exception as error:  # noqa: BLE001 - any other error is a mistake in this program, and not the picture's fault
         log.error("attempt ended by an error in the program", exc_info=error)
-        detail = "The service has an error that keeps it from processing this picture. The picture is not to blame."
+        detail = "An error in the service keeps it from processing this picture. The picture is not to blame. Tell the operator."
         failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail)
         reason = f"An error in the program: {type(error).__name__}."
         await retry_after_outage(ports, image, policy.retry, policy.patience, failure, reason, PROGRAM_ERROR)
@@ -234,7 +234,9 @@ def _check_intact(image: Image, source: Path) -> None:
     """Raises RenderInterrupted if the file isn't the one that was uploaded: its result would be another picture's."""
     with source.open("rb") as file:
         if hashlib.file_digest(file, "sha256").hexdigest() != image.sha256:
-            raise RenderInterrupted(FailureCode.SOURCE_MISSING, "The object store gives back other bytes than were uploaded.")
+            raise RenderInterrupted(
+                FailureCode.SOURCE_MISSING, "The object store gives back other bytes than were uploaded. Upload it again."
+            )
 
 
 @asynccontextmanager

@@ -81,7 +81,7 @@ async def _row(gateway: Gateway, caller: Principal, row: Image) -> Image:
     async with gateway.reads.of(caller):
         found = await gateway.ports.images.row(row.id)
     if found is None:
-        raise ImageNotFound("There is no image with this id.")
+        raise ImageNotFound
     return found
 
 

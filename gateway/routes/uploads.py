@@ -94,7 +94,9 @@ async def _submit(gateway: Gateway, caller: Principal, form: Form, key: str | No
         # Two names for the same processing share a rendition.
         first, *others = {steps.canonical: steps for steps in names.values()}.values()
         if len(names) > gateway.renditions.most:
-            raise TooManyRenditions(f"An image may have {gateway.renditions.most} renditions, and this asks for {len(names)}.")
+            raise TooManyRenditions(
+                f"An image may have {gateway.renditions.most} renditions, and this asks for {len(names)}. Ask for fewer."
+            )
         image = Image(
             id=uuid7(),
             owner=caller.subject,

@@ -241,7 +241,7 @@ def _uuid(text: str) -> UUID:
 
 
 def _not_found() -> WebhookNotFound:
-    return WebhookNotFound("There is no such webhook or delivery.")
+    return WebhookNotFound(f"There is no such webhook or delivery. GET {WEBHOOKS} lists your webhooks.")
 
 
 def _answer(content: BaseModel, status: int = 200, **headers: str) -> Response:

@@ -5,7 +5,7 @@ import { button, copy, find, make, say, sayError } from "./dom.js"
 import { remove, update } from "./list.js"
 import { sizeForm } from "./sizes.js"
 import { fileName, isSameShape, snippets } from "./snippets.js"
-import { bytes, failure, format, mayRetry, progress, results, when } from "./words.js"
+import { bytes, format, mayRetry, progress, results, when } from "./words.js"
 
 const SHOWN_BY_BROWSERS = ["image/jpeg", "image/png", "image/webp", "image/gif", "image/avif", "image/bmp"]
 
@@ -99,7 +99,7 @@ function line([name, { status, processing, error, result }]) {
   const about = result
     ? `${result.width} × ${result.height} · ${format(result.content_type)} · ${bytes(result.size_bytes)}`
     : error
-      ? failure(error)
+      ? error.detail
       : progress(status)
   const pick = make("input", { type: "radio", name: "rendition", value: name, disabled: !result })
   pick.onchange = () => {

@@ -3,7 +3,7 @@
 import { shown } from "./api.js"
 import { button, copy, make } from "./dom.js"
 import { drawThumbHash } from "./thumbhash.js"
-import { done, failure, isFinal, mayRetry, progress, results } from "./words.js"
+import { done, isFinal, mayRetry, progress, results } from "./words.js"
 
 export class Row {
   image = null
@@ -55,7 +55,7 @@ export class Row {
       this.#tell("completed", done(image), [["Copy link", () => copy(image.result.url, "Link")], remove])
     } else if (image.status === "failed") {
       const retry = mayRetry(image.error) && ["Try again", () => this.does.retry(this)]
-      this.#tell("failed", failure(image.error), [retry, remove])
+      this.#tell("failed", image.error.detail, [retry, remove])
     } else {
       this.#tell(image.status === "processing" ? "processing" : "waiting", progress(image.status, before), [remove])
     }

@@ -12,12 +12,16 @@ const title = (image) => image.filename.replace(/\.[^.]*$/, "")
 
 export const isSameShape = (a, b) => Math.abs(a.width / a.height - b.width / b.height) < 0.02 * (a.width / a.height)
 
+// The steps that change more than size and format.
+const effects = ({ processing }) => processing.split("|").filter((step) => !/^(resize|format|quality):/.test(step)).join()
+
 // `made`: all finished results of the image, each with its name.
 export function snippets(image, result, made) {
   const { url, width, height } = result
   const alt = quoted(title(image))
   const size = `width="${width}" height="${height}" alt="${alt}"`
-  const widths = new Map(made.filter((other) => isSameShape(other, result)).map((other) => [other.width, other.url]))
+  const alike = made.filter((other) => isSameShape(other, result) && effects(other) === effects(result))
+  const widths = new Map(alike.map((other) => [other.width, other.url]))
   const sources = [...widths].sort(([a], [b]) => a - b).map(([each, address]) => `${address} ${each}w`)
   const widest = Math.max(...widths.keys())
   return {

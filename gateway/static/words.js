@@ -15,7 +15,7 @@ const plural = (count, word) => `${number.format(count)} ${word}${count === 1 ? 
 export const format = (type) => type.replace("image/", "").toUpperCase().replace("WEBP", "WebP")
 
 export const results = (image) =>
-  Object.entries(image.renditions).flatMap(([name, { result }]) => (result ? [{ name, ...result }] : []))
+  Object.entries(image.renditions).flatMap(([name, { result, processing }]) => (result ? [{ name, processing, ...result }] : []))
 
 export const isFinal = ({ status }) => status === "completed" || status === "failed"
 
@@ -39,11 +39,3 @@ export function progress(status, before = 0) {
 
 // After these, the same can succeed without a change. An admin may also have raised a limit.
 export const mayRetry = ({ code }) => code === "attempts-exhausted" || (user().isAdmin && code !== "corrupt-image")
-
-const ADVICE = {
-  "attempts-exhausted": "That is not the picture's fault.",
-  "time-limit": "Send a smaller picture, or ask for less.",
-  "memory-limit": "Send a smaller picture, or ask for less.",
-}
-
-export const failure = ({ code, detail }) => [detail, ADVICE[code]].filter(Boolean).join(" ")

@@ -76,11 +76,12 @@ def test_an_opened_picture(opened: Page) -> None:
     detail.get_by_role("slider").press("ArrowRight")
     assert detail.locator(".after").evaluate("(after) => getComputedStyle(after).clipPath") != before
 
-    # Another size can be added, and copied in every form.
-    detail.get_by_label("Name", exact=True).fill("tiny")
-    detail.get_by_label("Steps").fill("resize:64|format:png")
-    detail.get_by_role("button", name="Make").click()
-    expect(detail.get_by_role("listitem").filter(has_text="tiny")).to_contain_text("64 × 48 · PNG")
+    # Other sizes can be added, and copied in every form. A srcset has only those that look alike.
+    for name, steps, made in (("gray", "resize:100|grayscale", "100 × 75"), ("tiny", "resize:64|format:png", "64 × 48 · PNG")):
+        detail.get_by_label("Name", exact=True).fill(name)
+        detail.get_by_label("Steps").fill(steps)
+        detail.get_by_role("button", name="Make").click()
+        expect(detail.get_by_role("listitem").filter(has_text=name)).to_contain_text(made)
     for what, pattern in {
         "Link": r"http://localhost:\d+/i/\S+/resize:64/format:png",
         "<img>": r'<img src="http\S+" width="64" height="48" alt="opened &amp; &lt;b>">',
@@ -205,7 +206,7 @@ def test_an_admin_sees_everybodys_pictures_and_tries_again(opened: Page, stack: 
     opened.get_by_label("Demo user").select_option("admin-user")
 
     picture = row(opened, "of-a-user.jpg")
-    expect(picture).to_contain_text("Every worker died. That is not the picture's fault.")
+    expect(picture).to_contain_text("Every worker died.")
     with opened.expect_request(lambda request: request.method == "PUT") as asked:
         picture.get_by_role("button", name="Try again").click()
     assert asked.value.url.endswith(f"{image_id}/renditions/default")

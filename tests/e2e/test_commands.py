@@ -126,7 +126,7 @@ def test_token_and_push_work_on_an_embedded_service(embedded: Stack, tmp_path: P
     assert (tmp_path / "processed/cat.jpg").exists()
     assert (nobody.returncode, not_ours.returncode) == (1, 1)
     assert "does not answer" in nobody.stderr
-    assert not_ours.stderr.endswith("is not an image processor.\n")
+    assert not_ours.stderr.endswith("is not an image processor. Check the address and its port.\n")
 
 
 def test_push_replaces_no_picture(embedded: Stack, tmp_path: Path) -> None:

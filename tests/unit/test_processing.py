@@ -89,7 +89,7 @@ def test_one_text_for_one_meaning(text: str, canonical: str) -> None:
         ("resize:8x", "resize:8x: takes a width"),
         ("resize:8:8", "resize:8:8: '8' does not go with one side"),
         ("resize:8:fill", "resize:8:fill: 'fill' does not go with one side"),
-        ("resize:8x8:down:fill", "after the box may come fit, fill or stretch, and then down"),
+        ("resize:8x8:down:fill", "after the box may come fit, fill or stretch, a position for fill, and then down"),
         ("resize:8x8:fill:fit", "after fill may come center"),
         ("resize:8x8:cover", "after the box may come"),
         ("resize:8x8:fit:top", "after the box may come"),

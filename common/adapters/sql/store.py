@@ -289,7 +289,9 @@ def _joint_status_is(status: ImageStatus) -> ColumnElement[bool]:
 
 
 def _too_many(most: int) -> TooManyRenditions:
-    return TooManyRenditions(f"An image may have {most} renditions, and this one has them already.")
+    return TooManyRenditions(
+        f"An image may have {most} renditions, and this one has them already. Use one of them, or upload the picture again."
+    )
 
 
 def _expected_bytes(image: Image) -> int:

@@ -26,7 +26,7 @@ class SqlWebhooks(Database):
             if self._is_postgres:  # SQLite has one writer at a time
                 await connection.execute(select(func.pg_advisory_xact_lock(_LOCK, func.hashtext(webhook.owner))))
             if (await connection.scalar(select(func.count()).where(_W.owner == webhook.owner)) or 0) >= most:
-                raise TooManyWebhooks(f"There may be {most} webhooks, and there are. Delete one that you no longer need.")
+                raise TooManyWebhooks(f"You have {most} webhooks, which is the limit. Delete one that you no longer need.")
             columns = {name: getattr(webhook, name) for name in ("id", "owner", "url", "secret", "created_at", "enabled")}
             await connection.execute(insert(WEBHOOKS).values(columns | {"types": json.dumps(webhook.types)}))
 
