@@ -5,6 +5,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -14,6 +15,7 @@ import httpx
 from tests.support.polling import wait_until
 
 PROGRAM = str(Path(sys.executable).parent / "image-processor")
+TOKEN_SECONDS = 30
 
 
 def free_port() -> int:
@@ -74,6 +76,7 @@ class Stack:
         self.environment = environment | {"LOG_FORMAT": "json", "LOG_LEVEL": "info", "WEBHOOK_HOSTS": "localhost"}
         self.gateway: Process | None = None
         self.workers: list[Process] = []
+        self._tokens: dict[tuple[str, float], str] = {}
         # With a limit on idle connections, httpx may close one that it has just given to another thread.
         self.http = httpx.Client(base_url=self.url, timeout=60, limits=httpx.Limits(max_connections=100))
 
@@ -130,12 +133,16 @@ class Stack:
 
     def token(self, user: str = "user") -> str:
         form = {"grant_type": "password", "client_id": "api-gateway-client", "username": user, "password": "password"}
-        answer = httpx.post(f"{self.issuer}/protocol/openid-connect/token", data=form, timeout=30)
+        answer = self.http.post(f"{self.issuer}/protocol/openid-connect/token", data=form, timeout=30)
         assert answer.status_code == 200, answer.text
         return str(answer.json()["access_token"])
 
     def as_user(self, user: str = "user") -> dict[str, str]:
-        return {"Authorization": f"Bearer {self.token(user)}"}
+        """With a token that is at most TOKEN_SECONDS old. Keycloak takes longer to check a password than most tests take."""
+        key = user, time.monotonic() // TOKEN_SECONDS
+        if key not in self._tokens:
+            self._tokens[key] = self.token(user)
+        return {"Authorization": f"Bearer {self._tokens[key]}"}
 
     def upload(
         self, headers: dict[str, str], content: bytes, name: str = "cat.jpg", field: str = "image", **form: str
