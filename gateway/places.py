@@ -69,18 +69,26 @@ class AlternateTurns:
                 refused.set_exception(Unavailable("gateway", "too many wait for a turn"))
             turn = self._waiting[key] = asyncio.get_running_loop().create_future()
             try:
-                await turn
+                # Shielded, because it may get its turn after the task was cancelled, and before the task notices.
+                await asyncio.shield(turn)
+            except asyncio.CancelledError:
+                if turn.done() and not turn.exception():
+                    self._pass_on()
+                raise
             finally:
                 self._waiting.pop(key, None)
         try:
             yield
         finally:
-            if self._waiting:
-                following = next(reversed(self._waiting) if self._latest_is_next else iter(self._waiting))
-                self._latest_is_next = not self._latest_is_next
-                self._waiting.pop(following).set_result(None)
-            else:
-                self._free += 1
+            self._pass_on()
+
+    def _pass_on(self) -> None:
+        if self._waiting:
+            following = next(reversed(self._waiting) if self._latest_is_next else iter(self._waiting))
+            self._latest_is_next = not self._latest_is_next
+            self._waiting.pop(following).set_result(None)
+        else:
+            self._free += 1
 
     def want_again(self, key: Hashable) -> None:
         """Makes it the latest one, if it waits."""

@@ -306,3 +306,23 @@ def test_callers_cannot_keep_all_connections_busy() -> None:
     settings = Settings()
     busy = settings.max_concurrent_uploads + settings.max_concurrent_waits + MAX_DOWNLOADS + MAX_LISTS + MAX_STREAMS
     assert busy < OPEN_FILES // 3
+
+
+@pytest.mark.parametrize("is_its_turn", [False, True])
+async def test_no_turn_is_lost_with_a_task_that_is_cancelled(is_its_turn: bool) -> None:
+    """Starlette cancels the sending of a static file when its client hangs up."""
+    turns = AlternateTurns(1, most=4)
+
+    async def take() -> None:
+        async with turns.turn(object()):
+            pass
+
+    async with turns.turn("now"):
+        leaving = asyncio.create_task(take())
+        await asyncio.sleep(0)
+        if not is_its_turn:
+            leaving.cancel()
+    leaving.cancel()
+    await asyncio.wait([leaving])
+
+    await asyncio.wait_for(take(), 1)
