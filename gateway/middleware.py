@@ -6,7 +6,7 @@ This is plain ASGI, so that bodies are streamed. Logs and metrics never contain 
 import asyncio
 import re
 import time
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
@@ -158,9 +158,12 @@ class Strangers:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def send_in_turn(message: Message) -> None:
             if message["type"] == "http.response.start" and "caller" not in scope["state"]:
-                with suppress(Unavailable):
+                try:
                     async with self._turns.turn(object()):
                         await asyncio.sleep(0)
+                except Unavailable:
+                    # Otherwise the client could ask again at once, and push the next one out of the queue.
+                    MutableHeaders(scope=message)["Connection"] = "close"
             await send(message)
 
         await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)

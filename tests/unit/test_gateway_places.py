@@ -326,3 +326,13 @@ async def test_no_turn_is_lost_with_a_task_that_is_cancelled(is_its_turn: bool) 
     await asyncio.wait([leaving])
 
     await asyncio.wait_for(take(), 1)
+
+
+async def test_clients_who_are_answered_out_of_turn_lose_their_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("gateway.middleware.MOST_STRANGERS", 5)
+
+    async with running() as world:
+        answers = await asyncio.gather(*(world.http.get("/health") for _ in range(100)))
+
+    assert {answer.status_code for answer in answers} == {200}
+    assert sum(answer.headers.get("Connection") != "close" for answer in answers) == 5 + STRANGERS_AT_ONCE
