@@ -33,9 +33,11 @@ MAX_UNREAD = 1000
 SHORT_CHUNK_BYTES = 64
 MAX_SHORT_CHUNKS = 4096
 MAX_REQUESTS_AHEAD = 10
-# A connection pauses for this time for every so many chunks in one read, and after each read of a body that was refused.
+# A connection pauses for this time for every so many chunks in one read, and after each read of a body that nobody needs.
 PAUSE_SECONDS = 0.001
 CHUNKS_PER_PAUSE = 200
+# The same for bytes that aren't part of a body. A chunk's extensions count towards no other limit.
+OTHER_BYTES_PER_PAUSE = 32 * 1024
 
 
 class _Flow(FlowControl):
@@ -75,6 +77,7 @@ class LimitedProtocol(HttpToolsProtocol):
         self._unparsed_bytes = 0
         self._short_chunks = 0
         self._chunks_in_read = 0
+        self._other_bytes_in_read = 0
         self._unread_timer: asyncio.TimerHandle | None = None
         self.idle_since = self.loop.time()
 
@@ -153,11 +156,12 @@ class LimitedProtocol(HttpToolsProtocol):
     def data_received(self, data: bytes) -> None:
         self._unparsed_bytes += len(data)
         self._chunks_in_read = 0
+        self._other_bytes_in_read = len(data)
         super().data_received(data)
         if self._unparsed_bytes > MAX_HEAD_BYTES:
             self._refuse(HEADERS_TOO_LARGE, f"The head of a request may have {MAX_HEAD_BYTES} bytes.")
-        is_refused = self._chunks_in_read > 0 and self.is_idle
-        pauses = self._chunks_in_read // CHUNKS_PER_PAUSE + is_refused
+        is_dropped = self._chunks_in_read > 0 and (self.is_idle or self.cycle.scope["method"] in ("GET", "HEAD"))
+        pauses = self._chunks_in_read // CHUNKS_PER_PAUSE + self._other_bytes_in_read // OTHER_BYTES_PER_PAUSE + is_dropped
         if pauses and not self.transport.is_closing():
             self.flow.pause_for(pauses * PAUSE_SECONDS, self.caller)
 
@@ -187,6 +191,7 @@ class LimitedProtocol(HttpToolsProtocol):
     def on_body(self, body: bytes) -> None:
         self._unparsed_bytes = 0
         self._chunks_in_read += 1
+        self._other_bytes_in_read -= len(body)
         self._short_chunks += len(body) < SHORT_CHUNK_BYTES
         if self._short_chunks > MAX_SHORT_CHUNKS:
             self._stop(f"The body comes in pieces of less than {SHORT_CHUNK_BYTES} bytes; send larger ones.")

@@ -373,3 +373,23 @@ async def _is_cut_off(http: Client) -> bool:
         return await http.is_closed()
     except ConnectionError:
         return True
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "chunk"),
+    [("GET", "/api/v1/events", b"2000\r\n" + bytes(0x2000)), ("POST", "/upload", b"40" + b";a=b" * 2000 + b"\r\n" + bytes(64))],
+    ids=["body of a GET", "chunk extensions"],
+)
+async def test_bytes_that_nobody_needs_are_read_with_pauses(
+    server: Server, method: str, path: str, chunk: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(protocol, "PAUSE_SECONDS", 60)
+    async with client(server) as http:
+        http.head(method, path, FORM, TOKEN, "Transfer-Encoding: chunked", "Expect: 100-continue")
+        assert (await http.answer())[0] in (100, 200)
+
+        http.writer.write((chunk + b"\r\n") * 2000)
+
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(http.writer.drain(), 0.5)
+        http.writer.transport.abort()
