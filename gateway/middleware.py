@@ -185,6 +185,8 @@ class Guard:
         if refusal is not None:
             await problem_of(scope, refusal)(scope, receive, send)
             return
+        # Nothing uses cookies, but FastAPI would parse them, which can take milliseconds.
+        scope["headers"] = [header for header in scope["headers"] if header[0] != b"cookie"]
         has_begun = False
 
         async def watched_send(message: Message) -> None:

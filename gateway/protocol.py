@@ -22,6 +22,9 @@ from gateway.problems import BAD_REQUEST, HEADERS_TOO_LARGE, Kind, problem
 # a request may exceed them for a moment. Each header takes some 140 bytes of memory, however short it is.
 MAX_HEAD_BYTES = 64 * 1024
 MAX_HEADERS = 250
+# In an address. Both are decoded before the token is checked, and thousands of them take milliseconds.
+MAX_ESCAPES = 1500
+MAX_PARAMETERS = 100
 HEAD_SECONDS = 15.0
 # A client has to read about 128 KiB of its answer in this time. Half of that is in the system's buffer (common/serving.py).
 UNREAD_SECONDS = 30.0
@@ -182,6 +185,8 @@ class LimitedProtocol(HttpToolsProtocol):
             self._stop(f"A request may have {MAX_HEADERS} headers.", HEADERS_TOO_LARGE)
 
     def on_headers_complete(self) -> None:
+        if self.url.count(b"%") > MAX_ESCAPES or self.url.count(b"&") >= MAX_PARAMETERS:
+            self._stop(f"An address may have {MAX_PARAMETERS} parameters and {MAX_ESCAPES} percent signs.", HEADERS_TOO_LARGE)
         self._head_timer.cancel()
         self._unparsed_bytes = 0
         super().on_headers_complete()

@@ -393,3 +393,23 @@ async def test_bytes_that_nobody_needs_are_read_with_pauses(
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(http.writer.drain(), 0.5)
         http.writer.transport.abort()
+
+
+@pytest.mark.parametrize(
+    ("query", "expected"),
+    [("%" * 8000, 431), ("a&" * 4000, 431), ("name=" + "%F0%9F%98%80" * 255, 200)],
+    ids=["escapes", "parameters", "the longest name"],
+)
+async def test_an_address_that_is_slow_to_decode_is_refused(server: Server, query: str, expected: int) -> None:
+    async with client(server) as http:
+        http.head("GET", f"/api/v1/images?{query}", TOKEN)
+
+        assert (await http.answer())[0] == expected
+
+
+async def test_cookies_are_not_parsed(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr("starlette.requests.cookie_parser")
+    async with client(server) as http:
+        http.head("GET", "/health", "Cookie: a=b")
+
+        assert (await http.answer())[0] == 200
