@@ -3,9 +3,11 @@
 Clients may keep an answer for themselves (`private`), and have to ask each time whether it is still current (`no-cache`).
 """
 
+import asyncio
 import time
 from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
+from functools import partial
 from typing import Any
 
 from fastapi import APIRouter, Request, Response
@@ -13,7 +15,7 @@ from pydantic import BaseModel
 
 from common.images import Image, Principal
 from common.ports import Bucket
-from common.resources import Addresses
+from common.resources import Addresses, ImageResource
 from common.usecases.fetch_content import Content, opened
 from gateway.conditions import is_known, part_asked
 from gateway.dependencies import Gateway
@@ -25,6 +27,7 @@ KEPT = {"Cache-Control": "private, no-cache", "Vary": "Authorization"}
 NEGOTIATED = KEPT | {"Vary": "Accept, Authorization"}
 # How long a client may reuse a resource with a presigned link in it.
 LINK_WINDOW_SECONDS = 300
+FEW_RENDITIONS = 4
 
 
 def add_read(router: APIRouter, path: str, endpoint: Callable[..., Any], **documentation: Any) -> None:
@@ -43,6 +46,18 @@ def addresses(gateway: Gateway, row: Image) -> Addresses:
         return Addresses(None, link)
     disposition = content_disposition(row.filename, result.content_type)
     return Addresses(gateway.ports.blobs.link(Bucket.PROCESSED, result.key, result.content_type, disposition), link)
+
+
+async def image_resource(gateway: Gateway, caller: Principal, image: Image) -> ImageResource:
+    """Signing a link can take most of a millisecond. If the image has many renditions, this lets other requests run in between."""
+    if len(image.names) <= FEW_RENDITIONS:
+        return ImageResource.of(image, partial(addresses, gateway))
+    signed = {}
+    async with gateway.reads.of(caller):
+        for row in (image, *image.named().values()):
+            signed[row.id, row.result] = addresses(gateway, row)
+            await asyncio.sleep(0)
+    return ImageResource.of(image, lambda row: signed[row.id, row.result])
 
 
 def resource_response(

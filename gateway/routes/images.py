@@ -1,6 +1,5 @@
 """Routes of one image: its resource, status and bytes, and its deletion."""
 
-from functools import partial
 from typing import Any
 
 from fastapi import APIRouter, Request, Response
@@ -13,7 +12,7 @@ from common.usecases.delete_image import delete_image
 from common.usecases.fetch_content import content_of, find_content, find_original
 from gateway.dependencies import Caller, ImageId, InGateway
 from gateway.negotiation import require_json, wants_picture
-from gateway.reading import KEPT, NEGOTIATED, add_read, addresses, content_response, json_response, resource_response
+from gateway.reading import KEPT, NEGOTIATED, add_read, content_response, image_resource, json_response, resource_response
 from gateway.routing import ImageRoute
 from gateway.schemas import Deleted
 from gateway.waiting import awaited
@@ -62,7 +61,7 @@ async def read_image(caller: Caller, gateway: InGateway, image_id: ImageId, requ
         async with gateway.reads.of(caller):
             content = content_of(image) if image.status.is_final else await find_content(gateway.ports, caller, image_id)
         return await content_response(request, gateway, caller, content, NEGOTIATED | applied)
-    resource = ImageResource.of(image, partial(addresses, gateway))
+    resource = await image_resource(gateway, caller, image)
     return resource_response(request, image, resource, applied, has_link=resource.has_presigned_urls)
 
 

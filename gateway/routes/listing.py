@@ -1,20 +1,19 @@
 """Routes that list the caller's images, and say how much they have stored."""
 
 import asyncio
-from functools import partial
 from typing import Annotated
 
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import StringConstraints
 
 from common.images import ImageStatus
-from common.resources import IMAGES, ImageResource
+from common.resources import IMAGES
 from common.usecases.get_usage import get_usage
 from common.usecases.list_images import list_images
 from gateway.cursors import cursor_of, position_in
 from gateway.dependencies import Caller, InGateway
 from gateway.negotiation import require_json
-from gateway.reading import NEGOTIATED, add_read, addresses, json_response
+from gateway.reading import NEGOTIATED, add_read, image_resource, json_response
 from gateway.schemas import USAGE, ImagePage, UsageResource
 
 Status = Annotated[ImageStatus | None, Query(description="only images with this status")]
@@ -55,7 +54,7 @@ async def list_page(
         page = await list_images(gateway.ports, caller, owner=owner, status=status, name=name, after=after, limit=limit)
     items = []
     for image in page.items:
-        items.append(ImageResource.of(image, partial(addresses, gateway)))
+        items.append(await image_resource(gateway, caller, image))
         # Signing a link can take most of a millisecond. This lets other requests run in between.
         await asyncio.sleep(0)
     return json_response(ImagePage(items=items, next_cursor=cursor_of(page.last, *query) if page.last else None), NOT_KEPT)

@@ -4,7 +4,6 @@ import asyncio
 from contextlib import aclosing
 from dataclasses import replace
 from datetime import UTC, datetime
-from functools import partial
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Header, Request, Response
@@ -25,7 +24,7 @@ from gateway.dependencies import Caller, Gateway, InGateway
 from gateway.filenames import kept_name
 from gateway.inspection import inspect
 from gateway.multipart import IMAGE_FIELDS, REPEATED, Form, receive_form
-from gateway.reading import addresses
+from gateway.reading import image_resource
 from gateway.renditions import PROCESSING, check_name, checked_priority, resolved
 
 KeyHeader = Annotated[
@@ -76,7 +75,7 @@ async def upload(caller: Caller, gateway: InGateway, request: Request, key: KeyH
     UPLOADS.labels(image.content_type).inc()
     UPLOAD_BYTES.inc(image.size_bytes)
     log.info("upload accepted", image_id=str(image.id), content_type=image.content_type, size_bytes=image.size_bytes)
-    resource = ImageResource.of(image, partial(addresses, gateway))
+    resource = await image_resource(gateway, caller, image)
     headers = {"Location": resource.links.self_, "Cache-Control": "no-store"}
     return Response(resource.model_dump_json(by_alias=True), 202, headers, "application/json")
 

@@ -336,3 +336,28 @@ async def test_clients_who_are_answered_out_of_turn_lose_their_connection(monkey
 
     assert {answer.status_code for answer in answers} == {200}
     assert sum(answer.headers.get("Connection") != "close" for answer in answers) == 5 + STRANGERS_AT_ONCE
+
+
+async def test_others_are_answered_while_the_links_of_many_renditions_are_signed(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # given
+    form = {"rendition": [f"r{width}=resize:{width}" for width in range(1, 21)]}
+    sent = await world.http.post("/upload", headers=ALICE, files={"image": ("a.jpg", PICTURE)}, data=form)
+    for row in list(world.images.rows.values()):
+        await world.complete(row.image.id)
+    whole = await world.images.get(row.image.image_id)
+    assert whole is not None
+    await world.cache.put(whole)
+    turns: list[list[object]] = []
+    monkeypatch.setattr(world.blobs, "link", lambda *link: turns[-1].append(link))
+
+    # when
+    reading = asyncio.gather(*(world.get(sent.headers["Location"]) for _ in range(20)))
+    while not reading.done():
+        turns.append([])
+        await asyncio.sleep(0)
+
+    # then
+    assert {answer.status_code for answer in await reading} == {200}
+    assert 0 < max(map(len, turns)) <= READS_AT_ONCE
