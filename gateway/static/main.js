@@ -25,10 +25,13 @@ function watchLogin() {
   login.addEventListener("needed", () => {
     find(name ? "session-over" : "welcome").hidden = false
   })
-  login.addEventListener("done", () => {
+  login.addEventListener("done", (event) => {
     find("session-over").hidden = find("welcome").hidden = true
-    // Nobody else may see what is on the page.
-    if (name && name !== user().name) location.reload()
+    if (!name || name === user().name) return
+    // Nobody else may get these pictures.
+    event.stopImmediatePropagation()
+    onbeforeunload = null
+    location.reload()
   })
 }
 
@@ -59,7 +62,7 @@ function takeFiles() {
     event.preventDefault()
     add(event.dataTransfer.files)
   })
-  addEventListener("beforeunload", (event) => isSending() && event.preventDefault())
+  onbeforeunload = () => isSending() || null
 }
 
 // The sample is drawn here, because a photo would be larger than the rest of the page.

@@ -19,7 +19,7 @@ let renewing = null
 
 // Returns a valid access token. `refused`: the service didn't accept the one before.
 export async function token(refused = false) {
-  if (tokens && !refused && Date.now() < tokens.until) return tokens.access
+  if (tokens && !refused && !renewing && Date.now() < tokens.until) return tokens.access
   renewing ??= renew().finally(() => (renewing = null))
   return renewing
 }

@@ -81,3 +81,30 @@ def test_a_session_from_the_login_to_its_end(page: Page, services_stack: Stack, 
     page.get_by_role("button", name="Log out").click()
     page.get_by_role("button", name="Log in").click()
     expect(page.get_by_label("Username")).to_be_visible()
+
+
+def test_a_picture_that_waits_for_a_login_does_not_go_to_another_user(
+    page: Page, services_stack: Stack, realm: KeycloakRealm
+) -> None:
+    page.goto(services_stack.url)
+    page.get_by_role("button", name="Log in").click()
+    log_in(page)
+    send(page, file("first.jpg"))
+    expect(row(page, "first.jpg")).to_contain_text("3 pictures", timeout=60_000)
+    [user] = realm.admin("GET", "/users?username=user&exact=true")
+    realm.admin("POST", f"/users/{user['id']}/logout")
+    refuse_once(page, UPLOADS)
+    send(page, file("private.jpg"))
+    # If the browser asks whether to leave the page, the other user stays.
+    page.on("dialog", lambda dialog: dialog.dismiss())
+    with page.expect_event("dialog"):
+        page.evaluate("location.reload()")
+
+    with page.expect_popup() as window:
+        page.get_by_role("button", name="Log in and go on").click()
+    log_in(window.value, "other")
+
+    expect(page.locator("#user")).to_contain_text("other")
+    send(page, file("own.jpg"))
+    expect(row(page, "own.jpg")).to_contain_text("3 pictures")
+    expect(row(page, "private.jpg")).to_have_count(0)
