@@ -514,3 +514,15 @@ async def test_other_origins_may_show_a_link_whatever_the_api_allows() -> None:
                 answer = await world.http.get(path, headers={"Origin": origin})
                 assert answer.headers["Access-Control-Allow-Origin"] == "*"
                 assert "Vary" not in answer.headers
+
+
+async def test_only_so_many_bytes_of_pictures_are_kept(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(links, "KEPT_BYTES", links.OVERHEAD_BYTES + len(SMALL))
+    image_id = await world.completed()
+    for steps in ("flip", "mirror"):
+        await made(world, image_id, steps)
+
+    world.blobs.objects.clear()
+
+    assert (await world.http.get(signed(image_id, "mirror"))).content == SMALL
+    assert (await world.http.get(signed(image_id, "flip"))).is_error
