@@ -65,8 +65,10 @@ class Dependencies:
                 # A check may run on after its limit, because a thread can't be stopped. Then there is no second one beside it.
                 if name not in self._answers or self._answers[name].done():
                     self._answers[name] = asyncio.create_task(self._answer(name, check, time_limit_seconds))
-        await asyncio.wait(self._answers.values(), timeout=time_limit_seconds)
-        return Readiness({name: task.result() if task.done() else "unavailable" for name, task in self._answers.items()})
+        # A copy, because another request may begin the next checks meanwhile.
+        answers = dict(self._answers)
+        await asyncio.wait(answers.values(), timeout=time_limit_seconds)
+        return Readiness({name: task.result() if task.done() else "unavailable" for name, task in answers.items()})
 
     async def _answer(self, name: str, check: Callable[[], Awaitable[None]], time_limit_seconds: float) -> str:
         """Returns "ok", or what is wrong, and logs it if that has changed."""

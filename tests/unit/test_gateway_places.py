@@ -361,3 +361,13 @@ async def test_others_are_answered_while_the_links_of_many_renditions_are_signed
     # then
     assert {answer.status_code for answer in await reading} == {200}
     assert 0 < max(map(len, turns)) <= READS_AT_ONCE
+
+
+async def test_a_crowd_that_asks_for_readiness_does_not_make_it_fail(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("common.usecases.check_dependencies.FRESH_SECONDS", 0)
+    asking = []
+    for _ in range(20):
+        asking.append(asyncio.create_task(world.http.get("/health/ready")))
+        await asyncio.sleep(0)
+
+    assert {answer.status_code for answer in await asyncio.gather(*asking)} == {200}
