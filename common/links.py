@@ -12,7 +12,7 @@ from functools import lru_cache
 from uuid import UUID
 
 from common.errors import InvalidProcessing
-from common.processing import Processing, parse
+from common.processing import MAX_STEPS, Processing, parse
 
 PREFIX = "/i/"
 EXPIRES = "expires"
@@ -61,6 +61,9 @@ def parse_linked(text: str) -> tuple[Processing, bool]:
         raise InvalidProcessing("A link needs at least one step, and none may be empty.")
     if AUTO not in steps:
         return parse(text), False
+    if len(steps) > MAX_STEPS:
+        # The format that is picked becomes a step, and workers have to parse that processing.
+        raise InvalidProcessing(f"The processing may have {MAX_STEPS} steps, including {AUTO}.")
     steps.remove(AUTO)
     processing = parse("|".join(steps)) if steps else Processing()
     if processing.format:

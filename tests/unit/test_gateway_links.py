@@ -178,6 +178,7 @@ async def test_a_link_ends_when_it_says(world: World, monkeypatch: pytest.Monkey
         "enlarge",
         "crop:9000x9000+0+0",
         "resize:40|format:auto|format:png",
+        pytest.param("flip|" * 20 + "format:auto", id="21 steps"),
         "expires:9999999999",
         "flip||mirror",
         "flip|expires:soon",
@@ -481,6 +482,7 @@ async def test_whoever_sees_an_image_can_have_a_link_made(world: World) -> None:
     ("body", "problem"),
     [
         ({"processing": "enlarge"}, "invalid-processing"),
+        ({"processing": "flip|" * 20 + "format:auto"}, "invalid-processing"),
         ({"processing": "crop:9000x9000+0+0"}, "invalid-processing"),
         ({"processing": "flip", "expires_in": 0}, "validation"),
         ({"expires_in": 5}, "validation"),
