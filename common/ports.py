@@ -85,8 +85,11 @@ class ImageStore(Protocol):
     async def claim(self, image_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Image | None:
         """Claims an image for a worker: sets the status to `processing`, and the next fence. The image is due when the lease ends.
 
-        Returns None if the image is gone or final, if its lease still runs, or if it waits for its next attempt. With
-        `queued_within`, also if its message was put in the queue longer ago. Of concurrent calls, at most one succeeds."""
+        Returns None if the image is gone or final, if its lease still runs, or if it waits for its next attempt. Of concurrent
+        calls, at most one succeeds.
+
+        With `queued_within`, a queued image is claimed only if its own message was recorded within that time. Otherwise
+        `claim_next` finds it from now on, because the caller has a message for it."""
 
     async def claim_others(self, image: Image, lease: timedelta) -> list[Image]:
         """Claims the upload's other renditions that wait, for the worker that has claimed `image`. Leaves out those that must be

@@ -231,3 +231,21 @@ async def test_an_image_can_be_left_where_its_message_has_waited_for_long(images
         await age_messages(images)
     claimed = await images.claim(waiting.id, HOUR, timedelta(minutes=1))
     assert (claimed is None) is late
+
+
+@pytest.mark.parametrize("given_back", [False, True])
+async def test_renditions_with_messages_of_their_own_do_not_go_before_other_owners(images: ImageStore, *, given_back: bool) -> None:
+    # given renditions that were each sent, as if they were added one by one
+    rows = (await images.add(several(*(f"resize:{width}" for width in range(1, 11)), owner="alice"), HOUR)).rows
+    of_bob = await backlog(images, bob=1)
+    for row in rows:
+        await images.mark_queued(row.id, 0, HOUR)
+    if given_back:
+        for row in await images.claim_others(rows[-1], HOUR):
+            await images.give_back(row.id, row.fence)
+    # when
+    worker = Worker(images, messages_of(rows) + of_bob)
+    await worker.work()
+    # then
+    assert "bob" in worker.served[:3]
+    assert len(worker.served) == 11

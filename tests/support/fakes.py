@@ -182,10 +182,14 @@ class FakeImageStore:
         row = self._seen(image_id)
         if row is None or row.image.status.is_final:
             return None
-        is_recent = row.queued_at is not None and (queued_within is None or self._clock() - row.queued_at < queued_within)
-        if is_recent or row.image.status is ImageStatus.UPLOADED or self._is_due(row):
-            return self._claim(row, lease)
-        return None
+        if not (row.queued_at or row.image.status is ImageStatus.UPLOADED or self._is_due(row)):
+            return None
+        if queued_within is not None and row.image.status is ImageStatus.QUEUED:
+            now = self._clock()
+            if row.queued_at is None or not now - queued_within < row.queued_at <= now:
+                row.queued_at = min(row.queued_at or now, now)
+                return None
+        return self._claim(row, lease)
 
     async def claim_others(self, image: Image, lease: timedelta) -> list[Image]:
         return [self._claim(row, lease) for row in self._others_waiting(image)]

@@ -39,8 +39,6 @@ _C = IMAGES.c
 # Parameters of statements that are made once.
 _ID, _FENCE = bindparam("of_image", type_=_C.id.type), bindparam("of_fence", type_=_C.fence.type)
 _UPLOAD = bindparam("of_upload", type_=_C.id.type)
-# Longer than any message waits.
-_FOR_EVER = timedelta(days=36_500)
 
 
 class SqlClaims(Database):
@@ -52,8 +50,13 @@ class SqlClaims(Database):
         return queued
 
     async def claim(self, image_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Image | None:
-        queued_after = self.due_in(-(_FOR_EVER if queued_within is None else queued_within))
-        return await self.image(self._claiming, {"of_image": image_id, "due_in": self.due_in(lease), "queued_after": queued_after})
+        claim = {"of_image": image_id, "due_in": self.due_in(lease)}
+        if queued_within is None:
+            return await self.image(self._claiming, claim)
+        claimed = await self.image(self._claiming_recent, claim | {"queued_after": self.due_in(-queued_within)})
+        if claimed is None:
+            await self.image(self._marking_waiting, {"of_image": image_id})
+        return claimed
 
     async def claim_others(self, image: Image, lease: timedelta) -> list[Image]:
         place = {"of_image": image.id, "of_upload": image.image_id}
@@ -166,9 +169,22 @@ class SqlClaims(Database):
 
     @cached_property
     def _claiming(self) -> PreparedStatement:
-        may_be_claimed = or_(
-            _C.status == ImageStatus.UPLOADED, _C.queued_at > self.due("queued_after"), _C.due_at <= self.current_time()
-        )
+        return self._claiming_if(_C.queued_at.is_not(None), _C.due_at <= self.current_time())
+
+    @cached_property
+    def _claiming_recent(self) -> PreparedStatement:
+        is_recent = (_C.queued_at > self.due("queued_after")) & (_C.queued_at <= self.current_time())
+        return self._claiming_if(is_recent, (_C.status == ImageStatus.PROCESSING) & (_C.due_at <= self.current_time()))
+
+    @cached_property
+    def _marking_waiting(self) -> PreparedStatement:
+        now = self.current_time()
+        is_left_out = or_(_C.queued_at > now, _C.queued_at.is_(None) & (_C.due_at <= now))
+        queued = update(IMAGES).where(_C.id == _ID, ~_C.deleted, _C.status == ImageStatus.QUEUED, is_left_out)
+        return self.prepared(queued.values(queued_at=now))
+
+    def _claiming_if(self, *reasons: ColumnElement[bool]) -> PreparedStatement:
+        may_be_claimed = or_(_C.status == ImageStatus.UPLOADED, *reasons)
         claimed = update(IMAGES).where(_C.id == _ID, ~_C.deleted, ~_is_final(), may_be_claimed).values(self._claimed())
         return self.prepared(claimed.returning(IMAGES))
 
