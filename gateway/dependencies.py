@@ -29,6 +29,8 @@ ADMITTED_AT_ONCE = 4
 READS_AT_ONCE = 4
 # The same for the chunks of downloads.
 CHUNKS_AT_ONCE = 4
+# The same for the threads that parse and write uploads.
+FORMS_AT_ONCE = 2
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 
 
@@ -50,6 +52,7 @@ class Gateway:
         self.reads = Turns(READS_AT_ONCE)
         self.renditions = rendition_policy(settings)
         self.chunks = Turns(CHUNKS_AT_ONCE)
+        self.forms = Turns(FORMS_AT_ONCE)
         self.links = LinkedPictures(self)
         self.streams = Places(MAX_STREAMS, "event streams")
         self.events = EventFeed(ports, self.read_events, timedelta(days=settings.event_days), self.stopping)

@@ -8,7 +8,7 @@ import hashlib
 import tempfile
 from collections import defaultdict
 from collections.abc import AsyncIterable, AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
@@ -53,12 +53,16 @@ class Form:
 
 @asynccontextmanager
 async def receive_form(
-    body: AsyncIterable[bytes], content_type: str, content_length: int | None, max_image_bytes: int
+    body: AsyncIterable[bytes],
+    content_type: str,
+    content_length: int | None,
+    max_image_bytes: int,
+    turn: asyncio.Semaphore | None = None,
 ) -> AsyncIterator[Form]:
     """Reads the form. The picture is in a temporary file, which is removed on exit.
 
-    `content_type` and `content_length`: the request's headers. Raises UnsupportedMedia, TooLarge, BadMultipart, BadRequest and
-    InvalidParameter, and Unavailable if the disk is full."""
+    `content_type` and `content_length`: the request's headers. `turn` is held while a thread works on the form.
+    Raises UnsupportedMedia, TooLarge, BadMultipart, BadRequest and InvalidParameter, and Unavailable if the disk is full."""
     boundary = _boundary(content_type)
     limit = max_image_bytes + FORM_ALLOWANCE_BYTES
     if content_length is not None and content_length > limit:
@@ -74,9 +78,12 @@ async def receive_form(
                 raise _too_large(max_image_bytes)
             batch += chunk
             if len(batch) >= BATCH_BYTES:
-                await asyncio.to_thread(reader.feed, batch)
+                async with turn or nullcontext():
+                    await asyncio.to_thread(reader.feed, batch)
                 batch = bytearray()
-        yield await asyncio.to_thread(reader.finish, batch)
+        async with turn or nullcontext():
+            form = await asyncio.to_thread(reader.finish, batch)
+        yield form
     finally:
         # Closing fails if the disk was full, but it removes the file all the same.
         with suppress(OSError):

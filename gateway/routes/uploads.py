@@ -69,6 +69,7 @@ async def upload(caller: Caller, gateway: InGateway, request: Request, key: KeyH
             request.headers.get("Content-Type", ""),
             int(declared) if declared.isdecimal() else None,
             gateway.settings.max_upload_bytes,
+            gateway.forms.of(caller),
         ) as form,
     ):
         image = await _submit(gateway, caller, form, key, request.state.request_id)

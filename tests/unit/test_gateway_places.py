@@ -23,6 +23,7 @@ from gateway.dependencies import ADMITTED_AT_ONCE, CHUNKS_AT_ONCE, READS_AT_ONCE
 from gateway.events import MAX_STREAMS
 from gateway.inspection import inspect
 from gateway.middleware import STRANGERS_AT_ONCE
+from gateway.multipart import BATCH_BYTES, _FormReader
 from gateway.places import MAX_DOWNLOADS, MAX_LISTS, AlternateTurns
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running, slug
 from tests.support.polling import eventually
@@ -371,3 +372,34 @@ async def test_a_crowd_that_asks_for_readiness_does_not_make_it_fail(world: Worl
         await asyncio.sleep(0)
 
     assert {answer.status_code for answer in await asyncio.gather(*asking)} == {200}
+
+
+@pytest.mark.parametrize("more_bytes", [0, BATCH_BYTES])
+async def test_forms_of_one_caller_leave_threads_to_others(monkeypatch: pytest.MonkeyPatch, more_bytes: int) -> None:
+    # given a disk on which alice's files take as long as the test likes
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(4))
+    going_on, feed = threading.Event(), _FormReader.feed
+
+    def slow_feed(reader: _FormReader, body: bytearray) -> None:
+        if b"alice.jpg" in body:
+            going_on.wait(20)
+        feed(reader, body)
+
+    monkeypatch.setattr(_FormReader, "feed", slow_feed)
+    async with running() as world:
+
+        async def all_have_begun() -> bool:
+            return bool(world.app.state.gateway.uploads._held.total() == 8)
+
+        files = {"image": ("alice.jpg", PICTURE + bytes(more_bytes))}
+        of_alice = asyncio.gather(*(world.http.post("/upload", headers=ALICE, files=files) for _ in range(8)))
+        await eventually(all_have_begun, "alice's uploads to begin", 10)
+
+        # when
+        of_bob = asyncio.create_task(world.http.post("/upload", headers=BOB, files={"image": ("a.jpg", PICTURE)}))
+        answered, _ = await asyncio.wait([of_bob], timeout=5)
+        going_on.set()
+        await asyncio.gather(of_alice, of_bob)
+
+    # then
+    assert [task.result().status_code for task in answered] == [202]
