@@ -41,12 +41,13 @@ HOUR = timedelta(hours=1)
 # One image a second of 200 owners: of 1,000, one failed and one waits. Ten, of the first 500, are due, however many there are.
 _INSERT = """
 INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, priority, fence,
-                    attempts, outages, version, result_key, failure_code, created_at, updated_at, due_at, request_id)
+                    attempts, outages, version, result_key, failure_code, created_at, updated_at, due_at, request_id, queued_at)
 SELECT (lpad(to_hex(1700000000000 + n * 1000), 12, '0') || '7000' || '8' || substr(md5(n::text), 1, 15))::uuid,
        'owner-' || n % 200, status, 'cat.jpg', 'image/jpeg', 1, repeat('0', 64), 1, 1, '', 'normal', 1, 1, 0, 1,
        CASE WHEN status = 'completed' THEN 'a/1' END, CASE WHEN status = 'failed' THEN 'corrupt-image' END,
        to_timestamp(1700000000 + n), to_timestamp(1700000000 + n),
-       CASE WHEN status = 'queued' THEN now() + CASE WHEN n % 50 = 9 THEN - interval '1 s' ELSE interval '1 h' END END, ''
+       CASE WHEN status = 'queued' THEN now() + CASE WHEN n % 50 = 9 THEN - interval '1 s' ELSE interval '1 h' END END, '',
+       CASE WHEN status = 'queued' THEN now() END
 FROM (SELECT n, CASE WHEN n % 1000 = 3 THEN 'failed' WHEN n % 1000 = 7 OR n <= 500 AND n % 50 = 9 THEN 'queued'
                 ELSE 'completed' END AS status
       FROM generate_series($1::bigint, $2::bigint) AS n) AS numbered
@@ -105,7 +106,8 @@ async def _statements(url: str, there: int, count: int, calls: int) -> list[dict
 
 async def _seconds(call: Call, store: SqlImageStore, one: UUID) -> float:
     began = time.perf_counter()
-    await call(store, one)
+    if await call(store, one) is None:
+        raise RuntimeError(f"the statement found nothing to do for {one}, so its time says nothing")
     return time.perf_counter() - began
 
 
