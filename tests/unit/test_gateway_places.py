@@ -377,7 +377,7 @@ async def test_a_crowd_that_asks_for_readiness_does_not_make_it_fail(world: Worl
 @pytest.mark.parametrize("more_bytes", [0, BATCH_BYTES])
 async def test_forms_of_one_caller_leave_threads_to_others(monkeypatch: pytest.MonkeyPatch, more_bytes: int) -> None:
     # given a disk on which alice's files take as long as the test likes
-    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(4))
+    monkeypatch.setattr(asyncio.get_running_loop(), "_default_executor", ThreadPoolExecutor(4))
     going_on, feed = threading.Event(), _FormReader.feed
 
     def slow_feed(reader: _FormReader, body: bytearray) -> None:
