@@ -8,6 +8,7 @@ import pytest
 
 from common.settings import SECRETS, Settings, load
 from gateway.waiting import LONGEST_WAIT_SECONDS
+from tests.support.compose_secrets import SCRIPT
 from tests.support.manifests import (
     ALL,
     OURS,
@@ -88,7 +89,10 @@ def test_every_variable_of_a_compose_file_is_one_that_its_program_reads() -> Non
         variables = service.get("environment", {})
         assert isinstance(variables, dict), f"{name}: as NAME: VALUE, like the others"
         looked_at += len(variables)
-        assert not unknown(service["image"], set(variables)), name
+        if name == "secrets":  # runs our script in place of its image's program
+            assert set(variables) <= set(re.findall(r"\$\{(\w+)", SCRIPT))
+        else:
+            assert not unknown(service["image"], set(variables)), name
     assert looked_at > 50
 
 
