@@ -23,6 +23,8 @@ OF_PROGRAMS = {
     "worker started",
     "worker stopped",
     "dependency changed",
+    # RabbitMQ sometimes closes a connection that uses a queue while another one is still creating it.
+    "queue lost, connecting again",
     "nothing swept: the database does not know many of the objects",
 }
 

@@ -40,11 +40,16 @@ def test_a_receiver_is_told_what_becomes_of_an_image(stack: Stack) -> None:
         hook = stack.http.post("/api/v1/webhooks", headers=user, json={"url": url}).raise_for_status().json()
         path = f"/api/v1/webhooks/{hook['id']}"
         stack.http.post(f"{path}/test", headers=user).raise_for_status()
+        # The webhook is also told of the user's other images, such as those that earlier tests have left waiting.
+        stack.final(user, stack.upload(user, photo_jpeg(64, 48)).json()["id"])
         image = stack.final(user, stack.upload(user, photo_jpeg(64, 48)).json()["id"])
         stack.http.delete(f"/api/v1/images/{image['id']}", headers=user).raise_for_status()
-        wait_until(lambda: len(received) == 3, "all events", 20)
+
+        def told() -> list[str]:
+            events = [message.verified(hook["secret"]) for message in received]
+            return sorted(event["type"] for event in events if event["type"] == "test" or event["data"].get("id") == image["id"])
+
+        wait_until(lambda: len(told()) >= 3, "all events", 20)
         stack.http.delete(path, headers=user).raise_for_status()
 
-    events = {event["type"]: event["data"] for event in (message.verified(hook["secret"]) for message in received)}
-    assert set(events) == {"test", "image.completed", "image.deleted"}
-    assert events["image.completed"]["id"] == events["image.deleted"]["id"] == image["id"]
+    assert told() == ["image.completed", "image.deleted", "test"]
