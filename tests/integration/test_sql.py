@@ -16,7 +16,7 @@ from sqlalchemy import exc
 from common.adapters.sql.migrate import upgrade
 from common.errors import Unavailable, WrongConfiguration
 from common.settings import Settings
-from tests.support.builders import image
+from tests.support.builders import image, several
 from tests.support.databases import OTHERS, execute, opened, poll, postgres_database, transaction
 from tests.support.sockets import Server, free_port, silence
 
@@ -234,3 +234,21 @@ async def test_sqlite_in_a_place_that_cannot_be_is_unavailable(tmp_path: Path) -
         async with opened(f"sqlite:///{path}") as store:
             with pytest.raises(Unavailable):
                 await store.get(image().id)
+
+
+async def test_a_deletion_locks_renditions_in_the_same_order_as_workers(database: str) -> None:
+    # given renditions whose order in the table and in its index is not that of their ids
+    upload, first, second = several("resize:3", "resize:2", "resize:1").rows
+    async with opened(database) as store:
+        await store.add(upload, HOUR)
+        for rendition in (second, first):
+            await store.add_rendition(rendition, None, HOUR, 10)
+        async with transaction(database) as worker:
+            await worker.execute("SELECT 1 FROM images WHERE id = $1 FOR UPDATE", first.id)
+            # when
+            deleting = asyncio.create_task(store.mark_deleted(upload.id, None, HOUR))
+            await poll(database, f"SELECT count(*) {OTHERS} AND wait_event_type = 'Lock'", 1)
+            # then the worker can go on
+            locked = await worker.fetchval("SELECT id FROM images WHERE id = $1 FOR UPDATE SKIP LOCKED", second.id)
+        assert await deleting is not None
+    assert locked == second.id

@@ -234,6 +234,8 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
             await connection.execute(delete(KEYS).where(KEYS.c.image_id == image_id))
             if not row["has_more"]:
                 return to_image(row)
+            # In the same order as workers lock them, so that neither waits for the other for ever.
+            await connection.execute(select(_C.id).where(_C.upload_id == image_id).order_by(_C.id).with_for_update())
             further = (await connection.execute(marking.where(_C.upload_id == image_id))).mappings().all()
         return to_image(row).as_whole([to_image(each) for each in further])
 
