@@ -35,6 +35,8 @@ CLAIMED_SECONDS = 0.01
 SLOW_SECONDS = 1.0
 # What a rendition counts beside its rendering, because it also has to be claimed, fetched and stored.
 OTHER_SECONDS = 0.02
+# Large files count more. This goes by their size and not by the clock, so that an outage of the store counts against nobody.
+MOVED_BYTES_PER_SECOND = 100e6
 # How many owners are remembered whose images don't wait.
 MOST_OWNERS = 10_000
 
@@ -135,9 +137,11 @@ class FairClaims:
         if len(self._seconds) > MOST_OWNERS + len(self._waiting):
             self._seconds = {each: self._seconds[each] for each in self._waiting}
 
-    def count_others(self, image: Image, count: int) -> None:
-        """Counts the other renditions that were claimed together with this one. They take time even if they are given back."""
-        self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + count * OTHER_SECONDS
+    def count(self, image: Image, *, renditions: int = 0, moved_bytes: int = 0) -> None:
+        """Counts work for the image's owner that isn't rendering: further `renditions` that were claimed, even if they are given
+        back, and bytes that are fetched or stored."""
+        seconds = renditions * OTHER_SECONDS + moved_bytes / MOVED_BYTES_PER_SECOND
+        self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + seconds
 
     @asynccontextmanager
     async def rendering(self, image: Image) -> AsyncIterator[None]:

@@ -10,7 +10,7 @@ import hashlib
 import tempfile
 from collections import deque
 from collections.abc import AsyncIterator, Collection, Iterator
-from contextlib import ExitStack, asynccontextmanager, contextmanager
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import asdict, dataclass
 from datetime import timedelta
 from pathlib import Path
@@ -18,7 +18,7 @@ from typing import Self
 from uuid import UUID
 
 from common import processing
-from common.errors import DISK_FULL, BlobNotFound, Full, PictureRefused, RenderInterrupted, Unavailable
+from common.errors import DISK_FULL, BlobNotFound, Full, InvalidProcessing, PictureRefused, RenderInterrupted, Unavailable
 from common.images import AskedBy, Failure, FailureCode, Image, Priority, Result, RetryPolicy
 from common.messages import Job
 from common.ports import Bucket, Ports, Renderer
@@ -74,8 +74,9 @@ async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, 
     others: deque[Image] = deque()
     with _Folder(ports) as folder:
         are_claimed = await _claim_others(ports, policy, image, others)
-        claims.count_others(image, len(others))
-        folder.unshared = [processing.parse(each.processing) for each in (image, *others)] if others else []
+        claims.count(image, renditions=len(others), moved_bytes=image.size_bytes)
+        with suppress(InvalidProcessing):  # a later version's step: that rendition's own attempt reports it
+            folder.unshared = [processing.parse(each.processing) for each in (image, *others)] if others else []
         leave_at = now() + TOGETHER_SECONDS
         try:
             await _announce_all(ports, [image, *others])
@@ -197,6 +198,7 @@ async def _attempt(ports: Ports, renderer: Renderer, image: Image, claims: FairC
                     wanted, folder.unshared = folder.unshared, []
                     await renderer.share(source, (image.width, image.height), wanted)
                 rendered = await renderer.render(source, target, processing.parse(image.processing))
+        claims.count(image, moved_bytes=rendered.size_bytes)
         with _stage("put"):
             await ports.blobs.put(Bucket.PROCESSED, image.result_key, target, rendered.content_type)
         await asyncio.to_thread(target.unlink)

@@ -29,6 +29,7 @@ from common.usecases.process_image import ProcessPolicy, process_image
 from tests.support import world as worlds
 from tests.support.builders import image, rendition_of
 from tests.support.caches import known
+from tests.support.fakes import FakeRenderer
 from tests.support.spans import recorded
 from tests.support.world import ALICE, BOB, DISPATCH, LEASE, RETRY, STALE
 
@@ -239,6 +240,29 @@ async def test_renditions_that_take_long_are_left_while_others_wait(world: World
     assert alone.status is ImageStatus.COMPLETED
     assert done is not None
     assert [row.status for row in done.rows] == [ImageStatus.COMPLETED, ImageStatus.QUEUED, ImageStatus.QUEUED]
+
+
+async def test_a_rendition_that_this_version_cannot_read_does_not_stop_the_others(world: World) -> None:
+    image = await world.submit(world.upload_of(b"good", further=("resize:1",)))
+    await world.images.add_rendition(rendition_of(image, "step-of-the-future"), "new", STALE, 10)
+
+    done = await world.process(image)
+
+    assert done is not None
+    assert [row.status for row in done.rows] == [ImageStatus.COMPLETED, ImageStatus.COMPLETED, ImageStatus.QUEUED]
+
+
+async def test_moving_large_files_counts_in_their_owners_share(world: World) -> None:
+    claims, job = FairClaims(1, lambda: 0.0), Job(image_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
+    for _ in range(3):
+        await world.submit()
+    of_bob = [await world.submit(principal=BOB) for _ in range(4)]
+
+    # Alice's picture is first.
+    for result_bytes in (10_000_000, 1, 1, 1, 1):
+        await process_image(world.ports, FakeRenderer(content=bytes(result_bytes)), POLICY, job, claims)
+
+    assert {(await get_image(world.ports, BOB, each.id)).status for each in of_bob} == {ImageStatus.COMPLETED}
 
 
 async def test_each_rendition_counts_in_its_owners_share(world: World) -> None:
