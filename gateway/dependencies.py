@@ -5,6 +5,8 @@ The token is checked first, and then the caller's rate, before anything else in 
 
 import asyncio
 import re
+from collections.abc import AsyncIterator
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from datetime import timedelta
 from typing import Annotated
 from uuid import UUID
@@ -13,10 +15,11 @@ from fastapi import Depends, Path, Request
 
 from common.errors import ImageNotFound, Unauthorized, Unavailable
 from common.images import Image, Principal
-from common.ports import Ports
+from common.ports import Blob, Ports
 from common.settings import Settings
 from common.telemetry import RATE_UNKNOWN, log
 from common.usecases.add_rendition import RenditionPolicy
+from common.usecases.fetch_content import Content, opened
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent, read_events
 from gateway.events import MAX_STREAMS, EventFeed
@@ -29,6 +32,8 @@ ADMITTED_AT_ONCE = 4
 READS_AT_ONCE = 4
 # The same for the chunks of downloads.
 CHUNKS_AT_ONCE = 4
+# The same for the object store's threads, while they store or open a file.
+TRANSFERS_AT_ONCE = 16
 # The same for the threads that parse and write uploads.
 FORMS_AT_ONCE = 2
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
@@ -52,6 +57,7 @@ class Gateway:
         self.reads = Turns(READS_AT_ONCE)
         self.renditions = rendition_policy(settings)
         self.chunks = Turns(CHUNKS_AT_ONCE)
+        self._transfers = Turns(TRANSFERS_AT_ONCE)
         self.forms = Turns(FORMS_AT_ONCE)
         self.links = LinkedPictures(self)
         self.streams = Places(MAX_STREAMS, "event streams")
@@ -61,6 +67,18 @@ class Gateway:
         """Returns the image. Raises ImageNotFound, also if the caller may not see it."""
         async with self.reads.of(caller):
             return await get_image(self.ports, caller, image_id)
+
+    def transfer(self, caller: Principal) -> AbstractAsyncContextManager[None]:
+        """Returns the caller's turn to store or open a file. Entering it raises Unavailable if the wait is too long."""
+        return self._transfers.within(self.settings.service_timeout_seconds, caller)
+
+    @asynccontextmanager
+    async def opened(self, caller: Principal, content: Content, part: range | None) -> AsyncIterator[Blob]:
+        """Opens a file for a download. Raises ImageNotFound and Unavailable."""
+        async with AsyncExitStack() as opening:
+            async with self.transfer(caller):
+                blob = await opening.enter_async_context(opened(self.ports, content, part))
+            yield blob
 
     async def read_events(self, caller: Principal, position: UUID) -> list[ToldEvent]:
         """Returns the caller's next events after a position. Raises EventsExpired."""

@@ -149,14 +149,12 @@ class LinkedPictures:
 
         Raises ImageNotFound, and Unavailable if it takes too long."""
         visitors = visitors_of(content.image)
-        async with AsyncExitStack() as turn:
-            try:
-                async with asyncio.timeout(LONGEST_TURN_SECONDS):
-                    await turn.enter_async_context(self._turns.of(visitors))
-            except TimeoutError:
-                raise Unavailable("gateway", "too many are reading pictures of this owner") from None
-            async with self._downloads.taken_by(visitors), opened(self._gateway.ports, content, part) as blob:
-                yield blob
+        async with (
+            self._turns.within(LONGEST_TURN_SECONDS, visitors),
+            self._downloads.taken_by(visitors),
+            self._gateway.opened(visitors, content, part) as blob,
+        ):
+            yield blob
 
     def _look(self, key: Key) -> asyncio.Task[Picture]:
         self._reading.want_again(key)

@@ -105,3 +105,17 @@ class Turns:
 
     def of(self, caller: Principal) -> asyncio.Semaphore:
         return self._turns.setdefault(caller.subject, asyncio.Semaphore(self._at_once))
+
+    @asynccontextmanager
+    async def within(self, seconds: float, caller: Principal) -> AsyncIterator[None]:
+        """Holds one of the caller's turns. Raises Unavailable if none comes free in time."""
+        turn = self.of(caller)
+        try:
+            async with asyncio.timeout(seconds):
+                await turn.acquire()
+        except TimeoutError:
+            raise Unavailable("gateway", f"this caller's other transfers took more than {seconds:g} s") from None
+        try:
+            yield
+        finally:
+            turn.release()

@@ -16,7 +16,7 @@ from pydantic import BaseModel
 from common.images import Image, Principal
 from common.ports import Bucket
 from common.resources import Addresses, ImageResource
-from common.usecases.fetch_content import Content, opened
+from common.usecases.fetch_content import Content
 from gateway.conditions import is_known, part_asked
 from gateway.dependencies import Gateway
 from gateway.filenames import content_disposition
@@ -88,7 +88,7 @@ async def content_response(
         return Response(status_code=status, headers=headers)
     async with AsyncExitStack() as opening:
         await opening.enter_async_context(gateway.downloads.taken_by(caller))
-        blob = await opening.enter_async_context(opened(gateway.ports, content, part))
+        blob = await opening.enter_async_context(gateway.opened(caller, content, part))
         return Streamed(blob.chunks, gateway.chunks.of(caller), opening.pop_all(), status, headers)
 
 

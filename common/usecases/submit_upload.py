@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 import json
+from contextlib import AbstractAsyncContextManager, nullcontext
 from datetime import timedelta
 from pathlib import Path
 
@@ -26,9 +27,10 @@ async def submit_upload(
     stale_after: timedelta,
     idempotency_key: str | None = None,
     max_stored_bytes: int | None = None,
+    turn: AbstractAsyncContextManager[None] | None = None,
 ) -> Image:
     """Stores a new image with its renditions, whose file was checked and is at `path`, and returns it as `uploaded`. Order: object,
-    rows, message.
+    rows, message. `turn` is held while the object is stored.
 
     If the owner has used the idempotency key for the same upload, this stores nothing and returns that upload's image.
 
@@ -37,12 +39,13 @@ async def submit_upload(
     exception: if the connection to the database breaks during the commit, and the database can't be reached afterwards either, the
     image may exist. A client that repeats the upload with the same key gets that image."""
     key = IdempotencyKey(text=idempotency_key, fingerprint=_fingerprint(image)) if idempotency_key else None
-    try:
-        with span("store original", size_bytes=image.size_bytes):
-            await ports.blobs.put(Bucket.RAW, image.raw_key, path, image.content_type)
-    except (ImageProcessorError, asyncio.CancelledError):
-        await asyncio.shield(_remove_object(ports, image))
-        raise
+    async with turn or nullcontext():
+        try:
+            with span("store original", size_bytes=image.size_bytes):
+                await ports.blobs.put(Bucket.RAW, image.raw_key, path, image.content_type)
+        except (ImageProcessorError, asyncio.CancelledError):
+            await asyncio.shield(_remove_object(ports, image))
+            raise
     with span("commit row", image_id=str(image.id)):
         accepted = await _add(ports, image, key, max_stored_bytes)
     if accepted.id != image.id:

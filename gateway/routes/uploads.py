@@ -123,9 +123,8 @@ async def _submit(gateway: Gateway, caller: Principal, form: Form, key: str | No
         image = replace(image, names={name: steps.canonical for name, steps in names.items()}, has_more=bool(further))
     if further:
         image = image.as_whole(further)
-    return await submit_upload(
-        gateway.ports, image, form.path, gateway.renditions.stale_after, key, gateway.renditions.max_stored_bytes
-    )
+    policy, turn = gateway.renditions, gateway.transfer(caller)
+    return await submit_upload(gateway.ports, image, form.path, policy.stale_after, key, policy.max_stored_bytes, turn)
 
 
 async def _names(form: Form, settings: Settings) -> dict[str, Processing]:

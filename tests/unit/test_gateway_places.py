@@ -12,6 +12,7 @@ import httpx
 import pytest
 from uuid6 import uuid7
 
+from common.adapters.minio.store import THREADS
 from common.errors import Unavailable
 from common.formats import Limits
 from common.formats.header import Header
@@ -403,3 +404,42 @@ async def test_forms_of_one_caller_leave_threads_to_others(monkeypatch: pytest.M
 
     # then
     assert [task.result().status_code for task in answered] == [202]
+
+
+@pytest.mark.parametrize("direction", ["up", "down"])
+async def test_transfers_of_one_caller_leave_a_slow_object_store_to_others(direction: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    async with running(service_timeout_seconds=0.05) as world:
+        # given a store that takes as long as the test likes
+        image_id, going_on, busy_threads = await world.completed(), asyncio.Event(), 0
+
+        async def slow_put(*_: Any) -> None:
+            nonlocal busy_threads
+            busy_threads += 1
+            await going_on.wait()
+
+        @asynccontextmanager
+        async def slow_open(*arguments: Any) -> AsyncIterator[Blob]:
+            await slow_put()
+            async with type(world.blobs).open(world.blobs, *arguments) as blob:
+                yield blob
+
+        async def upload(caller: dict[str, str]) -> httpx.Response:
+            return await world.http.post("/upload", headers=caller, files={"image": ("a.jpg", PICTURE)})
+
+        monkeypatch.setattr(world.blobs, "put", slow_put)
+        monkeypatch.setattr(world.blobs, "open", slow_open)
+
+        # when alice has a transfer for each thread
+        of_alice = [upload(ALICE) if direction == "up" else world.get("/image/{}", image_id) for _ in range(THREADS)]
+        transfers = [asyncio.create_task(each) for each in (*of_alice, upload(BOB))]
+
+        async def each_has_begun_or_ended() -> bool:
+            return busy_threads + sum(each.done() for each in transfers) == len(transfers)
+
+        await eventually(each_has_begun_or_ended, "the transfers to reach the store", 10)
+        going_on.set()
+        *answers, of_bob = await asyncio.gather(*transfers)
+
+    assert busy_threads <= THREADS // 2
+    assert of_bob.status_code == 202
+    assert {answer.status_code for answer in answers if answer.is_error} == {503}

@@ -33,6 +33,8 @@ from common.tls import trusting
 
 T = TypeVar("T")
 
+# More than the gateway lets one caller use. A thread starts when it is first needed.
+THREADS = 64
 # How much of a file is read and sent at a time.
 SENT_BYTES = 256 * 1024
 # How many keys the store lists in one answer.
@@ -52,7 +54,7 @@ class MinioBlobStore(ObjectReader):
         secret_key: str,
         region: str,
         timeout_seconds: float,
-        concurrency: int = 16,
+        concurrency: int = THREADS,
         public_endpoint: str | None = None,
         ca_file: Path | None = None,
     ) -> None:
