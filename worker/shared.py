@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from math import ceil
 from pathlib import Path
 
-from PIL import Image, _imaging
+from PIL import Image
 
 from common import processing
 from common.formats import Limits, Size
@@ -21,7 +21,7 @@ from common.processing import GRAYSCALE, Processing
 from common.steps import Filter, Fit, Resize
 from worker import steps
 from worker.decoding import damage_is_refused, decode
-from worker.decoding.picture import Frame
+from worker.decoding.picture import Frame, mapped
 
 # In pixels. Smaller pictures are decoded faster than they are shared.
 _SMALLEST = 1_000_000
@@ -105,12 +105,8 @@ def decode_or_share(source: Path, data: bytes, wanted: Processing, limits: Limit
 
 
 def _read(pixels: Path) -> Image.Image:
-    """Returns a picture that uses the file's memory. Pillow's public `frombuffer` would copy an RGB picture."""
+    """Returns a picture that uses the file's memory."""
     with pixels.open("rb") as file:
         content = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
     name, width, height = _HEAD.unpack_from(content)
-    mode = name.rstrip(b"\0").decode()
-    mapped = _imaging.map_buffer(content, (width, height), "raw", _HEAD.size, (mode, 0, 1))
-    image = Image.new(mode, (0, 0))._new(mapped)
-    image.readonly = True
-    return image
+    return mapped(name.rstrip(b"\0").decode(), (width, height), content, _HEAD.size)

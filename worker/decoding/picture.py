@@ -5,8 +5,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from PIL import Image
+from PIL import Image, _imaging
 
+from common.formats import Size
 from common.steps import Point
 
 # From stored to upright. Source: EXIF 2.32, 4.6.4 (orientation).
@@ -61,6 +62,14 @@ def check_memory(size_bytes: int) -> None:
         mmap.mmap(-1, max(1, size_bytes)).close()
     except OSError:
         raise MemoryError(f"{size_bytes} bytes") from None
+
+
+def mapped(mode: str, size: Size, pixels: bytes | mmap.mmap, offset: int = 0) -> Image.Image:
+    """Returns a picture that uses the memory of `pixels`, where an RGB pixel takes four bytes. Pillow's public `frombuffer` would
+    copy an RGB picture."""
+    image = Image.new(mode, (0, 0))._new(_imaging.map_buffer(pixels, size, "raw", offset, (mode, 0, 1)))
+    image.readonly = True
+    return image
 
 
 def pillows_decoder(name: str, image: Image.Image, *arguments: object) -> Any:

@@ -10,7 +10,7 @@ from common.formats.webp import WebpHeader
 from common.processing import Processing
 from worker.decoding.colour import profile_in, to_srgb
 from worker.decoding.damage import Damaged, errors_as_damage
-from worker.decoding.picture import Frame, check_memory, turned_upright
+from worker.decoding.picture import Frame, check_memory, mapped, turned_upright
 
 # For libwebp's two canvases, and later for the frame that is being decoded and the copy that is returned.
 _BYTES_PER_PIXEL = 8
@@ -45,14 +45,13 @@ def _with_right_length(data: bytes, header: WebpHeader) -> bytes:
 
 def _composed(decoder: Any, header: WebpHeader, has_alpha: bool) -> Iterator[tuple[Image.Image, int]]:
     """Yields each frame, and for how many milliseconds it is shown."""
-    mode, raw_mode = ("RGBA", "RGBA") if has_alpha else ("RGB", "RGBX")
     begin = 0
     for number in range(header.frames):
         with errors_as_damage():
             pixels, end = decoder.get_next()
         if number + 1 == header.frames:
             del decoder  # and its canvases
-        image = Image.frombytes(mode, header.size, pixels, "raw", raw_mode)
+        image = mapped("RGBA" if has_alpha else "RGB", header.size, pixels)
         del pixels
         yield image, end - begin
         begin = end
