@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, nullcontext
 from datetime import timedelta
+from functools import cache
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -268,6 +269,7 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         )
 
 
+@cache  # to make it takes longer than to execute it
 def _joint_status_is(status: ImageStatus) -> ColumnElement[bool]:
     """The condition that all renditions that the upload asked for have this status, taken together: see `ImageStatus.of_all`."""
     further = IMAGES.alias()
