@@ -34,6 +34,8 @@ async def client(request: pytest.FixtureRequest, stack: Stack) -> AsyncIterator[
 async def test_the_life_of_an_image(client: Either, tmp_path: Path) -> None:
     # given
     position = (await client.events_page())["next"]
+    # Events of other images follow as well, such as those that earlier tests have left waiting.
+    await client.wait((await client.upload(photo_jpeg(64, 48)))["id"])
     picture = photo_jpeg(640, 480)
 
     # when
@@ -59,7 +61,7 @@ async def test_the_life_of_an_image(client: Either, tmp_path: Path) -> None:
     await client.delete(image["id"])
     with pytest.raises(Refused, match="no image"):
         await client.get(image["id"])
-    told = await client.first(3, "events", after=position)
+    told = await client.first(3, "events", after=position, only=lambda event: image["id"] in event["data"].values())
     assert [event["type"] for event in told] == ["image.completed", "rendition.completed", "image.deleted"]
 
 

@@ -26,16 +26,19 @@ class Either:
 
         return call
 
-    async def first(self, count: int, method: str, *args: Any, **kwargs: Any) -> list[Any]:
-        """Returns the first items of an iteration, and ends it."""
+    async def first(
+        self, count: int, method: str, *args: Any, only: Callable[[Any], bool] = lambda _: True, **kwargs: Any
+    ) -> list[Any]:
+        """Returns the first items of an iteration that `only` accepts, and ends it."""
         items = getattr(self._client, method)(*args, **kwargs)
         if isinstance(self._client, Client):
-            found = await asyncio.to_thread(lambda: list(islice(items, count)))
+            found = await asyncio.to_thread(lambda: list(islice(filter(only, items), count)))
             items.close()
             return found
         found = []
         async for item in items:
-            found.append(item)
+            if only(item):
+                found.append(item)
             if len(found) == count:
                 break
         await items.aclose()
