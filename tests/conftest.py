@@ -41,14 +41,6 @@ def logging_stays_as_it_is(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     structlog.reset_defaults()
 
 
-@pytest.fixture
-def capsys(capsys: pytest.CaptureFixture[str]) -> pytest.CaptureFixture[str]:
-    """Has only this test's output. asyncio reports tasks that earlier tests abandoned whenever they are collected as garbage."""
-    gc.collect()
-    capsys.readouterr()
-    return capsys
-
-
 def require(name: str, host: str, port: int) -> None:
     try:
         socket.create_connection((host, port), timeout=2).close()

@@ -28,6 +28,7 @@ class Stepped:
         self._away = away
         self._waiting: list[asyncio.Future[None]] = []
         self._is_dead = False
+        self._killed: set[asyncio.Task[object]] = set()
         self._task = asyncio.ensure_future(self._run(do(_Halting(ports, self._call).ports)))
 
     @property
@@ -54,6 +55,10 @@ class Stepped:
         """Nothing more takes effect."""
         self._is_dead = True
         await self.finish()
+        # Nobody else waits for those that a stopped task has left behind.
+        for task in self._killed:
+            if not task.cancelled():
+                await self._run(task)
 
     async def _stand_still(self) -> None:
         for _ in range(TURNS):
@@ -81,6 +86,8 @@ class Stepped:
         finally:
             self._waiting.remove(turn)
         if self._is_dead:
+            if task := asyncio.current_task():
+                self._killed.add(task)
             raise Killed
         port = name.partition(".")[0]
         outage = self._away.get(port)

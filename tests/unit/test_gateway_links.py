@@ -382,9 +382,10 @@ async def test_a_picture_that_takes_long_is_a_503_that_nobody_keeps(world: World
 
 async def test_pictures_that_are_there_do_not_wait_while_the_queue_hangs(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     image_id = await world.completed()
+    going_on = asyncio.Event()
 
     async def hang(*_: Any) -> None:
-        await asyncio.Event().wait()
+        await going_on.wait()
 
     monkeypatch.setattr(world.queue, "publish", hang)
     asking = [asyncio.create_task(world.http.get(signed(image_id, f"resize:{width}"))) for width in range(10, 20)]
@@ -394,8 +395,8 @@ async def test_pictures_that_are_there_do_not_wait_while_the_queue_hangs(world: 
 
     assert answer.content == RESULT
     world.app.state.gateway.stopping.set()
-    for each in asking:
-        each.cancel()
+    going_on.set()
+    await asyncio.gather(*asking, *world.app.state.gateway.links._looks.values())
 
 
 async def test_a_stopping_gateway_keeps_nobody_waiting(world: World) -> None:

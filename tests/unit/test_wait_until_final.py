@@ -50,7 +50,11 @@ async def waiting(world: World, image: Image, ports: Ports | None = None) -> Asy
     await eventually(is_subscribed, "a subscription")
     for _ in range(10):
         await asyncio.sleep(0)
-    yield task
+    try:
+        yield task
+    finally:
+        task.cancel()
+        await asyncio.wait([task])
 
 
 def reads(watched: Disturbed) -> tuple[int, int]:
