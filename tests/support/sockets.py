@@ -10,9 +10,11 @@ Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]
 
 
 def free_port() -> int:
-    """A port nobody listens on."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
+    """A port nobody listens on, and that Linux gives to nobody else for a minute: a program takes seconds until it listens.
+
+    A closed connection keeps it, in TIME_WAIT. That doesn't hinder a server, which sets SO_REUSEADDR."""
+    with socket.create_server(("127.0.0.1", 0)) as probe, socket.create_connection(probe.getsockname()):
+        probe.accept()[0].close()
         port: int = probe.getsockname()[1]
         return port
 

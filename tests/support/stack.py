@@ -2,7 +2,6 @@
 
 import os
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -13,15 +12,10 @@ from typing import Any
 import httpx
 
 from tests.support.polling import wait_until
+from tests.support.sockets import free_port as free_port
 
 PROGRAM = str(Path(sys.executable).parent / "image-processor")
 TOKEN_SECONDS = 30
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 class Process:
