@@ -219,8 +219,9 @@ async def test_it_works_on_a_redis_that_has_forgotten_the_script(redis_url: str)
     put = image()
     async with opened_cache(redis_url) as cache:
         await cache.put(put)
-        async with Redis.from_url(redis_url) as client:
-            await client.script_flush()
+        # Redis answers as it does after SCRIPT FLUSH, which would add to the commands that other tests count meanwhile.
+        cache._put.sha = "0" * 40
+        put = image()
 
         await cache.put(put)
         assert await cache.get(put.id) == put

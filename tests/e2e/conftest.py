@@ -16,6 +16,7 @@ import pytest
 from common.adapters.sql.migrate import upgrade
 from common.settings import Settings
 from tests.conftest import require_services
+from tests.support.redis_servers import own_database
 from tests.support.stack import Stack
 
 
@@ -54,12 +55,10 @@ def own_services(settings: Settings) -> Iterator[dict[str, str]]:
     redis = settings.redis_url.get_secret_value()
     require_services(settings)
     name = f"e2e_{uuid4().hex[:12]}"
-    # Each of pytest-xdist's workers has a cache of its own.
-    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
     environment = {
         "POSTGRES_URL": urlunsplit(urlsplit(postgres)._replace(path=f"/{name}")),
         "RABBITMQ_URL": urlunsplit(urlsplit(rabbitmq)._replace(path=f"/{name}")),
-        "REDIS_URL": urlunsplit(urlsplit(redis)._replace(path=f"/{15 - worker % 15}")),
+        "REDIS_URL": own_database(redis),
     }
     _sql(postgres, f"CREATE DATABASE {name}")
     management(settings, "PUT", f"vhosts/{name}")

@@ -22,6 +22,7 @@ import httpx
 import pytest
 from redis.asyncio import Redis
 
+from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql.migrate import upgrade
 from common.images import Principal, RetryPolicy
 from common.messages import Job
@@ -36,6 +37,7 @@ from tests.support.databases import postgres_database
 from tests.support.fakes import FakeTokenVerifier
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
+from tests.support.redis_servers import own_database
 from tests.support.wire import Wire
 from worker.consume import consume
 from worker.pool import RenderPool
@@ -45,7 +47,6 @@ pytestmark = pytest.mark.slow
 PICTURE = photo_jpeg(320, 240)
 PROTOCOLS = {"postgres": wire.postgres, "redis": wire.redis, "rabbitmq": wire.amqp, "minio": wire.http}
 PORTS = {"postgres": 5432, "redis": 6379, "rabbitmq": 5672, "minio": 9000}
-REDIS_NUMBER = 13
 POOL, UPLOADS_AT_ONCE, RENDERS_AT_ONCE = 3, 8, 2
 
 
@@ -94,11 +95,15 @@ class System:
 @pytest.fixture
 async def system(postgres_url: str, redis_url: str, rabbitmq_url: str, minio_endpoint: str) -> AsyncIterator[System]:
     """Behind the wires, on names of its own. What it stores is gone afterwards."""
-    own_number = urlsplit(redis_url)._replace(path=f"/{REDIS_NUMBER}").geturl()
+    own_number = own_database(redis_url)
     async with AsyncExitStack() as stack:
         database = await stack.enter_async_context(postgres_database(postgres_url))
         await asyncio.to_thread(upgrade, database)
         broker = await stack.enter_async_context(open_broker(rabbitmq_url))
+        # RabbitMQ sometimes closes a connection that uses a queue while another one is still creating it.
+        declaring = RabbitMqQueue(broker.url, 30)
+        stack.push_async_callback(declaring.close)
+        await declaring.check()
         store = minio_endpoint if "://" in minio_endpoint else f"http://{minio_endpoint}"
         urls = {"postgres": f"{database}?sslmode=disable", "redis": own_number, "rabbitmq": broker.url, "minio": store}
         wires, through = {}, {}

@@ -30,6 +30,7 @@ from tests.support.builders import image as built
 from tests.support.databases import execute, postgres_database
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
+from tests.support.redis_servers import own_database
 from tests.support.world import ADMIN, ALICE, Upload, submitted
 from worker.app import open_renderer, run_worker
 
@@ -130,7 +131,7 @@ async def installation(
         own = load(
             postgres_url=database,
             rabbitmq_url=broker.url,
-            redis_url=urlsplit(redis_url)._replace(path="/13").geturl(),
+            redis_url=own_database(redis_url),
             storage_type="local",
             storage_path=tmp_path / "objects",
             worker_processes=1,

@@ -1,6 +1,7 @@
 """Servers that stand where Redis should: the real one behind a proxy, and what answers like none."""
 
 import asyncio
+import os
 import re
 import time
 from urllib.parse import urlsplit
@@ -8,6 +9,12 @@ from urllib.parse import urlsplit
 from tests.support.sockets import Handler, proxy_to
 
 _COMMAND = re.compile(rb"\*\d+\r\n\$\d+\r\n([A-Z]+)\r\n")
+
+
+def own_database(url: str) -> str:
+    """The URL of a database that no other of pytest-xdist's workers uses, or empties."""
+    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+    return urlsplit(url)._replace(path=f"/{15 - worker % 15}").geturl()
 
 
 def proxy_to_redis(url: str) -> Handler:
