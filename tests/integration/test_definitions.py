@@ -16,6 +16,7 @@ from common.errors import WrongConfiguration
 from common.images import Priority
 from common.messages import Job, decode
 from tests.support.broker import Broker, open_broker
+from tests.support.polling import eventually
 
 DEFINITIONS = json.loads((Path(__file__).parents[2] / "rabbitmq" / "definitions.json").read_text())
 # What an operator would write for an account that may declare nothing.
@@ -95,7 +96,8 @@ async def test_an_account_that_may_declare_nothing_publishes_receives_and_counts
         assert decode(again.body, again.request_id) == job
         await again.reject()
 
-    assert len(await imported.read("images.dead")) == 1
+    # RabbitMQ doesn't answer a rejection, and moves the message afterwards.
+    assert len(await eventually(lambda: imported.read("images.dead"), "the dead letter")) == 1
 
 
 @pytest.mark.parametrize(
