@@ -224,11 +224,15 @@ def test_two_at_once_do_not_write_to_one_folder(stack: Stack, tmp_path: Path) ->
         write(tmp_path / f"photos/{number}.jpg", photo_jpeg(400, 300, seed=number))
     first = Process(["push", "--url", stack.url, "photos"], {}, tmp_path / "log")
     wait_until(lambda: files(tmp_path / "processed"), "a result")
+    # So it cannot end before the second one has looked.
+    first.send(signal.SIGSTOP)
 
-    second = run_command("push", "--url", stack.url, "photos", cwd=tmp_path)
+    try:
+        second = run_command("push", "--url", stack.url, "photos", cwd=tmp_path)
+        assert first.is_running()
+    finally:
+        first.kill()
 
-    assert first.is_running()
-    first.kill()
     assert second.returncode == 2
     assert "another push is writing to processed; wait until it has ended" in second.stderr
 
