@@ -22,7 +22,7 @@ from tests.support.stack import Stack
 ROOT = Path(__file__).parents[2]
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def realm(settings: Settings) -> Iterator[KeycloakRealm]:
     """The name of one that the stack makes, and that is deleted at the end."""
     require_services(settings)
@@ -32,14 +32,15 @@ def realm(settings: Settings) -> Iterator[KeycloakRealm]:
         realm.admin("DELETE", "")
 
 
-@pytest.fixture
-def services_stack(settings: Settings, realm: KeycloakRealm, tmp_path: Path) -> Iterator[Stack]:
+@pytest.fixture(scope="module")
+def services_stack(settings: Settings, realm: KeycloakRealm, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
+    folder = tmp_path_factory.mktemp("page-services")
     with ThreadPoolExecutor(1) as thread:
         # Playwright's event loop runs in this thread, and these need one of their own.
         services = own_services(settings)
         environment = thread.submit(services.__enter__).result()
         thread.submit(migrate, environment).result()
-        stack = Stack(tmp_path, environment | {"KEYCLOAK_REALM": realm.name}, f"{settings.keycloak_url}/realms/{realm.name}")
+        stack = Stack(folder, environment | {"KEYCLOAK_REALM": realm.name}, f"{settings.keycloak_url}/realms/{realm.name}")
         address = {"KEYCLOAK_REALM": realm.name, "GATEWAY_PUBLIC_URL": stack.url}
         subprocess.run([ROOT / "scripts/setup_keycloak.sh"], env=os.environ | address, check=True, capture_output=True)
         try:

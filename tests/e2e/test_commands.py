@@ -2,14 +2,12 @@
 
 import os
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 
 import httpx
 import pytest
 from PIL import Image
 
-from common.settings import Settings
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
@@ -93,33 +91,25 @@ def test_libraries_that_render_wrongly_end_it_with_a_line_that_says_so(tmp_path:
     assert "Traceback" not in ended.stderr
 
 
-@pytest.fixture(scope="module")
-def embedded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    stack = Stack(tmp_path_factory.mktemp("embedded"), {}, None)
-    try:
-        stack.start()
-        yield stack
-    finally:
-        stack.close()
-
-
 @pytest.mark.slow
-def test_two_services_on_one_folder_or_one_port_are_refused(embedded: Stack, tmp_path: Path) -> None:
-    same_folder = run(PROGRAM, "standalone", "--port", str(free_port()), "--data", str(embedded.folder / "data"), cwd=tmp_path)
-    same_port = run(PROGRAM, "standalone", "--port", str(embedded.port), "--data", str(tmp_path / "other"), cwd=tmp_path)
+def test_two_services_on_one_folder_or_one_port_are_refused(embedded_stack: Stack, tmp_path: Path) -> None:
+    same_folder = run(
+        PROGRAM, "standalone", "--port", str(free_port()), "--data", str(embedded_stack.folder / "data"), cwd=tmp_path
+    )
+    same_port = run(PROGRAM, "standalone", "--port", str(embedded_stack.port), "--data", str(tmp_path / "other"), cwd=tmp_path)
 
     assert (same_folder.returncode, same_port.returncode) == (2, 2)
-    assert f"is in use by the service at {embedded.url}. Use that one" in same_folder.stderr
-    assert f"cannot listen on 127.0.0.1:{embedded.port}" in same_port.stderr
+    assert f"is in use by the service at {embedded_stack.url}. Use that one" in same_folder.stderr
+    assert f"cannot listen on 127.0.0.1:{embedded_stack.port}" in same_port.stderr
 
 
-def test_token_and_push_work_on_an_embedded_service(embedded: Stack, tmp_path: Path) -> None:
+def test_token_and_push_work_on_an_embedded_service(embedded_stack: Stack, tmp_path: Path) -> None:
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(640, 480))
 
-    token = run_command("token", "--url", embedded.url, cwd=tmp_path)
-    pushed = run_command("push", "--url", embedded.url, "cat.jpg", cwd=tmp_path)
+    token = run_command("token", "--url", embedded_stack.url, cwd=tmp_path)
+    pushed = run_command("push", "--url", embedded_stack.url, "cat.jpg", cwd=tmp_path)
     nobody = run_command("push", "--url", f"http://localhost:{free_port()}", "cat.jpg", cwd=tmp_path)
-    not_ours = run_command("push", "--url", f"{embedded.url}/docs", "cat.jpg", cwd=tmp_path)
+    not_ours = run_command("push", "--url", f"{embedded_stack.url}/docs", "cat.jpg", cwd=tmp_path)
 
     assert token.stdout.count(".") == 2
     assert pushed.returncode == 0, pushed.stderr
@@ -129,14 +119,14 @@ def test_token_and_push_work_on_an_embedded_service(embedded: Stack, tmp_path: P
     assert not_ours.stderr.endswith("is not an image processor. Check the address and its port.\n")
 
 
-def test_push_replaces_no_picture(embedded: Stack, tmp_path: Path) -> None:
+def test_push_replaces_no_picture(embedded_stack: Stack, tmp_path: Path) -> None:
     original, another = photo_jpeg(64, 48), photo_jpeg(48, 64)
     (tmp_path / "a").mkdir()
     (tmp_path / "cat.jpg").write_bytes(original)
     (tmp_path / "a/cat.jpg").write_bytes(another)
 
     pushed = run_command(
-        *("push", "--url", embedded.url, "--out", ".", "--processing", "resize:20x20:stretch", "cat.jpg", "a/cat.jpg"),
+        *("push", "--url", embedded_stack.url, "--out", ".", "--processing", "resize:20x20:stretch", "cat.jpg", "a/cat.jpg"),
         cwd=tmp_path,
     )
 
@@ -148,22 +138,22 @@ def test_push_replaces_no_picture(embedded: Stack, tmp_path: Path) -> None:
             assert result.size == (20, 20)
 
 
-def test_push_says_what_is_wrong_with_a_processing(embedded: Stack, tmp_path: Path) -> None:
+def test_push_says_what_is_wrong_with_a_processing(embedded_stack: Stack, tmp_path: Path) -> None:
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(64, 48))
 
-    refused = run_command("push", "--url", embedded.url, "--processing", "melt", "cat.jpg", cwd=tmp_path)
+    refused = run_command("push", "--url", embedded_stack.url, "--processing", "melt", "cat.jpg", cwd=tmp_path)
 
     assert refused.returncode == 2
     assert refused.stderr.startswith("image-processor: melt: ")
 
 
-def test_the_embedded_mode_listens_on_loopback_only_and_refuses_production(embedded: Stack, tmp_path: Path) -> None:
+def test_the_embedded_mode_listens_on_loopback_only_and_refuses_production(embedded_stack: Stack, tmp_path: Path) -> None:
     refused = run(PROGRAM, "standalone", "--port", str(free_port()), cwd=tmp_path, ENVIRONMENT="production")
 
     assert refused.returncode == 2
     assert refused.stderr.startswith("image-processor: ENVIRONMENT: ")
-    listening = run("ss", "-Hltn", f"sport = :{embedded.port}", cwd=tmp_path).stdout
-    assert listening.split()[3] == f"127.0.0.1:{embedded.port}"
+    listening = run("ss", "-Hltn", f"sport = :{embedded_stack.port}", cwd=tmp_path).stdout
+    assert listening.split()[3] == f"127.0.0.1:{embedded_stack.port}"
 
 
 def test_the_lines_that_it_prints_work_as_they_stand(tmp_path: Path) -> None:
@@ -202,17 +192,12 @@ def _answers(port: int) -> bool:
         return False
 
 
-def test_token_and_push_work_on_the_real_services(migrated_environment: dict[str, str], settings: Settings, tmp_path: Path) -> None:
-    stack = Stack(tmp_path, migrated_environment, settings.issuer)
+def test_token_and_push_work_on_the_real_services(services_stack: Stack, tmp_path: Path) -> None:
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(640, 480))
-    try:
-        stack.start()
 
-        token = run_command("token", "--user", "admin-user", cwd=tmp_path)
-        pushed = run_command("push", "--url", stack.url, "cat.jpg", cwd=tmp_path)
-        wrong = run_command("token", "--user", "nobody", cwd=tmp_path)
-    finally:
-        stack.close()
+    token = run_command("token", "--user", "admin-user", cwd=tmp_path)
+    pushed = run_command("push", "--url", services_stack.url, "cat.jpg", cwd=tmp_path)
+    wrong = run_command("token", "--user", "nobody", cwd=tmp_path)
 
     assert token.stdout.count(".") == 2
     assert pushed.returncode == 0, pushed.stderr
