@@ -132,8 +132,10 @@ class LinkedPictures:
                             has_place = True
                         changing = asyncio.create_task(picture.changed.wait())
                         seconds = max(0.0, min(deadline, picture.until) - now())
-                        await asyncio.wait([changing, *ended], timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
-                        changing.cancel()
+                        try:
+                            await asyncio.wait([changing, *ended], timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+                        finally:
+                            changing.cancel()
                 is_gone = ended[0].done()
             finally:
                 for task in ended:
