@@ -17,9 +17,9 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from datetime import timedelta
 
+from common.image_store import ImageStore
 from common.images import Image, Priority
 from common.messages import Job
-from common.ports import ImageStore
 from common.tracing import span
 
 BACKLOG_AFTER = timedelta(seconds=1)

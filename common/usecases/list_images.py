@@ -5,8 +5,9 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from common.errors import Forbidden
+from common.image_store import PAGE_ROWS
 from common.images import Image, ImageStatus, Principal
-from common.ports import PAGE_ROWS, Ports
+from common.ports import Ports
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

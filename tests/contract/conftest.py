@@ -10,7 +10,7 @@ import pytest
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
-from common.ports import ImageStore, Upkeep
+from common.image_store import ImageStore, Upkeep
 from common.settings import Settings
 from tests.conftest import require_url
 from tests.support.databases import execute, postgres_database

@@ -11,8 +11,8 @@ from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import EVENTS
 from common.errors import EventsExpired
 from common.events import BEGINNING, EventLog
+from common.image_store import ImageStore
 from common.images import Event, EventType
-from common.ports import ImageStore
 from tests.support.fakes import FakeEventLog
 from tests.support.polling import eventually
 

@@ -13,8 +13,8 @@ from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.rows import EVENTS, IMAGES
 from common.events import BEGINNING
+from common.image_store import ImageStore
 from common.images import Image
-from common.ports import ImageStore
 from tests.support.image_stores import RESULT, claimed, completed
 
 WEEK = timedelta(days=7)

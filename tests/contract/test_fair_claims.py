@@ -8,9 +8,9 @@ from datetime import timedelta
 
 import pytest
 
+from common.image_store import ImageStore
 from common.images import DEATHS_BEFORE_ALONE, Image, ImageStatus, Priority
 from common.messages import Job
-from common.ports import ImageStore
 from common.usecases.claim_image import FairClaims
 from tests.support.builders import image, several
 from tests.support.image_stores import ERROR, HOUR, PAST, RESULT, age_messages, due

@@ -7,8 +7,8 @@ from datetime import timedelta
 import pytest
 
 from common.errors import IdempotencyMismatch
+from common.image_store import ImageStore
 from common.images import IdempotencyKey, Image
-from common.ports import ImageStore
 from tests.support.builders import image
 from tests.support.image_stores import HOUR, PAST, RESULT, age_keys
 

@@ -7,8 +7,8 @@ from uuid import UUID
 import pytest
 from uuid6 import uuid7
 
+from common.image_store import ImageStore
 from common.images import Image, ImageStatus
-from common.ports import ImageStore
 from tests.support.image_stores import EVERY_STATE, HOUR, added
 
 OWNERS = ("alice", "bob")

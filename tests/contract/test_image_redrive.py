@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from uuid6 import uuid7
 
+from common.image_store import ImageStore
 from common.images import LEASE_ENDED, AttemptError, Image, ImageStatus
-from common.ports import ImageStore
 from tests.support.image_stores import (
     ERROR,
     EVERY_STATE,

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from uuid6 import uuid7
 
+from common.image_store import ImageStore
 from common.images import Image, ImageStatus, Priority
-from common.ports import ImageStore
 from tests.support.builders import image
 from tests.support.image_stores import (
     ERROR,

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from common.errors import QuotaExceeded
+from common.image_store import ImageStore
 from common.images import IdempotencyKey, Image, Usage
-from common.ports import ImageStore
 from tests.support.builders import image
 from tests.support.image_stores import FAILURE, HOUR, RESULT, added, completed, failed
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from common.errors import QuotaExceeded, TooManyRenditions
+from common.image_store import ImageStore
 from common.images import AskedBy, Image, ImageStatus, Priority, Usage
-from common.ports import ImageStore
 from tests.support.builders import image, rendition_of, several
 from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, added, completed, due
 

@@ -8,8 +8,8 @@ from uuid import UUID, uuid4
 import pytest
 from uuid6 import uuid7
 
+from common.image_store import ImageStore, Upkeep
 from common.images import IdempotencyKey, Image, ImageStatus
-from common.ports import ImageStore, Upkeep
 from tests.support.builders import image
 from tests.support.image_stores import EVERY_STATE, HOUR, PAST, added, age_keys, claimed, completed, failed, queued
 

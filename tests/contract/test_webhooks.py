@@ -12,8 +12,8 @@ from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import DELIVERIES, EVENTS, WEBHOOKS
 from common.errors import TooManyWebhooks
 from common.events import BEGINNING
+from common.image_store import ImageStore
 from common.images import EventType
-from common.ports import ImageStore
 from common.webhooks import Delivery, DeliveryStatus, Webhook
 from tests.support.image_stores import HOUR, completed, failed
 from tests.support.webhooks import webhook

@@ -13,6 +13,7 @@ from uuid import UUID
 from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, QuotaExceeded, TooManyRenditions, Unauthorized
 from common.events import BEGINNING
 from common.formats import Size
+from common.image_store import PAGE_ROWS, Backlog
 from common.images import (
     DEFAULT_NAME,
     LEASE_ENDED,
@@ -29,7 +30,7 @@ from common.images import (
     Result,
     Usage,
 )
-from common.ports import PAGE_ROWS, Backlog, Blob, Bucket
+from common.ports import Blob, Bucket
 from common.processing import Processing
 
 CHUNK_BYTES = 65_536

@@ -16,9 +16,10 @@ from uuid6 import uuid7
 
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
 from common.formats import Limits
+from common.image_store import ImageStore, Upkeep
 from common.images import AskedBy, FailureCode, Image, ImageStatus, RetryPolicy
 from common.messages import Job
-from common.ports import BlobStore, Bucket, ImageStore, JobQueue, Ports, StatusCache, StatusNotifier, Upkeep
+from common.ports import BlobStore, Bucket, JobQueue, Ports, StatusCache, StatusNotifier
 from common.usecases.add_rendition import RenditionPolicy, add_rendition
 from common.usecases.claim_image import FairClaims
 from common.usecases.delete_image import delete_image, finish_due_deletions

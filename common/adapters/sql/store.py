@@ -34,8 +34,8 @@ from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, name
 from common.adapters.sql.upkeep import SqlUpkeep
 from common.adapters.sql.webhooks import SqlWebhooks
 from common.errors import IdempotencyMismatch, NotMigrated, QuotaExceeded, TooManyRenditions, Unavailable
+from common.image_store import PAGE_ROWS
 from common.images import DEFAULT_NAME, AskedBy, IdempotencyKey, Image, ImageStatus, Usage
-from common.ports import PAGE_ROWS
 from common.telemetry import QUOTA_USED
 
 _C = IMAGES.c

@@ -1,0 +1,180 @@
+"""The ports for the images' rows. What ports.py says about errors applies here, too."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Protocol
+from uuid import UUID
+
+from common.images import Failure, IdempotencyKey, Image, ImageStatus, Priority, Result, Usage
+
+# See `ImageStore.page`.
+PAGE_ROWS = 500
+
+
+class ImageStore(Protocol):
+    """Stores the images' rows, which are the only source of truth. Each method is one transaction, except `mark_queued`
+    and `resolve_add`.
+
+    Times are given as durations from now and measured by the store's clock, because the clocks of workers differ.
+    Every unfinished image has a time at which it is *due*: from then on, somebody should put it on the queue (again).
+    A write that takes a `fence` succeeds only while the image has that fence and isn't final. Otherwise it changes nothing and
+    returns None (or False). Each change that readers can see adds 1 to the version.
+    Only `take_due` and `remove` find images that are marked as deleted."""
+
+    async def add(
+        self, image: Image, due_in: timedelta, key: IdempotencyKey | None = None, max_stored_bytes: int | None = None
+    ) -> Image:
+        """Stores a new image as `uploaded`, with its further `renditions`, and returns it. Once this returns, the rows survive any
+        crash.
+
+        If the owner has used `key` in the last 24 hours, and that image isn't deleted, this stores nothing and returns that image.
+        Of concurrent calls with the same key, one stores its image.
+        Raises IdempotencyMismatch if the key was used for a different upload.
+        Raises QuotaExceeded if the owner would have more than `max_stored_bytes`. Concurrent calls can't exceed it either. Until
+        a rendition is final, its result counts as its `expected_bytes`."""
+
+    async def add_rendition(
+        self, wanted: Image, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
+    ) -> Image | None:
+        """Stores a further rendition of an upload, and gives it the name, if any. Returns its row.
+
+        If the upload has a rendition with the same processing already, this returns that one, whatever its status. Returns None if
+        the upload is gone. Raises TooManyRenditions if the upload would have more than `most`, and QuotaExceeded as `add` does."""
+
+    async def get(self, image_id: UUID) -> Image | None:
+        """Returns an upload as readers see it, with all renditions that have a name (see `Image.as_whole`)."""
+
+    async def row(self, row_id: UUID) -> Image | None:
+        """Returns the row of one rendition, which may be the upload's own."""
+
+    async def rendition(self, image_id: UUID, processing: str) -> Image | None:
+        """Returns the row of an upload's rendition with this canonical processing."""
+
+    async def page(
+        self, *, owner: str | None, status: ImageStatus | None, before: UUID | None, limit: int, name: str | None = None
+    ) -> Sequence[Image]:
+        """Returns up to `limit` uploads older than `before`, newest first, each as `get` does. None means every owner, every
+        status, from the newest on, or every name. `name`: a part of the file name, in capitals or not. If they have PAGE_ROWS
+        renditions together or more, it may return fewer."""
+
+    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Image]:
+        """Returns up to `limit` rows of failed renditions before that row, newest first."""
+
+    async def usage(self, owner: str) -> Usage: ...
+
+    async def mark_queued(self, image_id: UUID, fence: int, due_in: timedelta) -> Image | None:
+        """Records that the broker has the image's message, and sets the status to `queued`. The image is due again after
+        `due_in`. The same applies to all that `claim_others` would claim, because whoever receives the message takes them, too.
+        `claim_next` leaves those out until then, because one message must not lead two workers to the same image."""
+
+    async def claim(self, image_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Image | None:
+        """Claims an image for a worker: sets the status to `processing`, and the next fence. The image is due when the lease ends.
+
+        Returns None if the image is gone or final, if its lease still runs, or if it waits for its next attempt. Of concurrent
+        calls, at most one succeeds.
+
+        With `queued_within`, a queued image is claimed only if its own message was recorded within that time. Otherwise
+        `claim_next` finds it from now on, because the caller has a message for it."""
+
+    async def claim_others(self, image: Image, lease: timedelta) -> list[Image]:
+        """Claims the upload's other renditions that wait, for the worker that has claimed `image`. Leaves out those that must be
+        processed alone."""
+
+    async def next_owners(self, after: Mapping[Priority, str]) -> dict[Priority, str]:
+        """Returns an owner for each queue in which images wait: the first one after the given owner by name, or else the first.
+
+        An image waits while its message is in the queue and nobody has claimed it. Images that must be processed alone are left
+        out."""
+
+    async def claim_next(self, queue: Priority, owner: str, lease: timedelta) -> Image | None:
+        """Claims the owner's oldest waiting image. Returns None if none waits. Concurrent calls get different images."""
+
+    async def renew(self, image_id: UUID, fence: int, lease: timedelta) -> bool:
+        """Extends the lease to `lease` from now."""
+
+    async def complete(self, image_id: UUID, fence: int, result: Result) -> Image | None:
+        """Stores the result, and sets the status to `completed`. The image is never due again."""
+
+    async def give_back(self, image_id: UUID, fence: int) -> Image | None:
+        """Undoes a claim whose worker hasn't begun: the attempt doesn't count. Sets the status to `queued`, due now."""
+
+    async def requeue(self, image_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Image | None:
+        """Ends an attempt that had no result: stores the error, and sets the status to `queued`. The image is due after `due_in`.
+        With `outage`, the attempt doesn't count against the picture."""
+
+    async def fail(self, image_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None) -> Image | None:
+        """Sets the status to `failed`. `error`: how the last attempt ended, if there was one. The image stays due until `finish`,
+        so that its message reaches the dead-letter queue."""
+
+    async def finish(self, image_id: UUID, fence: int) -> None:
+        """Ends the care for a final image: it is never due again. Does nothing if the image was retried meanwhile."""
+
+    async def retry_failed(self, image_id: UUID) -> Image | None:
+        """Sets a failed image back to `queued`, due now, with 0 attempts and the next fence. Returns None if the image hasn't
+        failed."""
+
+    async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
+        """Finds out whether an `add` that ended without an answer has stored the image, and returns the image if so.
+
+        If not, this stores a row with the same id that is marked as deleted, and due after `due_in`. So that `add` can't store the
+        image any more, even if the database is still executing it."""
+
+    async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> Image | None:
+        """Hides an upload with its renditions from readers and workers, and frees its idempotency key. Returns all of their rows as
+        `get` does. Each stays due until `remove`.
+
+        Returns None if there is no such image, or if it has another owner (None: any owner will do). Of concurrent calls, one
+        succeeds."""
+
+    async def remove(self, image_id: UUID) -> None:
+        """Deletes a row that is marked as deleted."""
+
+    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False) -> list[Image]:
+        """Returns the images that have been due for longest, up to `limit`, and makes them due again after `hold`. With `deleted`,
+        returns only images that are marked as deleted, else only the others. Concurrent calls get different images.
+
+        An image in `processing` is due because its worker died. It becomes `queued`, and its attempt counts as an outage.
+        `claim` can claim the images from now on, because a worker may receive the message before `mark_queued`. `claim_next`
+        leaves out those without a message until `hold` is over."""
+
+    async def make_all_due(self) -> int:
+        """Makes every unfinished image due now, as if none had a message, and returns how many there are. For a process that is
+        alone and starts with an empty queue."""
+
+    async def check(self) -> None: ...
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Backlog:
+    """How much waits: the number of images with each unfinished status, and how many seconds ago the oldest of them was uploaded.
+    `overdue_seconds`: how long the most overdue image has been due; 0 if none is. `undelivered_seconds`: the age of the oldest
+    event that an enabled webhook is still to get, or 0."""
+
+    images: dict[ImageStatus, int]
+    oldest_seconds: dict[ImageStatus, float]
+    overdue_seconds: float
+    undelivered_seconds: float = 0.0
+
+
+class Upkeep(Protocol):
+    """Cleans up the rows and measures them. Each method is one transaction, except `resolve_add`."""
+
+    async def scan(self, after: UUID | None, limit: int) -> Sequence[Image]:
+        """Returns up to `limit` images in the order of their ids, the oldest first, including those that are marked as deleted."""
+
+    async def forget_expired_keys(self, limit: int) -> int:
+        """Deletes up to `limit` expired idempotency keys, and returns how many."""
+
+    async def forget_deliveries(self, keep_for: timedelta, limit: int) -> int:
+        """Deletes up to `limit` deliveries of events that are older than `keep_for`, and returns how many."""
+
+    async def claim_chore(self, name: str, every: timedelta) -> bool:
+        """Returns True to one caller in each period of length `every`, so that one of many workers does the chore.
+
+        If the next time is more than two periods away, it comes from a wrong clock or an earlier setting, and is ignored."""
+
+    async def backlog(self) -> Backlog: ...
+
+    async def now(self) -> datetime:
+        """The store's clock."""
