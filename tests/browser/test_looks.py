@@ -50,6 +50,7 @@ def test_nothing_is_cut_off(page: Page, stack: Stack, width: int) -> None:
     assert page.get_by_role("dialog").evaluate("(dialog) => dialog.scrollWidth <= dialog.clientWidth")
 
 
+@pytest.mark.slow
 def test_only_what_is_near_the_window_is_drawn(page: Page, stack: Stack) -> None:
     """The list has two thousand pictures, which are made up from one."""
     user = stack.as_user()

@@ -105,6 +105,7 @@ def test_a_queue_that_is_not_as_it_must_be(migrated_environment: dict[str, str],
     assert "Delete it" in found["queue"]["detail"]
 
 
+@pytest.mark.slow
 def test_services_that_take_connections_and_say_nothing(migrated_environment: dict[str, str]) -> None:
     with socket.create_server(("127.0.0.1", 0), backlog=64) as silent:
         nowhere = f"127.0.0.1:{silent.getsockname()[1]}"

@@ -68,6 +68,7 @@ def test_without_database_or_object_store_it_is_503_and_says_when_to_come_again(
 
 
 @pytest.mark.parametrize("program", ["gateway", "worker"])
+@pytest.mark.slow
 def test_an_unmigrated_database_is_refused_with_a_line_that_says_so(
     program: str, service_environment: dict[str, str], settings: Settings, tmp_path: Path
 ) -> None:

@@ -174,6 +174,7 @@ def test_another_program_on_the_usual_port_is_left_alone(tmp_path: Path) -> None
     assert files(tmp_path / "processed") == ["cat.jpg"]
 
 
+@pytest.mark.slow
 def test_two_that_need_a_service_of_their_own_run_one_after_the_other(tmp_path: Path) -> None:
     # given
     for number in range(40):

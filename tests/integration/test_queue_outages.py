@@ -174,6 +174,7 @@ async def test_a_dead_letter_that_no_queue_takes_is_an_outage(broker: Broker, qu
     assert publishes("unroutable") == before + 1
 
 
+@pytest.mark.slow
 async def test_a_full_queue_is_an_outage(broker: Broker, queue: RabbitMqQueue) -> None:
     # given
     await queue.check()
