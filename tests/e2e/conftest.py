@@ -120,5 +120,6 @@ def own_stack(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path
             environment = services.enter_context(own_services(settings))
             migrate(environment)
             stack = Stack(tmp_path, environment, settings.issuer)
+        stack.environment["TMPDIR"] = str(tmp_path)
         with _running(stack, workers=1):
             yield stack

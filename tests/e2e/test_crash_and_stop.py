@@ -59,18 +59,17 @@ def test_a_gateway_that_is_stopped_answers_the_upload_it_has_begun_to_receive(ow
     # given a body of which the gateway has the first half
     assert own_stack.gateway is not None
     gateway, picture = own_stack.gateway, photo_jpeg(1600, 1200)
-    halfway, go_on = threading.Event(), threading.Event()
+    go_on = threading.Event()
 
     def body() -> Iterator[bytes]:
         yield b'--x\r\nContent-Disposition: form-data; name="image"; filename="a.jpg"\r\n\r\n' + picture[: len(picture) // 2]
-        halfway.set()
         go_on.wait(30)
         yield picture[len(picture) // 2 :] + b"\r\n--x--\r\n"
 
     headers = own_stack.as_user() | {"Content-Type": "multipart/form-data; boundary=x"}
     with ThreadPoolExecutor() as threads:
         upload = threads.submit(own_stack.http.post, "/api/v1/upload", headers=headers, content=body())
-        assert halfway.wait(30)
+        wait_until(lambda: any(own_stack.folder.glob("image-processor-*/upload-*")), "the gateway to read the upload")
 
         # when it is told to stop, as by Ctrl-C, and has stopped listening
         gateway.send(signal.SIGINT)

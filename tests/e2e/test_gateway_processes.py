@@ -151,11 +151,9 @@ def test_sigterm_lets_uploads_finish(two: Two) -> None:
     # given uploads of which the gateway has the first half
     user, picture, crowd = two.as_user(), photo_jpeg(640, 480), 8
     children, go_on = two.children(), threading.Event()
-    halfway = threading.Barrier(crowd + 1)
 
     def body() -> Iterator[bytes]:
         yield b'--x\r\nContent-Disposition: form-data; name="image"; filename="a.jpg"\r\n\r\n' + picture[:100]
-        halfway.wait(30)
         go_on.wait(30)
         yield picture[100:] + b"\r\n--x--\r\n"
 
@@ -165,7 +163,7 @@ def test_sigterm_lets_uploads_finish(two: Two) -> None:
 
     with ThreadPoolExecutor(crowd) as threads:
         uploads = [threads.submit(upload) for _ in range(crowd)]
-        halfway.wait(30)
+        wait_until(lambda: len(list(two.folder.rglob("upload-*"))) == crowd, "the gateway to read the uploads")
 
         # when
         two.parent.send(signal.SIGTERM)

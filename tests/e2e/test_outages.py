@@ -43,19 +43,13 @@ def test_without_broker_or_cache_uploads_and_reads_go_on(stack_without: Stack) -
 
 
 @pytest.mark.parametrize("stack_without", ["RABBITMQ_URL"], indirect=True)
-def test_what_was_uploaded_while_the_broker_was_away_is_done_later(
-    stack_without: Stack, migrated_environment: dict[str, str]
-) -> None:
+def test_what_was_uploaded_while_the_broker_was_away_is_done_later(stack_without: Stack, services_stack: Stack) -> None:
     # given
     user = stack_without.as_user()
     image_id = stack_without.upload(user, photo_jpeg(64, 48)).json()["id"]
 
-    # when a worker comes that reaches the broker
-    stack_without.environment["RABBITMQ_URL"] = migrated_environment["RABBITMQ_URL"]
-    stack_without.start_worker()
-
-    # then
-    assert stack_without.final(user, image_id)["status"] == "completed"
+    # then workers that reach the broker do it
+    assert services_stack.final(user, image_id)["status"] == "completed"
 
 
 @pytest.mark.parametrize("stack_without", ["POSTGRES_URL", "MINIO_ENDPOINT"], indirect=True)
