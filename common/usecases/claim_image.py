@@ -50,6 +50,8 @@ class FairClaims:
         # How many images are being processed, and tells when that changes.
         self._at_work = 0
         self._changed = asyncio.Condition()
+        # Those of them whose further renditions go before all that waits.
+        self._catching_up: set[Image | None] = set()
         self._clock = clock
         self._rendering: list[Image] = []
         self._counted_at = clock()
@@ -70,8 +72,9 @@ class FairClaims:
         """Does what `claim` does, and yields the image while it is processed. While pictures are slow, this first waits until a
         process has nothing to do: nobody can overtake an image that was claimed ahead of time."""
         async with self._changed:
-            await self._changed.wait_for(lambda: self._at_work < self._processes or self._last_seconds <= SLOW_SECONDS)
+            await self._changed.wait_for(self._has_room)
             self._at_work += 1
+        image = None
         try:
             with span("claim"):
                 image = await self.claim(images, job, lease)
@@ -79,7 +82,26 @@ class FairClaims:
         finally:
             async with self._changed:
                 self._at_work -= 1
+                self._catching_up.discard(image)
                 self._changed.notify()
+
+    def _has_room(self) -> bool:
+        return self._at_work < self._processes or (self._last_seconds <= SLOW_SECONDS and not self._catching_up)
+
+    async def may_go_on(self, images: ImageStore, claimed: Image) -> bool:
+        """Returns whether another rendition of a claimed image may be made: if nothing waits, or if its owner has had less time
+        than the other owners who wait. To give the renditions back would cost the owner that time."""
+        if not await self._find_owners(images):
+            return True
+        own = self._seconds.get(claimed.owner, self._level) - HEAD_START[claimed.priority]
+        if own >= min((self._rank(owner) for owner in self._waiting if owner != claimed.owner), default=own):
+            return False
+        self._catching_up.add(claimed)
+        return True
+
+    def _rank(self, owner: str) -> float:
+        """The waiting owner with the lowest is next."""
+        return self._seconds[owner] - max(HEAD_START[queue] for queue in self._waiting[owner])
 
     async def claim(self, images: ImageStore, job: Job, lease: timedelta) -> Image | None:
         """Claims an image for the job. Returns None if another worker has the named image, or it is gone or final, and no other
@@ -118,7 +140,7 @@ class FairClaims:
 
     async def _claim_next(self, images: ImageStore, lease: timedelta) -> Image | None:
         while self._waiting:
-            owner = min(self._waiting, key=lambda owner: self._seconds[owner] - max(HEAD_START[q] for q in self._waiting[owner]))
+            owner = min(self._waiting, key=self._rank)
             queues = self._waiting[owner]
             queue = min(Priority, key=lambda queue: queues.get(queue, float("inf")))
             image = await images.claim_next(queue, owner, lease)

@@ -19,7 +19,7 @@ from uuid import UUID
 
 from common import processing
 from common.errors import DISK_FULL, BlobNotFound, Full, InvalidProcessing, PictureRefused, RenderInterrupted, Unavailable
-from common.images import AskedBy, Failure, FailureCode, Image, Priority, Result, RetryPolicy
+from common.images import AskedBy, Failure, FailureCode, Image, Result, RetryPolicy
 from common.messages import Job
 from common.ports import Bucket, Ports, Renderer
 from common.processing import Processing
@@ -38,7 +38,7 @@ from common.usecases.announce import announce
 from common.usecases.claim_image import FairClaims
 from common.usecases.end_attempt import age_seconds, fail_image, record_final, requeue_at_once, retry_after_outage, retry_or_fail
 
-# After this time, an image's other renditions are made only while no other image waits.
+# After this time, an image's other renditions are made only while it is no other image's turn.
 TOGETHER_SECONDS = 1.0
 
 
@@ -84,7 +84,7 @@ async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, 
                 await _process(ports, renderer, policy, image, claims, folder)
                 if not are_claimed and await _claim_others(ports, policy, image, others):
                     await _announce_all(ports, others)
-                while others and (now() < leave_at or not await ports.images.next_owners(dict.fromkeys(Priority, ""))):
+                while others and (now() < leave_at or await claims.may_go_on(ports.images, image)):
                     await _process(ports, renderer, policy, others.popleft(), claims, folder)
         finally:
             if others:

@@ -242,6 +242,38 @@ async def test_renditions_that_take_long_are_left_while_others_wait(world: World
     assert [row.status for row in done.rows] == [ImageStatus.COMPLETED, ImageStatus.QUEUED, ImageStatus.QUEUED]
 
 
+@pytest.mark.parametrize(("seconds_of_bob", "made"), [(0.6, 2), (30, 3)])
+async def test_renditions_go_on_until_their_owner_has_had_an_equal_share(
+    world: World, monkeypatch: pytest.MonkeyPatch, seconds_of_bob: float, made: int
+) -> None:
+    # given a backlog of Bob's, of which one picture was rendered
+    monkeypatch.setattr(process, "TOGETHER_SECONDS", 0)
+    seconds: list[float] = []
+    claims, job = FairClaims(1, lambda: sum(seconds)), Job(image_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
+    next_claim: list[asyncio.Task[int]] = []
+
+    async def made_before_a_claim() -> int:
+        async with claims.claimed(world.images, job, LEASE):
+            return sum(world.images.rows[row.id].image.status.is_final for row in of_alice.rows)
+
+    async def take_time() -> None:
+        seconds.append(0.4 if seconds else seconds_of_bob)
+        if len(seconds) == 3:
+            next_claim.append(asyncio.create_task(made_before_a_claim()))
+
+    world.renderer.meanwhile = take_time
+    for _ in range(3):
+        await world.submit(principal=BOB)
+    await process_image(world.ports, world.renderer, POLICY, job, claims)
+
+    # when
+    of_alice = await submitted_several(world)
+    await process_image(world.ports, world.renderer, POLICY, job, claims)
+
+    # then Bob's next picture wasn't claimed before Alice had her share
+    assert await asyncio.gather(*next_claim) == [made]
+
+
 async def test_a_rendition_that_this_version_cannot_read_does_not_stop_the_others(world: World) -> None:
     image = await world.submit(world.upload_of(b"good", further=("resize:1",)))
     await world.images.add_rendition(rendition_of(image, "step-of-the-future"), "new", STALE, 10)
