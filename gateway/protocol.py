@@ -5,12 +5,12 @@ The limits for complete headers are in middleware.py.
 """
 
 import asyncio
-from collections import defaultdict
+from collections import Counter, defaultdict
 from typing import Any, ClassVar, NoReturn
 
 from uuid6 import uuid7
 from uvicorn.protocols.http.flow_control import FlowControl
-from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 
 from common.images import Principal
 from common.serving import most_connections
@@ -29,8 +29,10 @@ HEAD_SECONDS = 15.0
 # A client has to read about 128 KiB of its answer in this time. Half of that is in the system's buffer (common/serving.py).
 UNREAD_SECONDS = 30.0
 # How many clients may leave their answers unread, as each can take half a megabyte of memory. If there are more, the gateway closes
-# the connection of the one that has waited longest, and first of those without a token.
+# the oldest connection of whoever has most: a caller, those who follow links to one owner's images, or all other clients.
 MAX_UNREAD = 1000
+# A large answer counts once for every so many bytes.
+UNREAD_BYTES = 128 * 1024
 # Every chunk of a body takes time, however short it is, and so does every pipelined request. One read of the socket can bring tens
 # of thousands of them.
 SHORT_CHUNK_BYTES = 64
@@ -71,8 +73,10 @@ class LimitedProtocol(HttpToolsProtocol):
     """uvicorn's protocol with the limits above. uvicorn creates an object for each connection."""
 
     flow: _Flow
-    # The connections whose clients don't read their answers, those that have waited longest first.
-    _unread: ClassVar[dict["LimitedProtocol", None]] = {}
+    # The connections whose clients don't read their answers, those that have waited longest first: whose they are, and
+    # how often they count.
+    _unread: ClassVar[dict["LimitedProtocol", tuple[str | None, int]]] = {}
+    _unread_counts: ClassVar[Counter[str | None]] = Counter()
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
@@ -82,6 +86,8 @@ class LimitedProtocol(HttpToolsProtocol):
         self._chunks_in_read = 0
         self._other_bytes_in_read = 0
         self._unread_timer: asyncio.TimerHandle | None = None
+        # Of the request that is being answered. `cycle` may be a later one.
+        self._state: dict[str, Any] = {}
         self.idle_since = self.loop.time()
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
@@ -126,12 +132,28 @@ class LimitedProtocol(HttpToolsProtocol):
         if self.is_idle and not self.cycle.more_body:
             self._close_if_last()
 
+    def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:
+        async def after_reading(*arguments: Any) -> None:
+            # Otherwise a second answer would wait in memory, where it isn't counted.
+            await self.flow.drain()
+            cycle.disconnected |= self.transport.is_closing()
+            if not cycle.disconnected:
+                await app(*arguments)
+
+        self._state = cycle.scope["state"]
+        super()._start_asgi_task(cycle, after_reading if self.flow.write_paused else app)
+
     def pause_writing(self) -> None:
         self._unread_timer = self.loop.call_later(UNREAD_SECONDS, self.transport.abort)
-        self._unread[self] = None
-        if len(self._unread) > MAX_UNREAD:
-            strangers = (one for one in self._unread if not one.caller)
-            next(strangers, next(iter(self._unread))).transport.abort()
+        reader = self._state.get("caller") or self._state.get("visitors")
+        subject, count = reader.subject if reader else None, max(1, self.transport.get_write_buffer_size() // UNREAD_BYTES)
+        self._unread[self] = subject, count
+        self._unread_counts[subject] += count
+        while self._unread_counts.total() > MAX_UNREAD:
+            [(has_most, _)] = self._unread_counts.most_common(1)
+            oldest = next(one for one, (whose, _) in self._unread.items() if whose == has_most)
+            oldest._is_read()
+            oldest.transport.abort()
         super().pause_writing()
 
     def resume_writing(self) -> None:
@@ -139,7 +161,10 @@ class LimitedProtocol(HttpToolsProtocol):
         super().resume_writing()
 
     def _is_read(self) -> None:
-        self._unread.pop(self, None)
+        subject, count = self._unread.pop(self, (None, 0))
+        self._unread_counts[subject] -= count
+        if not self._unread_counts[subject]:
+            del self._unread_counts[subject]
         if self._unread_timer:
             self._unread_timer.cancel()
 

@@ -112,6 +112,8 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
     accept = ",".join(request.headers.getlist("Accept")) if AUTO in path else ""
     link = await _read(gateway, path, accept)
     picture = await gateway.links.find(request, link)
+    # protocol.py counts unread answers by this.
+    request.state.visitors = visitors_of(picture.row)
     headers = _headers(gateway, link)
     content = content_of(picture.row)
     status, headers, part = head_of(request, content, headers)
