@@ -6,8 +6,9 @@ picture is made even if its first client leaves, and a client that has left cost
 """
 
 import asyncio
+from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache, partial
@@ -25,7 +26,7 @@ from common.processing import Processing
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, expected_bytes, further_rendition
 from common.usecases.fetch_content import Content, content_of, opened
 from gateway.negotiation import picture_formats
-from gateway.places import MAX_DOWNLOADS, AlternateTurns, Places, Turns
+from gateway.places import MAX_DOWNLOADS, GroupTurns, Places, Turns
 from gateway.streaming import disconnected
 
 if TYPE_CHECKING:
@@ -44,6 +45,8 @@ LONGEST_TURN_SECONDS = 60.0
 LOOKS_AT_ONCE = 4
 # New pictures of one owner that are added at the same time.
 ADDED_AT_ONCE = 4
+# Of how many images the owner is remembered. Each takes about 300 bytes.
+KNOWN_OWNERS = 100_000
 
 Key = tuple[UUID, Processing | None]
 """An upload's id, and the processing of one of its pictures. None stands for the upload itself."""
@@ -83,13 +86,15 @@ class LinkedPictures:
         # The first one is the first to go.
         self._kept: dict[Key, Picture] = {}
         self._kept_bytes = 0
+        # By image, from earlier looks. None if it is gone.
+        self._owners: OrderedDict[UUID, str | None] = OrderedDict()
         self._looks: dict[Key, asyncio.Task[Picture]] = {}
         # Apart from those of callers with a token, from whom strangers can take nothing.
         self._waits = Places(gateway.settings.max_concurrent_waits, "linked pictures")
         self._downloads = Places(MAX_DOWNLOADS, "linked pictures")
         self._turns = Turns(READ_AT_ONCE)
         self._additions = Turns(ADDED_AT_ONCE)
-        self._reading = AlternateTurns(LOOKS_AT_ONCE, gateway.settings.max_concurrent_waits)
+        self._reading = GroupTurns(LOOKS_AT_ONCE, gateway.settings.max_concurrent_waits)
 
     async def find(self, request: Request, link: Link) -> Picture:
         """Returns what the link shows: a row that is final. If the picture is still to be made, this waits for it.
@@ -158,7 +163,20 @@ class LinkedPictures:
         ):
             yield blob
 
+    def _turn(self, key: Key) -> AbstractAsyncContextManager[None]:
+        return self._reading.turn_in(self._group_of(key[0]), key)
+
+    def _group_of(self, image_id: UUID) -> UUID | str | None:
+        """Looks take turns by owner. A link doesn't name the owner, so at first an image is a group of its own."""
+        return self._owners.get(image_id, image_id)
+
+    def _note_owner(self, image_id: UUID, row: Image | None) -> None:
+        self._owners[image_id] = row.owner if row else None
+        if len(self._owners) > KNOWN_OWNERS:
+            self._owners.popitem(last=False)
+
     def _look(self, key: Key) -> asyncio.Task[Picture]:
+        self._reading.of(self._group_of(key[0])).want_again(key)
         self._reading.want_again(key)
         looking = self._looks.get(key)
         if looking is None:
@@ -190,7 +208,7 @@ class LinkedPictures:
             changed = watching.enter_context(self._gateway.ports.notifier.subscribe(image_id))
             until = asyncio.get_running_loop().time() + CACHED_SECONDS
             if steps is None:
-                async with self._reading.turn(key):
+                async with self._turn(key):
                     row = await self._upload(image_id)
             else:
                 row = await self._row(image_id, steps)
@@ -201,9 +219,10 @@ class LinkedPictures:
     async def _row(self, image_id: UUID, steps: Processing) -> Image:
         """Returns the row of the picture, and adds it if there is none."""
         policy = self._gateway.renditions
-        async with self._reading.turn((image_id, steps)):
+        async with self._turn((image_id, steps)):
             row = await self._gateway.ports.images.rendition(image_id, steps.canonical)
             if row is not None:
+                self._note_owner(image_id, row)
                 return row
             upload = await self._upload(image_id)
         wanted = further_rendition(upload, steps, policy, Priority.HIGH, AskedBy.LINK)
@@ -217,6 +236,7 @@ class LinkedPictures:
 
     async def _upload(self, image_id: UUID) -> Image:
         upload = await self._gateway.ports.images.row(image_id)
+        self._note_owner(image_id, upload)
         if upload is None or upload.upload_id is not None:
             raise ImageNotFound
         return upload
@@ -228,7 +248,7 @@ class LinkedPictures:
             return None
         if before is not None and before.row.result == result:
             return before.body
-        async with self._reading.turn(key), opened(self._gateway.ports, content_of(row)) as blob:
+        async with self._turn(key), opened(self._gateway.ports, content_of(row)) as blob:
             return b"".join([chunk async for chunk in blob.chunks])
 
 

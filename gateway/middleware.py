@@ -27,7 +27,7 @@ from common.settings import Settings
 from common.telemetry import HTTP_REQUESTS, HTTP_SECONDS, log
 from common.tracing import NO_SPAN, Span, mark_failed, span
 from gateway.loopback import LOOPBACK_ORIGIN, wrong_host
-from gateway.places import AlternateTurns
+from gateway.places import GroupTurns
 from gateway.problems import METHODS, internal_problem, problem_of
 
 MAX_HEADERS = 100
@@ -153,13 +153,13 @@ class Strangers:
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
-        self._turns = AlternateTurns(STRANGERS_AT_ONCE, MOST_STRANGERS)
+        self._turns = GroupTurns(STRANGERS_AT_ONCE, MOST_STRANGERS)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def send_in_turn(message: Message) -> None:
             if message["type"] == "http.response.start" and "caller" not in scope["state"]:
                 try:
-                    async with self._turns.turn(object()):
+                    async with self._turns.turn_in(scope["state"].get("visitors"), object()):
                         await asyncio.sleep(0)
                 except Unavailable:
                     # Otherwise the client could ask again at once, and push the next one out of the queue.

@@ -96,6 +96,25 @@ class AlternateTurns:
             self._waiting[key] = self._waiting.pop(key)
 
 
+class GroupTurns(AlternateTurns):
+    """Turns for which each group first waits among itself. So one that comes in the middle of another group's crowd waits for only
+    a few of them."""
+
+    def __init__(self, at_once: int, most: int) -> None:
+        super().__init__(at_once, most)
+        self._at_once = at_once
+        self._groups: WeakValueDictionary[Hashable, AlternateTurns] = WeakValueDictionary()
+
+    def of(self, group: Hashable) -> AlternateTurns:
+        return self._groups.setdefault(group, AlternateTurns(self._at_once, self._most))
+
+    @asynccontextmanager
+    async def turn_in(self, group: Hashable, key: Hashable) -> AsyncIterator[None]:
+        """Raises Unavailable."""
+        async with self.of(group).turn(key), self.turn(key):
+            yield
+
+
 class Turns:
     """Lets each caller do a few things at once, by default one. Callers don't wait for each other."""
 

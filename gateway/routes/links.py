@@ -112,7 +112,7 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
     accept = ",".join(request.headers.getlist("Accept")) if AUTO in path else ""
     link = await _read(gateway, path, accept)
     picture = await gateway.links.find(request, link)
-    # protocol.py counts unread answers by this.
+    # Answers take turns by this (middleware.py), and unread ones are counted by it (protocol.py).
     request.state.visitors = visitors_of(picture.row)
     headers = _headers(gateway, link)
     content = content_of(picture.row)

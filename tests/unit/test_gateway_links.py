@@ -529,3 +529,40 @@ async def test_only_so_many_bytes_of_pictures_are_kept(world: World, monkeypatch
 
     assert (await world.http.get(signed(image_id, "mirror"))).content == SMALL
     assert (await world.http.get(signed(image_id, "flip"))).is_error
+
+
+@pytest.mark.parametrize("wanted", ["one image", "many images", "deleted images", "no image"])
+async def test_a_link_in_the_middle_of_a_crowd_does_not_wait_for_it(
+    world: World, monkeypatch: pytest.MonkeyPatch, wanted: str
+) -> None:
+    # given
+    steps, find = "resize:800|grayscale", world.images.rendition
+    of_bob = signed(await image_of_bob(world), steps)
+    if wanted == "no image":
+        crowd = ["/health"] * 100
+        await world.http.get(of_bob)
+    elif wanted == "one image":
+        crowd = [signed(UUID(int=1), f"resize:{width}") for width in range(1, 61)]
+    else:
+        crowd = [signed(await world.completed() if wanted == "many images" else uuid7(), steps) for _ in range(60)]
+        monkeypatch.setattr(links, "CACHED_SECONDS", 0)
+        await asyncio.gather(*map(world.http.get, crowd))
+    answered = []
+
+    async def slow(image_id: UUID, steps: str) -> Any:
+        for _ in range(20):
+            await asyncio.sleep(0)
+        return await find(image_id, steps)
+
+    async def ask(path: str) -> None:
+        await world.http.get(path)
+        answered.append(path)
+
+    monkeypatch.setattr(world.images, "rendition", slow)
+
+    # when
+    crowd.insert(len(crowd) // 2, of_bob)
+    await asyncio.gather(*map(ask, crowd))
+
+    # then
+    assert answered.index(of_bob) < 20
