@@ -52,6 +52,7 @@ class Gateway:
         self.lists = Places(MAX_LISTS, "lists")
         self.waits = Places(settings.max_concurrent_waits, "waits")
         self.admissions = Turns(ADMITTED_AT_ONCE)
+        self.bodies = Turns()
         self.inspections = Turns()
         self.queries = Turns()
         self.reads = Turns(READS_AT_ONCE)

@@ -443,3 +443,24 @@ async def test_transfers_of_one_caller_leave_a_slow_object_store_to_others(direc
     assert busy_threads <= THREADS // 2
     assert of_bob.status_code == 202
     assert {answer.status_code for answer in answers if answer.is_error} == {503}
+
+
+async def test_bodies_that_end_at_the_same_moment_are_handled_in_turns(world: World) -> None:
+    # given requests that were admitted, and lack their last byte
+    path, ending = f"/api/v1/images/{await world.completed()}/links", asyncio.Barrier(21)
+
+    async def body() -> AsyncIterator[bytes]:
+        yield b'{"processing": "flip"'
+        await ending.wait()
+        yield b"}"
+
+    headers = ALICE | {"Content-Type": "application/json"}
+    asking = [asyncio.create_task(world.http.post(path, headers=headers, content=body())) for _ in range(20)]
+
+    # when
+    await ending.wait()
+    first, _ = await asyncio.wait(asking, return_when=asyncio.FIRST_COMPLETED)
+
+    # then
+    assert {answer.status_code for answer in await asyncio.gather(*asking)} == {201}
+    assert len(first) <= 4
