@@ -52,11 +52,12 @@ async def list_page(
     after = None if cursor is None else position_in(cursor, *query)
     async with gateway.lists.taken_by(caller), gateway.queries.of(caller):
         page = await list_images(gateway.ports, caller, owner=owner, status=status, name=name, after=after, limit=limit)
-    items = []
-    for image in page.items:
-        items.append(await image_resource(gateway, caller, image))
-        # Signing a link can take most of a millisecond. This lets other requests run in between.
-        await asyncio.sleep(0)
+        # Within the turn, because a page can take megabytes of memory.
+        items = []
+        for image in page.items:
+            items.append(await image_resource(gateway, caller, image))
+            # Signing a link can take most of a millisecond. This lets other requests run in between.
+            await asyncio.sleep(0)
     return json_response(ImagePage(items=items, next_cursor=cursor_of(page.last, *query) if page.last else None), NOT_KEPT)
 
 
