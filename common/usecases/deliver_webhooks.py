@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
+from weakref import WeakValueDictionary
 
 from standardwebhooks import Webhook as Signer
 
@@ -26,6 +27,7 @@ AT_ONCE = 100
 OF_ONE_WEBHOOK = 5
 # How many of them use the database at the same moment. The others of its connections are for pictures.
 READING_AT_ONCE = 3
+READING_OF_ONE_OWNER = 2
 GONE = 410
 
 
@@ -50,6 +52,7 @@ class Deliveries:
         self._senders: Counter[UUID] = Counter()
         self._of_owners: Counter[str] = Counter()
         self._reading = asyncio.Semaphore(READING_AT_ONCE)
+        self._turns: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     async def run(self, stop: asyncio.Event) -> None:
         """Sends until `stop` is set. Then what is being sent comes to its end."""
@@ -71,8 +74,11 @@ class Deliveries:
 
     async def _send_all(self, webhook: Webhook, stop: asyncio.Event) -> None:
         """Sends what is due until nothing is left, or until other owners need the place."""
+        turn = self._turns.setdefault(webhook.owner, asyncio.Semaphore(READING_OF_ONE_OWNER))
         try:
-            while not stop.is_set() and await self._send_next(webhook.id) and self._of_owners[webhook.owner] <= self._free + 1:
+            while (
+                not stop.is_set() and await self._send_next(webhook.id, turn) and self._of_owners[webhook.owner] <= self._free + 1
+            ):
                 pass
         except Unavailable as error:
             log.warning("webhook postponed", webhook_id=str(webhook.id), service=error.service, reason=error.reason)
@@ -82,9 +88,9 @@ class Deliveries:
             self._senders[webhook.id] -= 1
             self._of_owners[webhook.owner] -= 1
 
-    async def _send_next(self, webhook_id: UUID) -> bool:
-        """Returns whether there was anything to send."""
-        async with self._reading:
+    async def _send_next(self, webhook_id: UUID, turn: asyncio.Semaphore) -> bool:
+        """Returns whether there was anything to send. `turn`: the owner's, to use the database."""
+        async with turn, self._reading:
             # As it is now: the address may have changed.
             webhook = await self._ports.webhooks.webhook(webhook_id)
             if webhook is None or not webhook.enabled:
@@ -96,10 +102,10 @@ class Deliveries:
         try:
             status = await self._ports.web.post(webhook.url, _headers(webhook, delivery, body), body)
         except (AddressRefused, NoAnswer) as error:
-            async with self._reading:
+            async with turn, self._reading:
                 await self._note_failed(delivery, None, error.detail)
             return True
-        async with self._reading:
+        async with turn, self._reading:
             if 200 <= status < 300:
                 await self._ports.webhooks.note_delivered(delivery, status)
                 WEBHOOK_DELIVERIES.labels("delivered").inc()

@@ -16,6 +16,7 @@ from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.rows import CHORES
 from common.adapters.web import HttpWebClient
+from common.images import Event
 from common.usecases.deliver_webhooks import Deliveries, DeliveryPolicy
 from common.usecases.do_chores import UpkeepPolicy, do_chores
 from common.webhooks import Delivery, DeliveryStatus, Webhook
@@ -217,3 +218,25 @@ async def test_deliveries_are_kept_as_long_as_events(store: SqlImageStore) -> No
 
 async def _stop(_: float) -> bool:
     return False
+
+
+async def test_events_of_one_owner_that_take_long_to_read_delay_no_other(
+    store: SqlImageStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def describe(_: object, event: Event, *__: object) -> str:
+        if event.owner != "bob":
+            is_reading.set()
+            await asyncio.Event().wait()
+        return "{}"
+
+    is_reading = asyncio.Event()
+    monkeypatch.setattr("common.usecases.deliver_webhooks.describe_event", describe)
+    async with Server(Receiver()) as server:
+        for _ in range(5):
+            await added(store, server)
+        hook = await added(store, server, owner="bob")
+        await completed(store)
+        async with working(store):
+            await is_reading.wait()
+            await completed(store, owner="bob")
+            await until(store, hook, DeliveryStatus.DELIVERED)
