@@ -16,6 +16,9 @@ from common.ports import Blob, Bucket
 T = TypeVar("T")
 
 CHUNK_BYTES = 64 * 1024
+# Each call in a thread waits for a busy event loop several times. So a few downloads at a time read this much in one call.
+AHEAD_BYTES = 512 * 1024
+AHEAD_AT_ONCE = 32
 
 
 async def run_to_end(threads: Executor | None, call: Callable[[], T]) -> T:
@@ -41,6 +44,8 @@ class Opened(Protocol):
 
 
 class ObjectReader(ABC):
+    _reading_ahead = 0
+
     @abstractmethod
     def _opened(self, bucket: Bucket, key: str, part: range | None) -> tuple[Opened, int]:
         """Opens the object, or a part of it, and returns how many bytes will follow. Blocks."""
@@ -76,9 +81,17 @@ class ObjectReader(ABC):
                 origin.close()
 
     async def _chunks(self, origin: Opened, size: int) -> AsyncGenerator[bytes, None]:
-        while size:
-            chunk = await self._call(partial(origin.read, min(CHUNK_BYTES, size)))
-            if not chunk:
-                raise Unavailable("object store", f"an object ended {size} bytes early")
-            size -= len(chunk)
-            yield chunk
+        reads_ahead = False
+        try:
+            while size:
+                read = await self._call(partial(origin.read, min(AHEAD_BYTES if reads_ahead else CHUNK_BYTES, size)))
+                if not read:
+                    raise Unavailable("object store", f"an object ended {size} bytes early")
+                size -= len(read)
+                for start in range(0, len(read), CHUNK_BYTES):
+                    yield read[start : start + CHUNK_BYTES]
+                if not reads_ahead and self._reading_ahead < AHEAD_AT_ONCE:
+                    reads_ahead = True
+                    self._reading_ahead += 1
+        finally:
+            self._reading_ahead -= reads_ahead
