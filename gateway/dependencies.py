@@ -7,6 +7,7 @@ import asyncio
 import re
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
+from dataclasses import replace
 from datetime import timedelta
 from typing import Annotated
 from uuid import UUID
@@ -19,7 +20,7 @@ from common.ports import Blob, Ports
 from common.settings import Settings
 from common.telemetry import RATE_UNKNOWN, log
 from common.usecases.add_rendition import RenditionPolicy
-from common.usecases.fetch_content import Content, opened
+from common.usecases.fetch_content import Content, first_of, opened
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent, read_events
 from gateway.events import MAX_STREAMS, EventFeed
@@ -36,6 +37,8 @@ CHUNKS_AT_ONCE = 4
 TRANSFERS_AT_ONCE = 16
 # The same for the threads that parse and write uploads.
 FORMS_AT_ONCE = 2
+# How many renditions of an image a request may keep in memory while it waits.
+KEPT_RENDITIONS = 8
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 
 
@@ -56,6 +59,7 @@ class Gateway:
         self.inspections = Turns()
         self.queries = Turns()
         self.reads = Turns(READS_AT_ONCE)
+        self.large_resources = Turns(READS_AT_ONCE)
         self.renditions = rendition_policy(settings)
         self.chunks = Turns(CHUNKS_AT_ONCE)
         self._transfers = Turns(TRANSFERS_AT_ONCE)
@@ -65,7 +69,16 @@ class Gateway:
         self.events = EventFeed(ports, self.read_events, timedelta(days=settings.event_days), self.stopping)
 
     async def image(self, caller: Principal, image_id: UUID) -> Image:
-        """Returns the image. Raises ImageNotFound, also if the caller may not see it."""
+        """Returns the image. Raises ImageNotFound, also if the caller may not see it.
+
+        If it has many renditions, `rows` has only the first. All can take half a megabyte, and thousands of requests may wait."""
+        image = await self.whole_image(caller, image_id)
+        if max(len(image.rows), len(image.names)) <= KEPT_RENDITIONS:
+            return image
+        return replace(image, names={}, rows=(replace(first_of(image), names={}),))
+
+    async def whole_image(self, caller: Principal, image_id: UUID) -> Image:
+        """The same, with all renditions."""
         async with self.reads.of(caller):
             return await get_image(self.ports, caller, image_id)
 

@@ -61,7 +61,12 @@ async def read_image(caller: Caller, gateway: InGateway, image_id: ImageId, requ
         async with gateway.reads.of(caller):
             content = content_of(image) if image.status.is_final else await find_content(gateway.ports, caller, image_id)
         return await content_response(request, gateway, caller, content, NEGOTIATED | applied)
-    resource = await image_resource(gateway, caller, image)
+    if len(image.rows) == 1:  # the others were left out
+        async with gateway.large_resources.of(caller):
+            image = await gateway.whole_image(caller, image_id)
+            resource = await image_resource(gateway, caller, image)
+    else:
+        resource = await image_resource(gateway, caller, image)
     return resource_response(request, image, resource, applied, has_link=resource.has_presigned_urls)
 
 

@@ -1,5 +1,6 @@
 """Routes of one rendition: making it, its state, and its bytes."""
 
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -61,6 +62,7 @@ async def make_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, 
         row = await add_rendition(
             gateway.ports, further_rendition(image, steps, gateway.renditions, priority, AskedBy.NAME), name, gateway.renditions
         )
+    row = _without_names(row)
     status = 200 if row.status.is_final else 202
     row, applied = await awaited(request, gateway, caller, row, partial(_row, gateway, caller, row))
     return _as_json(gateway, row, name, applied, status)
@@ -70,7 +72,7 @@ async def read_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, 
     """The rendition's bytes, or its state as JSON if `Accept` prefers that."""
     name = request.path_params["name"]
     async with gateway.reads.of(caller):
-        row = await find_rendition(gateway.ports, caller, image_id, name)
+        row = _without_names(await find_rendition(gateway.ports, caller, image_id, name))
     if prefers_json(request.headers, row.result.content_type if row.result else "image/*"):
         row, applied = await awaited(request, gateway, caller, row, partial(_row, gateway, caller, row))
         return _as_json(gateway, row, name, applied)
@@ -82,7 +84,12 @@ async def _row(gateway: Gateway, caller: Principal, row: Image) -> Image:
         found = await gateway.ports.images.row(row.id)
     if found is None:
         raise ImageNotFound
-    return found
+    return _without_names(found)
+
+
+def _without_names(row: Image) -> Image:
+    """They can take a hundred kilobytes, and thousands of requests may wait."""
+    return replace(row, names={})
 
 
 def _as_json(gateway: Gateway, row: Image, name: str, headers: dict[str, str], status: int = 200) -> Response:

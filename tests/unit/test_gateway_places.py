@@ -2,9 +2,11 @@
 
 import asyncio
 import threading
+import weakref
 from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +22,7 @@ from common.images import Image, Usage
 from common.ports import Blob
 from common.serving import OPEN_FILES
 from common.settings import Settings
+from common.usecases.get_image import get_image
 from gateway.dependencies import ADMITTED_AT_ONCE, CHUNKS_AT_ONCE, READS_AT_ONCE
 from gateway.events import MAX_STREAMS
 from gateway.inspection import inspect
@@ -464,3 +467,38 @@ async def test_bodies_that_end_at_the_same_moment_are_handled_in_turns(world: Wo
     # then
     assert {answer.status_code for answer in await asyncio.gather(*asking)} == {201}
     assert len(first) <= 4
+
+
+@pytest.mark.parametrize("call", ["GET ", "GET /status", "POST /links", "PUT /renditions/a"])
+async def test_requests_that_wait_do_not_keep_all_renditions_in_memory(monkeypatch: pytest.MonkeyPatch, call: str) -> None:
+    class Names(dict[str, str]):
+        """Stands for all that was read of an image."""
+
+    async def read(*arguments: Any) -> Image:
+        image = await get_image(*arguments)
+        names = Names(image.names)
+        copies.append(weakref.ref(names))
+        return replace(image, names=names)
+
+    async def body() -> AsyncIterator[bytes]:
+        await world.app.state.gateway.stopping.wait()
+        yield b'{"processing": "flip"}'
+
+    async def is_read() -> bool:
+        return bool(copies)
+
+    copies: list[weakref.ref[Names]] = []
+    monkeypatch.setattr("gateway.dependencies.get_image", read)
+    method, _, path = call.partition(" ")
+    async with running() as world:
+        form = {"rendition": [f"r{width}=resize:{width}" for width in range(1, 21)]}
+        sent = await world.http.post("/upload", headers=ALICE, files={"image": ("a.jpg", PICTURE)}, data=form)
+        headers = ALICE | {"Prefer": "wait=30", "Content-Type": "application/json"}
+        asking = asyncio.create_task(world.http.request(method, sent.headers["Location"] + path, headers=headers, content=body()))
+        await eventually(is_read, "the image to be read")
+        kept = sum(copy() is not None for copy in copies)
+        world.app.state.gateway.stopping.set()
+        answer = (await asking).raise_for_status()
+
+    assert kept == 0
+    assert path or len(answer.json()["renditions"]) == 20
