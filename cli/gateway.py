@@ -23,6 +23,8 @@ from common.tracing import exporting
 from common.wiring import open_ports
 
 PROTOCOL = "gateway.protocol:LimitedProtocol"
+# While a thread parses a hostile upload, the event loop waits this long for Python's lock after each system call. Default: 0.005.
+SWITCH_SECONDS = 0.001
 
 
 def run_gateway(settings: Settings) -> None:
@@ -92,6 +94,7 @@ class GatewayProcess:
         settings = self._settings
         configure_logging(settings.log_level, settings.log_format)
         _end_with_parent()
+        sys.setswitchinterval(SWITCH_SECONDS)
         stopping = scope["state"]["stopping"] = asyncio.Event()
         with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), measured_lag():
             async with open_ports(settings) as ports:
