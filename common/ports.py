@@ -196,7 +196,7 @@ class WebClient(Protocol):
     async def post(self, url: str, headers: Mapping[str, str], body: bytes) -> int:
         """Returns the answer's status, and reads no more of the answer. Sends no headers but these and what HTTP needs.
 
-        Raises AddressRefused, and NoAnswer if there is none within a limited time."""
+        Raises AddressRefused, and NoAnswer if there is none within a limited time. A lookup in DNS ends first."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -19,6 +19,7 @@ from typing import Any
 import httpcore
 import httpx
 
+from common.adapters.threads import run_to_end
 from common.errors import AddressRefused, NoAnswer
 from common.tls import trusting_also
 
@@ -32,7 +33,8 @@ MOST_TLS_BYTES = 64 * 1024
 TLS_PIECE_BYTES = 512
 # DNS can answer with thousands of addresses, and each takes time to check and to try.
 MOST_ADDRESSES = 16
-# Lookups can't be stopped, and may take longer than a call. Each has a thread, so that slow DNS servers delay nobody else.
+# Lookups can't be stopped, so a call waits for its own even after its time limit. Otherwise they could pile up.
+# Each has a thread, so that slow DNS servers delay nobody else.
 LOOKUPS_AT_ONCE = 200
 
 # Python takes these for public. They belong to cloud platforms: Oracle's and Azure's metadata.
@@ -154,7 +156,7 @@ class _CheckedNetwork(httpcore.AsyncNetworkBackend):
         socket_options: Iterable[httpcore.SOCKET_OPTION] | None = None,
     ) -> httpcore.AsyncNetworkStream:
         try:
-            addresses = await asyncio.get_running_loop().run_in_executor(self._threads, self._look_up, host, port)
+            addresses = await run_to_end(self._threads, lambda: self._look_up(host, port))
         except (OSError, UnicodeError):
             addresses = []
         addresses = list(addresses)[:MOST_ADDRESSES]

@@ -1,6 +1,8 @@
 """Addresses that users give lead to the internet, and nowhere else."""
 
+import asyncio
 import socket
+import threading
 from collections.abc import AsyncIterator, Iterable, Iterator
 from contextlib import asynccontextmanager
 from functools import cache
@@ -199,3 +201,21 @@ async def test_only_a_few_of_very_many_addresses_are_tried() -> None:
         with pytest.raises(NoAnswer):
             await web.post(URL, {}, b"{}")
     assert len(network.connected) <= 20
+
+
+async def test_a_call_leaves_no_lookup_behind() -> None:
+    """Otherwise one owner's next calls could take all threads, one after the other."""
+    may_end = threading.Event()
+
+    def hanging(host: str, port: int) -> list[str]:
+        loop.call_soon_threadsafe(calling.cancel)  # as its time limit does
+        loop.call_soon_threadsafe(loop.call_later, 0.05, may_end.set)
+        may_end.wait(10)
+        return [PUBLIC]
+
+    loop = asyncio.get_running_loop()
+    async with client(Network(), hanging) as web:
+        calling = asyncio.create_task(web.post(URL, {}, b""))
+        await asyncio.wait([calling])
+
+    assert may_end.is_set()
