@@ -111,6 +111,9 @@ class LimitedProtocol(HttpToolsProtocol):
         closed = by_caller.pop(None, [])
         if len(closed) <= len(alive) // 10:
             closed = max(by_caller.values(), key=len)
+        # Those who follow links to one owner's images don't make room for a larger crowd.
+        [(largest, _)] = Counter(one._state.get("visitors") for one in closed).most_common(1)
+        closed = [one for one in closed if one._state.get("visitors") == largest]
         # Several at once, because finding them takes time.
         for one in sorted(closed, key=lambda one: one.idle_since)[: len(closed) // 10 + 1]:
             one.transport.abort()

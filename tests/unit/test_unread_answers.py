@@ -89,3 +89,16 @@ async def test_no_further_answer_is_made_while_one_is_unread(clients: Clients, m
         return usage.call_count == 4
 
     await eventually(is_made, "the second answer")
+
+
+async def test_too_many_connections_without_a_token_do_not_end_a_linked_picture(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    image = await clients.world.get("/api/v1/images/{}", await clients.world.completed())
+    visitor = await clients.ask(image.json()["result"]["url"], {})
+
+    crowd = [await clients.ask("/health", {}) for _ in range(4)]
+
+    assert not visitor.is_closing()
+    assert sum(each.is_closing() for each in crowd) == 1
