@@ -43,6 +43,8 @@ PAUSE_SECONDS = 0.001
 CHUNKS_PER_PAUSE = 200
 # The same for bytes that aren't part of a body. A chunk's extensions count towards no other limit.
 OTHER_BYTES_PER_PAUSE = 32 * 1024
+# The first chunks arrive before the token is checked. A pause waits for that in these steps, so that it is the caller's own.
+TOKEN_SECONDS = (0.01, 0.05, 0.2, 1.0)
 
 
 class _Flow(FlowControl):
@@ -52,9 +54,12 @@ class _Flow(FlowControl):
     _turns: ClassVar[Turns] = Turns()
     pausing: asyncio.Task[None] | None = None
 
-    def pause_for(self, seconds: float, caller: str | None) -> None:
+    def pause_for(self, seconds: float, connection: "LimitedProtocol") -> None:
         async def pause() -> None:
-            async with self._turns.of(Principal(subject=caller or "")):
+            for patience in TOKEN_SECONDS:
+                if not connection.caller and not connection.is_idle:
+                    await asyncio.sleep(patience)
+            async with self._turns.of(Principal(subject=connection.caller or "")):
                 await asyncio.sleep(seconds)
             self.pausing = None
             if not self.read_paused and not self._transport.is_closing():
@@ -194,7 +199,7 @@ class LimitedProtocol(HttpToolsProtocol):
         is_dropped = self._chunks_in_read > 0 and (self.is_idle or self.cycle.scope["method"] in ("GET", "HEAD"))
         pauses = self._chunks_in_read // CHUNKS_PER_PAUSE + self._other_bytes_in_read // OTHER_BYTES_PER_PAUSE + is_dropped
         if pauses and not self.transport.is_closing():
-            self.flow.pause_for(pauses * PAUSE_SECONDS, self.caller)
+            self.flow.pause_for(pauses * PAUSE_SECONDS, self)
 
     def send_400_response(self, msg: str) -> None:
         self._refuse(BAD_REQUEST, "This is not a valid HTTP/1.1 request (RFC 9112).")

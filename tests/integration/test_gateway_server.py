@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from common.images import Principal
 from common.ports import Blob
 from gateway import multipart, protocol
 from gateway.protocol import MAX_HEAD_BYTES, MAX_HEADERS
@@ -281,6 +282,15 @@ async def test_bodies_in_many_pieces_wait_and_other_uploads_do_not(
 async def test_an_upload_in_many_pieces_arrives(server: Server) -> None:
     pieces = [PART + PICTURE, *[bytes(64)] * 10_000, END, b""]
     async with client(server) as http:
+        http.head("POST", "/upload", FORM, TOKEN, "Transfer-Encoding: chunked")
+        http.writer.write(b"".join(b"%x\r\n%s\r\n" % (len(piece), piece) for piece in pieces))
+
+        assert (await http.answer())[0] == 202
+
+
+async def test_pieces_that_come_with_the_token_do_not_wait_for_strangers(server: Server) -> None:
+    pieces = [PART + PICTURE, *[bytes(64)] * 10_000, END, b""]
+    async with protocol._Flow._turns.of(Principal(subject="")), client(server) as http:
         http.head("POST", "/upload", FORM, TOKEN, "Transfer-Encoding: chunked")
         http.writer.write(b"".join(b"%x\r\n%s\r\n" % (len(piece), piece) for piece in pieces))
 
