@@ -8,7 +8,7 @@ picture is made even if its first client leaves, and a client that has left cost
 import asyncio
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache, partial
@@ -47,6 +47,8 @@ LOOKS_AT_ONCE = 4
 ADDED_AT_ONCE = 4
 # Of how many images the owner is remembered. Each takes about 300 bytes.
 KNOWN_OWNERS = 100_000
+# Stands for the owners of all other images.
+UNKNOWN = ""
 
 Key = tuple[UUID, Processing | None]
 """An upload's id, and the processing of one of its pictures. None stands for the upload itself."""
@@ -163,12 +165,11 @@ class LinkedPictures:
         ):
             yield blob
 
-    def _turn(self, key: Key) -> AbstractAsyncContextManager[None]:
-        return self._reading.turn_in(self._group_of(key[0]), key)
-
-    def _group_of(self, image_id: UUID) -> UUID | str | None:
-        """Looks take turns by owner. A link doesn't name the owner, so at first an image is a group of its own."""
-        return self._owners.get(image_id, image_id)
+    @asynccontextmanager
+    async def _turn(self, key: Key) -> AsyncIterator[None]:
+        """Looks take turns by image, and then by owner. A link doesn't name the owner, who is unknown before the first look."""
+        async with self._reading.of(key[0]).turn(key), self._reading.turn_in(self._owners.get(key[0], UNKNOWN), key):
+            yield
 
     def _note_owner(self, image_id: UUID, row: Image | None) -> None:
         self._owners[image_id] = row.owner if row else None
@@ -176,7 +177,7 @@ class LinkedPictures:
             self._owners.popitem(last=False)
 
     def _look(self, key: Key) -> asyncio.Task[Picture]:
-        self._reading.of(self._group_of(key[0])).want_again(key)
+        self._reading.of(self._owners.get(key[0], UNKNOWN)).want_again(key)
         self._reading.want_again(key)
         looking = self._looks.get(key)
         if looking is None:

@@ -330,7 +330,8 @@ async def test_a_link_does_not_wait_for_a_crowd_that_wants_other_images(
     asking: list[asyncio.Task[httpx.Response]] = []
 
     async def ask(*image_ids: UUID) -> None:
-        keys = world.app.state.gateway.links._reading._waiting
+        group = world.app.state.gateway.links._reading.of(links.UNKNOWN)
+        keys = group._waiting
         asking.extend(asyncio.create_task(world.http.get(signed(each, "resize:800|grayscale"))) for each in image_ids)
 
         async def is_next() -> bool:
@@ -531,7 +532,7 @@ async def test_only_so_many_bytes_of_pictures_are_kept(world: World, monkeypatch
     assert (await world.http.get(signed(image_id, "flip"))).is_error
 
 
-@pytest.mark.parametrize("wanted", ["one image", "many images", "deleted images", "no image"])
+@pytest.mark.parametrize("wanted", ["one image", "many images", "deleted images", "new images", "no image"])
 async def test_a_link_in_the_middle_of_a_crowd_does_not_wait_for_it(
     world: World, monkeypatch: pytest.MonkeyPatch, wanted: str
 ) -> None:
@@ -546,7 +547,7 @@ async def test_a_link_in_the_middle_of_a_crowd_does_not_wait_for_it(
     else:
         crowd = [signed(await world.completed() if wanted == "many images" else uuid7(), steps) for _ in range(60)]
         monkeypatch.setattr(links, "CACHED_SECONDS", 0)
-        await asyncio.gather(*map(world.http.get, crowd))
+        await asyncio.gather(*map(world.http.get, [of_bob] if wanted == "new images" else crowd))
     answered = []
 
     async def slow(image_id: UUID, steps: str) -> Any:
