@@ -91,7 +91,8 @@ class LimitedProtocol(HttpToolsProtocol):
         self._chunks_in_read = 0
         self._other_bytes_in_read = 0
         self._unread_timer: asyncio.TimerHandle | None = None
-        # Of the request that is being answered. `cycle` may be a later one.
+        # The request that is being answered, and its state. `cycle` may be a later one.
+        self._answering: RequestResponseCycle | None = None
         self._state: dict[str, Any] = {}
         self.idle_since = self.loop.time()
 
@@ -148,13 +149,13 @@ class LimitedProtocol(HttpToolsProtocol):
             if not cycle.disconnected:
                 await app(*arguments)
 
-        self._state = cycle.scope["state"]
+        self._answering, self._state = cycle, cycle.scope["state"]
         super()._start_asgi_task(cycle, after_reading if self.flow.write_paused else app)
 
     def pause_writing(self) -> None:
         self._unread_timer = self.loop.call_later(UNREAD_SECONDS, self.transport.abort)
         reader = self._state.get("caller") or self._state.get("visitors")
-        subject, count = reader.subject if reader else None, max(1, self.transport.get_write_buffer_size() // UNREAD_BYTES)
+        subject, count = reader.subject if reader else None, max(1, self._unread_bytes() // UNREAD_BYTES)
         self._unread[self] = subject, count
         self._unread_counts[subject] += count
         while self._unread_counts.total() > MAX_UNREAD:
@@ -163,6 +164,13 @@ class LimitedProtocol(HttpToolsProtocol):
             oldest._is_read()
             oldest.transport.abort()
         super().pause_writing()
+
+    def _unread_bytes(self) -> int:
+        """If an answer's head has filled the buffer, its body waits in memory as well, unless it is streamed."""
+        cycle, buffered = self._answering, self.transport.get_write_buffer_size()
+        if cycle is None or cycle.scope["method"] == "HEAD" or self._state.get("is_streamed"):
+            return buffered
+        return buffered + cycle.expected_content_length
 
     def resume_writing(self) -> None:
         self._is_read()

@@ -21,6 +21,7 @@ class Clients:
     def __init__(self, world: World) -> None:
         self.world = world
         self.server = ServerState()
+        self.take_the_head = True
 
     async def ask(self, path: str, headers: dict[str, str], unread_bytes: int = 70_000, times: int = 1) -> Mock:
         """Returns the connection's transport once the answer is stuck."""
@@ -28,7 +29,7 @@ class Clients:
         transport, is_stuck = Mock(asyncio.Transport), asyncio.Event()
 
         def write(data: bytes) -> None:
-            if not data.startswith(b"HTTP/") and not is_stuck.is_set():
+            if not (self.take_the_head and data.startswith(b"HTTP/")) and not is_stuck.is_set():
                 connection.pause_writing()
                 is_stuck.set()
 
@@ -71,6 +72,18 @@ async def test_large_answers_count_by_their_size(clients: Clients) -> None:
     large = [await clients.ask(USAGE, BOB, unread_bytes=600_000) for _ in range(3)]
 
     assert [each.is_closing() for each in (other, *large)] == [False, True, True, False]
+
+
+@pytest.mark.parametrize(("path", "is_in_memory"), [("/api/v1/images/{}", True), ("/api/v1/images/{}/original", False)])
+async def test_a_body_behind_an_unread_head_counts_if_it_is_in_memory(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch, path: str, is_in_memory: bool
+) -> None:
+    monkeypatch.setattr("gateway.protocol.UNREAD_BYTES", 10)
+    clients.take_the_head = False
+
+    transport = await clients.ask(path.format(await clients.world.completed()), ALICE, unread_bytes=10)
+
+    assert transport.is_closing() is is_in_memory
 
 
 async def test_no_further_answer_is_made_while_one_is_unread(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
