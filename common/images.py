@@ -204,6 +204,11 @@ class Image:
         return f"{self.id}/{self.fence}"
 
     @property
+    def rendition_count(self) -> int:
+        """Two names for the same processing share a row, and count as two."""
+        return max(1, len(self.rows), len(self.names))
+
+    @property
     def result_keys(self) -> list[str]:
         """Every key under which an attempt may have stored a result."""
         return [f"{self.id}/{fence}" for fence in range(1, self.fence + 1)]

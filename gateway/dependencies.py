@@ -73,7 +73,7 @@ class Gateway:
 
         If it has many renditions, `rows` has only the first. All can take half a megabyte, and thousands of requests may wait."""
         image = await self.whole_image(caller, image_id)
-        if max(len(image.rows), len(image.names)) <= KEPT_RENDITIONS:
+        if image.rendition_count <= KEPT_RENDITIONS:
             return image
         return replace(image, names={}, rows=(replace(first_of(image), names={}),))
 

@@ -37,5 +37,5 @@ async def list_images(
     found = await ports.images.page(owner=owner, status=status, before=after, limit=limit + 1, name=name)
     items = found[:limit]
     # The store ends a page early if its images have very many renditions.
-    goes_on = len(found) > limit or sum(len(image.rows) for image in found) >= PAGE_ROWS
+    goes_on = len(found) > limit or sum(image.rendition_count for image in found) >= PAGE_ROWS
     return Page(items=items, last=items[-1].id if goes_on else None)

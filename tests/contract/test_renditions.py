@@ -161,10 +161,15 @@ async def test_pages_by_status_have_no_gaps(images: ImageStore) -> None:
     assert found == wanted
 
 
-async def test_a_page_of_very_many_renditions_ends_early(images: ImageStore, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("are_alike", [False, True])
+async def test_a_page_of_very_many_renditions_ends_early(
+    images: ImageStore, are_alike: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("common.adapters.sql.store.PAGE_ROWS", 10)
     monkeypatch.setattr("tests.support.fakes.PAGE_ROWS", 10)
-    stored = [await images.add(several("resize:1", "resize:2", "resize:3"), HOUR) for _ in range(8)][::-1]
+    names = dict.fromkeys("abc", "flip")
+    uploads = [image(processing="flip", names=names) if are_alike else several("flip", "mirror", "resize:1") for _ in range(8)]
+    stored = [await images.add(upload, HOUR) for upload in uploads][::-1]
 
     found = list[Image]()
     while some := await images.page(owner=None, status=UPLOADED, before=found[-1].id if found else None, limit=8):

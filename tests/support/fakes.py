@@ -167,7 +167,7 @@ class FakeImageStore:
             and (name or "").lower() in image.filename.lower()
         ]
         images = sorted(found, key=lambda image: image.id, reverse=True)[:limit]
-        return images[:5] if sum(len(image.rows) for image in images[:5]) >= PAGE_ROWS else images
+        return images[:5] if sum(image.rendition_count for image in images[:5]) >= PAGE_ROWS else images
 
     async def mark_queued(self, image_id: UUID, fence: int, due_in: timedelta) -> Image | None:
         row = self._fenced(image_id, fence)

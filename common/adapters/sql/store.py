@@ -175,7 +175,7 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
             found = sorted(found, key=lambda image: image.id, reverse=True)[:limit]
             images: list[Image] = []
             # A few at a time, so that other requests are answered in between.
-            while found and sum(len(image.rows) for image in images) < PAGE_ROWS:
+            while found and sum(image.rendition_count for image in images) < PAGE_ROWS:
                 some, found = found[:5], found[5:]
                 whole = {image.id: image for image in await self._whole(connection, some)}
                 # One that was deleted just now stays, so that the page isn't taken for the last one.
