@@ -177,6 +177,7 @@ class LinkedPictures:
             self._owners.popitem(last=False)
 
     def _look(self, key: Key) -> asyncio.Task[Picture]:
+        self._reading.of(key[0]).want_again(key)
         self._reading.of(self._owners.get(key[0], UNKNOWN)).want_again(key)
         self._reading.want_again(key)
         looking = self._looks.get(key)

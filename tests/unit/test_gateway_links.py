@@ -14,6 +14,7 @@ from uuid6 import uuid7
 from common.images import AskedBy, Failure, FailureCode, ImageStatus, Priority, Result
 from common.links import link_path
 from common.ports import Bucket
+from common.processing import parse
 from common.settings import DEVELOPMENT_LINK_KEY
 from gateway import links
 from tests.support.gateway import ALICE, BOB, MOMENT, PICTURE, RESULT, World, running, slug
@@ -567,3 +568,21 @@ async def test_a_link_in_the_middle_of_a_crowd_does_not_wait_for_it(
 
     # then
     assert answered.index(of_bob) < 20
+
+
+async def test_a_link_that_is_wanted_again_goes_before_others_to_its_image(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    pictures, found, going_on = world.app.state.gateway.links, [], asyncio.Event()
+
+    async def hang(_: UUID, steps: str) -> None:
+        found.append(steps)
+        await going_on.wait()
+
+    monkeypatch.setattr(world.images, "rendition", hang)
+    looks = [pictures._look((UUID(int=1), parse(f"resize:{width}"))) for width in range(1, 21)]
+    await asyncio.sleep(0)
+
+    pictures._look((UUID(int=1), parse("resize:12")))
+    going_on.set()
+    await asyncio.wait(looks)
+
+    assert found.index("resize:12") == links.LOOKS_AT_ONCE
