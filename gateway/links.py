@@ -8,7 +8,7 @@ picture is made even if its first client leaves, and a client that has left cost
 import asyncio
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache, partial
@@ -168,7 +168,10 @@ class LinkedPictures:
     @asynccontextmanager
     async def _turn(self, key: Key) -> AsyncIterator[None]:
         """Looks take turns by image, and then by owner. A link doesn't name the owner, who is unknown before the first look."""
-        async with self._reading.of(key[0]).turn(key), self._reading.turn_in(self._owners.get(key[0], UNKNOWN), key):
+        # Looks outlast their clients. Too many go straight to their owner's queue, or each image could have a full one.
+        is_crowded = len(self._looks) > self._gateway.settings.max_concurrent_waits
+        of_image = nullcontext() if is_crowded else self._reading.of(key[0]).turn(key)
+        async with of_image, self._reading.turn_in(self._owners.get(key[0], UNKNOWN), key):
             yield
 
     def _note_owner(self, image_id: UUID, row: Image | None) -> None:

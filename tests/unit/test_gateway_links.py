@@ -586,3 +586,22 @@ async def test_a_link_that_is_wanted_again_goes_before_others_to_its_image(world
     await asyncio.wait(looks)
 
     assert found.index("resize:12") == links.LOOKS_AT_ONCE
+
+
+async def test_looks_whose_clients_have_gone_do_not_pile_up_by_image(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def hang(*_: Any) -> None:
+        await going_on.wait()
+
+    async with running(max_concurrent_waits=40) as world:
+        pictures, looks, going_on = world.app.state.gateway.links, [], asyncio.Event()
+        monkeypatch.setattr(world.images, "rendition", hang)
+
+        for number in range(10):
+            looks += [pictures._look((UUID(int=number), parse(f"resize:{width}"))) for width in range(1, 41)]
+            for _ in range(10):
+                await asyncio.sleep(0)
+        waiting = sum(not look.done() for look in looks)
+        going_on.set()
+        await asyncio.wait(looks)
+
+    assert waiting <= 2 * 40 + links.LOOKS_AT_ONCE
