@@ -82,7 +82,7 @@ async def add_rendition(ports: Ports, wanted: Image, name: str | None, policy: R
     if row.id == wanted.id:
         await publish(ports, row, policy.stale_after)
     elif row.status is ImageStatus.FAILED and name is not None and _may_be_retried(row):
-        row = await ports.images.retry_failed(row.id) or row
+        row = await ports.images.retry_failed(row.id, wanted.expected_bytes) or row
     if name is not None:
         # The first time, the upload's row doesn't know yet that it has more.
         await announce(ports, replace(row, has_more=True))

@@ -1,13 +1,17 @@
 """What ImageStore promises of a limit on what an owner has stored, of every adapter and the fake."""
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
 from common.errors import QuotaExceeded
+from common.formats import Limits
 from common.image_store import ImageStore
 from common.images import IdempotencyKey, Image, Usage
-from tests.support.builders import image
+from common.usecases.add_rendition import RenditionPolicy, add_rendition
+from tests.support.builders import image, rendition_of
+from tests.support.gateway import World
 from tests.support.image_stores import FAILURE, HOUR, RESULT, added, completed, failed
 
 KEY = IdempotencyKey(text="a key", fingerprint="1")
@@ -72,3 +76,26 @@ async def test_an_expected_result_counts_until_there_is_one(images: ImageStore) 
     assert held is not None
     await images.complete(held.id, held.fence, RESULT)
     assert await images.usage("alice") == Usage(images=2, stored_bytes=20 + RESULT.size_bytes)
+
+
+async def test_a_failed_rendition_needs_room_to_be_tried_again(images: ImageStore) -> None:
+    # given two failed renditions, and room for one
+    ports, upload = replace(World().ports, images=images), await added(images, size_bytes=10)
+    policy = RenditionPolicy(limits=Limits(), render_seconds=30, most=10, max_stored_bytes=100, stale_after=HOUR)
+
+    async def ask(steps: str, name: str | None) -> Image:
+        return await add_rendition(ports, rendition_of(upload, steps, expected_bytes=50), name, policy)
+
+    for steps in ("flip", "mirror"):
+        held = await images.claim((await ask(steps, steps)).id, HOUR)
+        assert held is not None
+        await images.fail(held.id, held.fence, FAILURE, HOUR)
+
+    # when
+    await ask("flip", "flip")
+
+    # then
+    with pytest.raises(QuotaExceeded):
+        await ask("mirror", "mirror")
+    assert (await ask("mirror", None)).failure == FAILURE  # a link tries nothing again
+    assert await images.usage("alice") == Usage(images=1, stored_bytes=60)

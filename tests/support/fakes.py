@@ -113,6 +113,8 @@ class FakeImageStore:
                 raise TooManyRenditions(f"An image may have {most} renditions.")
             await self._check_quota(wanted.owner, wanted.expected_bytes, max_stored_bytes)
             self.rows[wanted.id] = Row(wanted, self._clock() + due_in)
+        elif name is not None and found.status is ImageStatus.FAILED:
+            await self._check_quota(wanted.owner, wanted.expected_bytes, max_stored_bytes)
         if name is not None and names.get(name) != wanted.processing:
             names = names | {name: wanted.processing}
             row = self.rows[(found or wanted).id]
@@ -267,12 +269,13 @@ class FakeImageStore:
         if row and row.image.status.is_final and row.image.fence == fence:
             row.due = None
 
-    async def retry_failed(self, image_id: UUID) -> Image | None:
+    async def retry_failed(self, image_id: UUID, expected_bytes: int = 0) -> Image | None:
         row = self._seen(image_id)
         if row is None or row.image.status is not ImageStatus.FAILED:
             return None
         row.queued_at = None
         anew: dict[str, Any] = {"attempts": 0, "outages": 0, "deaths": 0, "first_error": None, "last_error": None, "failure": None}
+        anew["expected_bytes"] = expected_bytes
         return self._change(row, timedelta(0), status=ImageStatus.QUEUED, fence=row.image.fence + 1, **anew)
 
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:

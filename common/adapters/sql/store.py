@@ -99,6 +99,8 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
                     raise _too_many(most)
                 await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
                 await connection.execute(self._add.statement, new_row(wanted) | {"due_in": self.due_in(due_in)})
+            elif name is not None and row["status"] == ImageStatus.FAILED:
+                await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
             changes: dict[str, Any] = {"has_more": True} if row is None and not upload.has_more else {}
             names = upload.names or {DEFAULT_NAME: upload.processing}
             if name is not None and names.get(name) != wanted.processing:
@@ -190,7 +192,7 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
             rows = rows.where(_C.id < before)
         return [to_image(row) for row in (await self.execute(rows)).mappings()]
 
-    async def retry_failed(self, image_id: UUID) -> Image | None:
+    async def retry_failed(self, image_id: UUID, expected_bytes: int = 0) -> Image | None:
         return await self.changed(
             update(IMAGES)
             .where(_C.id == image_id, ~_C.deleted, _C.status == ImageStatus.FAILED)
@@ -200,6 +202,7 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
                 queued_at=None,
                 failure_code=None,
                 failure_detail=None,
+                result_size_bytes=expected_bytes or None,
                 # The worker that had the last attempt may still be writing.
                 fence=_C.fence + 1,
                 attempts=0,
