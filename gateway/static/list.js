@@ -13,6 +13,7 @@ const LOOK_MILLISECONDS = 1500
 
 const list = find("pictures")
 const rows = new Map()
+const sent = new Map()
 const newestFirst = (a, b) => (a.image.id < b.image.id ? 1 : -1)
 const does = { retry, remove }
 let cursor = null
@@ -48,8 +49,15 @@ function elementsOf(page, known) {
   return page.items.map((image) => listed(image, known.get(image.id)))
 }
 
-// Shows the image in a row, and returns its element.
-function listed(image, row = new Row(image.filename, does)) {
+// It may be of an upload whose answer is still to come, and which has a row already.
+function newRow({ filename }) {
+  const row = new Row(filename, does)
+  row.element.hidden = sent.has(filename)
+  sent.get(filename)?.then(() => (row.element.hidden = false))
+  return row
+}
+
+function listed(image, row = newRow(image)) {
   row.show(image)
   rows.set(image.id, row)
   return row.element
@@ -86,13 +94,12 @@ export function watchFilter() {
   find("status").onchange = changed
 }
 
-// Sends the files. They are listed in their order.
 export function add(files) {
   for (const file of [...files].reverse()) {
     const row = new Row(file.name || "pasted.png", does)
     row.preview(file)
     list.firstElementChild.prepend(row.element)
-    send(file, row)
+    sent.set(file.name, send(file, row))
   }
   afterChange()
 }
@@ -113,11 +120,10 @@ async function send(file, row) {
     other?.element.remove()
     listed(other?.image ?? image, row)
   } catch (error) {
-    row.refused(error, () => send(file, row), forget)
+    row.refused(error, () => sent.set(file.name, send(file, row)), forget)
   }
 }
 
-// An event of the stream.
 export async function tell({ type, data }) {
   const id = data.image_id ?? data.id
   if (type === "image.deleted") {

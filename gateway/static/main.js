@@ -1,5 +1,3 @@
-// Puts the page together.
-
 import { sleep } from "./api.js"
 import { openAddressed, tell as tellDetail, watchDetail } from "./detail.js"
 import { button, find, make } from "./dom.js"

@@ -15,7 +15,6 @@ export class Row {
   #actions = make("span", { className: "actions" })
   element = make("li", { className: "row" }, this.#thumb, this.#name, this.#bar, this.#state, this.#actions)
 
-  // `does`: what can be done with an image: `retry` and `remove`.
   constructor(name, does) {
     this.#name.textContent = this.#name.title = name
     this.does = does

@@ -71,5 +71,4 @@ function post(form, headers, tell, signal) {
   })
 }
 
-// Whether something would be lost if the page were closed.
 export const isSending = () => running > 0

@@ -70,6 +70,23 @@ def test_without_a_stream_it_asks(page: Page, stack: Stack) -> None:
     expect(row(page, "asked-for.jpg")).to_contain_text("1 picture ·")
 
 
+@pytest.mark.parametrize(("is_the_same", "rows"), [(True, 1), (False, 2)])
+def test_an_event_that_comes_before_the_answer_adds_no_second_row(page: Page, stack: Stack, is_the_same: bool, rows: int) -> None:
+    name, user, held = f"early-{rows}.jpg", stack.as_user(), list[Route]()
+    page.route(UPLOADS, held.append)
+    page.goto(stack.url)
+    with page.expect_request(UPLOADS):
+        send(page, file(name))
+
+    early = stack.upload(user, PHOTO, name).json()
+    expect(page.locator(f'a[href="#{early["id"]}"]')).to_be_attached()
+    expect(page.get_by_text(name, exact=True).locator("visible=true")).to_have_count(1)
+
+    held[0].fulfill(status=202, json=early if is_the_same else stack.upload(user, PHOTO, name).json())
+    expect(row(page, name).filter(has_text="1 picture")).to_have_count(rows)
+    expect(row(page, name)).to_have_count(rows)
+
+
 def test_leaving_during_an_upload_asks_first(page: Page, stack: Stack) -> None:
     held: list[Route] = []
     page.route(UPLOADS, held.append)

@@ -25,7 +25,7 @@ def send(page: Page, *files: FilePayload) -> None:
 
 
 def row(page: Page, name: str) -> Locator:
-    return page.locator(".row", has_text=name)
+    return page.locator(".row:not([hidden])", has_text=name)
 
 
 @pytest.fixture
