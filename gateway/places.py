@@ -9,7 +9,7 @@ from weakref import WeakValueDictionary
 from common.errors import Unavailable
 from common.images import Principal
 
-# A download takes up to a quarter of a megabyte of memory while its client reads slowly.
+# A download takes up to a quarter of a megabyte of memory while its client reads slowly. The few that read ahead take more.
 MAX_DOWNLOADS = 1000
 # Requests for lists and usage, most of which wait for another one of the same caller.
 MAX_LISTS = 200
