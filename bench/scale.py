@@ -19,7 +19,6 @@ import asyncpg
 from rich.console import Console
 from rich.progress import Progress
 from rich.table import Table
-from uuid6 import uuid7
 
 from bench import processes
 from bench.results import show, write_results
@@ -27,6 +26,7 @@ from bench.running import stopped_by_signals
 from bench.services import own_names, server_processes
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql import SqlImageStore
+from common.ids import uuid7
 from common.images import ImageStatus, Priority
 from common.messages import Job
 from common.settings import load
@@ -148,7 +148,7 @@ async def _messages(url: str, backlog: int, count: int) -> dict[str, Any]:
 
 async def _publish(queue: RabbitMqQueue, count: int) -> None:
     for first in range(0, count, AT_ONCE):
-        jobs = [Job(image_id=UUID(str(uuid7())), request_id="bench") for _ in range(min(AT_ONCE, count - first))]
+        jobs = [Job(image_id=uuid7(), request_id="bench") for _ in range(min(AT_ONCE, count - first))]
         await asyncio.gather(*(queue.publish(job, Priority.NORMAL) for job in jobs))
 
 

@@ -18,9 +18,9 @@ from starlette.middleware.cors import CORSMiddleware
 from starlette.requests import ClientDisconnect
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
-from uuid6 import uuid7
 
 from common.errors import HeadersTooLarge, ImageProcessorError, Unavailable
+from common.ids import uuid7
 from common.links import PREFIX
 from common.probes import PROBES
 from common.settings import Settings

@@ -8,10 +8,10 @@ import asyncio
 from collections import Counter, defaultdict
 from typing import Any, ClassVar, NoReturn
 
-from uuid6 import uuid7
 from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 
+from common.ids import uuid7
 from common.images import Principal
 from common.serving import most_connections
 from common.telemetry import HTTP_REQUESTS, log

@@ -3,11 +3,10 @@
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
-from uuid6 import uuid7
-
 from common.cost import check_cost, result_bytes
 from common.errors import ImageNotFound
 from common.formats import Format, Limits
+from common.ids import uuid7
 from common.images import AskedBy, Image, ImageStatus, Priority
 from common.ports import Ports
 from common.processing import Processing

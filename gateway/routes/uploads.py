@@ -7,11 +7,11 @@ from datetime import UTC, datetime
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Header, Request, Response
-from uuid6 import uuid7
 
 from common import processing
 from common.errors import InvalidParameter, TooManyRenditions
 from common.formats import Format
+from common.ids import uuid7
 from common.images import DEFAULT_NAME, AskedBy, Image, Principal, Priority
 from common.processing import Processing
 from common.resources import IMAGES, ImageResource

@@ -8,9 +8,9 @@ from uuid import UUID
 
 from fastapi import APIRouter, Path, Request, Response
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
-from uuid6 import uuid7
 
 from common.errors import Forbidden, InvalidParameter, WebhookNotFound
+from common.ids import uuid7
 from common.images import Event, EventType, Principal
 from common.webhooks import EVERYBODY, Delivery, DeliveryStatus, Webhook
 from gateway.bodies import describes_json, json_body

@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 from sqlalchemy import insert
-from uuid6 import uuid7
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import EVENTS
 from common.errors import EventsExpired
 from common.events import BEGINNING, EventLog
+from common.ids import uuid7
 from common.image_store import ImageStore
 from common.images import Event, EventType
 from tests.support.fakes import FakeEventLog

@@ -5,8 +5,8 @@ from itertools import product
 from uuid import UUID
 
 import pytest
-from uuid6 import uuid7
 
+from common.ids import uuid7
 from common.image_store import ImageStore
 from common.images import Image, ImageStatus
 from tests.support.image_stores import EVERY_STATE, HOUR, added

@@ -4,8 +4,8 @@ import asyncio
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from uuid6 import uuid7
 
+from common.ids import uuid7
 from common.image_store import ImageStore
 from common.images import LEASE_ENDED, AttemptError, Image, ImageStatus
 from tests.support.image_stores import (

@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 
 import pytest
-from uuid6 import uuid7
 
+from common.ids import uuid7
 from common.image_store import ImageStore
 from common.images import Image, ImageStatus, Priority
 from tests.support.builders import image

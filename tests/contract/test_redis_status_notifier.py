@@ -5,9 +5,9 @@ from contextlib import ExitStack, asynccontextmanager
 
 import pytest
 from redis.asyncio import Redis
-from uuid6 import uuid7
 
 from common.adapters.redis import RedisClient, RedisStatusNotifier, notifier
+from common.ids import uuid7
 from tests.contract.test_status_notifier import until_heard
 from tests.support.polling import eventually
 from tests.support.redis_servers import Tap, proxy_to_redis

@@ -282,3 +282,15 @@ async def test_a_failed_rendition_is_retried_alone(images: ImageStore) -> None:
 
     assert retried is not None
     assert [row.status for row in (await whole(images, upload)).rows] == [UPLOADED, QUEUED]
+
+
+async def test_a_rendition_may_come_from_a_gateway_whose_clock_is_behind(images: ImageStore) -> None:
+    earlier = image().id
+    upload = await images.add(image(), HOUR)
+
+    await images.add_rendition(rendition_of(upload, "flip", id=earlier, asked_by=AskedBy.NAME), "flipped", HOUR, 10)
+
+    assert [row.id for row in (await whole(images, upload)).rows] == [upload.id, earlier]
+    deleted = await images.mark_deleted(upload.id, None, HOUR)
+    assert deleted is not None
+    assert deleted.id == upload.id

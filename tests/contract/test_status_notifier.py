@@ -6,10 +6,10 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass
 
 import pytest
-from uuid6 import uuid7
 
 from common.adapters.memory import MemoryStatusNotifier
 from common.adapters.redis import RedisClient, RedisStatusNotifier
+from common.ids import uuid7
 from common.ports import StatusNotifier
 from tests.support.polling import eventually
 

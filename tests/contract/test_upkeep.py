@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 from uuid import UUID, uuid4
 
 import pytest
-from uuid6 import uuid7
 
+from common.ids import uuid7
 from common.image_store import ImageStore, Upkeep
 from common.images import IdempotencyKey, Image, ImageStatus
 from tests.support.builders import image

@@ -6,12 +6,12 @@ from uuid import UUID
 
 import pytest
 from sqlalchemy import insert, select, update
-from uuid6 import uuid7
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import DELIVERIES, EVENTS, WEBHOOKS
 from common.errors import TooManyWebhooks
 from common.events import BEGINNING
+from common.ids import uuid7
 from common.image_store import ImageStore
 from common.images import EventType
 from common.webhooks import Delivery, DeliveryStatus, Webhook

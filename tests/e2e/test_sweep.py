@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from uuid6 import uuid7
 
+from common.ids import uuid7
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import Stack, free_port

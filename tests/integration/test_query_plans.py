@@ -14,9 +14,9 @@ from uuid import UUID
 
 import asyncpg
 import pytest
-from uuid6 import uuid7
 
 from common.adapters.sql import SqlImageStore
+from common.ids import uuid7
 from common.images import Failure, FailureCode, IdempotencyKey, ImageStatus, Priority, Result
 from tests.support.builders import image
 from tests.support.databases import execute, opened, recorded

@@ -13,10 +13,10 @@ from urllib.parse import urlsplit
 
 import aio_pika
 import pytest
-from uuid6 import uuid7
 
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.rabbitmq.topology import DEAD_QUEUE
+from common.ids import uuid7
 from common.images import Priority
 from common.messages import Job
 from tests.support.broker import MANAGEMENT_PORT, Broker, open_broker

@@ -15,9 +15,9 @@ from urllib.parse import urlsplit
 import pytest
 import redis.asyncio
 from prometheus_client import REGISTRY
-from uuid6 import uuid7
 
 from common.errors import ImageNotFound
+from common.ids import uuid7
 from common.images import Failure, FailureCode, Image, ImageStatus, Priority
 from common.ports import Bucket, Ports
 from common.processing import parse

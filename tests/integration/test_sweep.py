@@ -11,11 +11,11 @@ from typing import Any, cast
 from uuid import uuid4
 
 import pytest
-from uuid6 import uuid7
 
 from common.adapters.files import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.errors import PictureRefused, Unavailable
+from common.ids import uuid7
 from common.images import FailureCode, Image, ImageStatus
 from common.ports import Blob, BlobStore, Bucket, Ports
 from common.settings import Settings

@@ -3,8 +3,7 @@
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from uuid6 import uuid7
-
+from common.ids import uuid7
 from common.images import AttemptError, Failure, FailureCode, Image, ImageStatus, Priority
 
 

@@ -129,7 +129,7 @@ class FakeImageStore:
 
     def _rows_of(self, image_id: UUID) -> list[Row]:
         rows = [row for row in self.rows.values() if row.image.image_id == image_id and not row.image.deleted]
-        return sorted(rows, key=lambda row: row.image.id)
+        return sorted(rows, key=lambda row: (row.image.upload_id is not None, row.image.id))
 
     def _whole(self, upload: Image) -> Image:
         further = [row.image for row in self._rows_of(upload.id) if row.image.upload_id and row.image.asked_by is not AskedBy.LINK]

@@ -3,10 +3,9 @@
 from datetime import UTC, datetime
 from typing import Any
 
-from uuid6 import uuid7
-
 from common.adapters.sql import SqlImageStore
 from common.adapters.web import HttpWebClient
+from common.ids import uuid7
 from common.images import EventType
 from common.webhooks import Webhook
 

@@ -10,10 +10,9 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from uuid6 import uuid7
-
 from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
 from common.errors import PictureRefused, RenderInterrupted
+from common.ids import uuid7
 from common.images import FailureCode, IdempotencyKey, Image, ImageStatus, Principal, Priority, Rendered, RetryPolicy
 from common.messages import Job, decode
 from common.ports import Ports

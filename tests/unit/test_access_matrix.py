@@ -11,9 +11,9 @@ from uuid import UUID
 import httpx
 import pytest
 from fastapi.routing import iter_route_contexts
-from uuid6 import uuid7
 
 from common.adapters.dev_issuer import DevIssuer
+from common.ids import uuid7
 from common.processing import DEFAULT
 from gateway.app import create_app
 from gateway.problems import METHODS

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from uuid import UUID
 
 import pytest
-from uuid6 import uuid7
 
 from common.errors import ImageNotFound, Unavailable
+from common.ids import uuid7
 from common.images import Priority
 from common.messages import Job, decode, encode
 from common.ports import Delivery

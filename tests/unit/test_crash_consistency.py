@@ -12,10 +12,10 @@ from itertools import count
 from pathlib import Path
 
 import pytest
-from uuid6 import uuid7
 
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
 from common.formats import Limits
+from common.ids import uuid7
 from common.image_store import ImageStore, Upkeep
 from common.images import AskedBy, FailureCode, Image, ImageStatus, RetryPolicy
 from common.messages import Job

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from uuid6 import uuid7
 
 from common.errors import ImageNotFound, Unavailable
+from common.ids import uuid7
 from common.images import Image, ImageStatus, Principal
 from common.ports import CACHED_SECONDS, Bucket, Ports
 from common.usecases.delete_image import BATCH, GRACE, delete_image, finish_due_deletions

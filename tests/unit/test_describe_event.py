@@ -5,8 +5,8 @@ from typing import Any
 from uuid import UUID
 
 import pytest
-from uuid6 import uuid7
 
+from common.ids import uuid7
 from common.images import AskedBy, Event, EventType
 from common.usecases.describe_event import describe_event
 from tests.support.builders import rendition_of

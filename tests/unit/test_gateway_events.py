@@ -12,8 +12,8 @@ from uuid import UUID
 
 import pytest
 from prometheus_client import REGISTRY
-from uuid6 import uuid7
 
+from common.ids import uuid7
 from common.images import Event, EventType
 from tests.support.gateway import ADMIN, ALICE, BOB, World, away, running, slug
 from tests.support.polling import eventually

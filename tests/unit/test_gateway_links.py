@@ -9,8 +9,8 @@ from uuid import UUID
 
 import httpx
 import pytest
-from uuid6 import uuid7
 
+from common.ids import uuid7
 from common.images import AskedBy, Failure, FailureCode, ImageStatus, Priority, Result
 from common.links import link_path
 from common.ports import Bucket

@@ -12,12 +12,12 @@ from typing import Any
 
 import httpx
 import pytest
-from uuid6 import uuid7
 
 from common.adapters.minio.store import THREADS
 from common.errors import Unavailable
 from common.formats import Limits
 from common.formats.header import Header
+from common.ids import uuid7
 from common.images import Image, Usage
 from common.ports import Blob
 from common.serving import OPEN_FILES

@@ -9,9 +9,9 @@ from uuid import UUID
 import httpx
 import pytest
 from starlette.datastructures import Headers
-from uuid6 import uuid7
 
 from common.adapters.memory import MemoryStatusNotifier
+from common.ids import uuid7
 from gateway.waiting import wait_seconds
 from tests.support.gateway import ALICE, BOB, RESULT, World, running, slug
 from tests.support.polling import eventually

@@ -7,9 +7,9 @@ from pathlib import Path
 from uuid import UUID
 
 import pytest
-from uuid6 import uuid7
 
 from common.errors import PictureRefused
+from common.ids import uuid7
 from common.images import FailureCode, Image, ImageStatus, Principal
 from common.ports import Ports
 from common.usecases.dispatch_due import dispatch_due

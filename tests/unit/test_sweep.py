@@ -12,9 +12,9 @@ from uuid import UUID
 
 import pytest
 from prometheus_client import REGISTRY
-from uuid6 import uuid7
 
 from common.errors import Unavailable
+from common.ids import uuid7
 from common.images import Image, ImageStatus
 from common.ports import Bucket, Ports
 from common.usecases.delete_image import delete_image, finish_due_deletions

@@ -15,12 +15,12 @@ from pathlib import Path
 
 from aio_pika import DeliveryMode, Message
 from aio_pika.exceptions import DeliveryError, PublishError
-from uuid6 import uuid7
 
 from common.adapters.rabbitmq.connection import Link, broker_at, open_link, translated
 from common.adapters.rabbitmq.consumer import Consumer
 from common.adapters.rabbitmq.topology import DEAD_LETTERS, DEAD_QUEUE, JOBS, queue_name
 from common.errors import Full, Unavailable, WrongConfiguration
+from common.ids import uuid7
 from common.images import Image, Priority
 from common.messages import TRACEPARENT, Job, dead_letter_headers, encode
 from common.ports import Delivery

@@ -32,7 +32,7 @@ from sqlalchemy import (
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES, WAITING, to_image
+from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST, WAITING, to_image
 from common.images import DEATHS_BEFORE_ALONE, FINAL, LEASE_ENDED, Failure, Image, ImageStatus, Priority, Result
 
 _C = IMAGES.c
@@ -221,7 +221,7 @@ class SqlClaims(Database):
         others = select(_C.id).where(of_upload, ~_is_final(), waits, _C.deaths < DEATHS_BEFORE_ALONE)
         if self._is_postgres:
             # All lock them in the same order, so nobody waits for ever. SQLite locks the whole database.
-            others = others.order_by(_C.id).with_for_update()
+            others = others.order_by(*UPLOAD_FIRST).with_for_update()
         return others.cte("waiting")
 
     def _waits(self) -> ColumnElement[bool]:

@@ -171,6 +171,8 @@ KNOWN_EVENTS = tuple(EventType)
 
 METADATA = SQLModel.metadata
 IMAGES: Table = METADATA.tables["images"]
+# The order of an upload's rows. A rendition has the lower id if its gateway's clock is behind.
+UPLOAD_FIRST = (IMAGES.c.upload_id.is_not(None), IMAGES.c.id)
 KEYS: Table = METADATA.tables["idempotency_keys"]
 CHORES: Table = METADATA.tables["chores"]
 EVENTS: Table = METADATA.tables["events"]

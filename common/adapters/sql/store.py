@@ -30,7 +30,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.claims import SqlClaims
 from common.adapters.sql.events import SqlEvents
 from common.adapters.sql.migrate import current_revision, head_revision
-from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, names_column, new_row, to_image
+from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, UPLOAD_FIRST, names_column, new_row, to_image
 from common.adapters.sql.upkeep import SqlUpkeep
 from common.adapters.sql.webhooks import SqlWebhooks
 from common.errors import IdempotencyMismatch, NotMigrated, QuotaExceeded, TooManyRenditions, Unavailable
@@ -58,7 +58,7 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         # With the uploads' own rows, because all rows of an upload have to be as they were at the same moment.
         uploads = bindparam("of_uploads", type_=_C.id.type, expanding=True)
         seen = or_(_C.id.in_(uploads), _C.upload_id.in_(uploads) & (_C.asked_by != AskedBy.LINK))
-        self._rows_of = select(IMAGES).where(seen, ~_C.deleted).order_by(_C.id)
+        self._rows_of = select(IMAGES).where(seen, ~_C.deleted).order_by(*UPLOAD_FIRST)
 
     async def add(
         self, image: Image, due_in: timedelta, key: IdempotencyKey | None = None, max_stored_bytes: int | None = None
