@@ -39,9 +39,9 @@ class ImageStore(Protocol):
     ) -> Image | None:
         """Stores a further rendition of an upload, and gives it the name, if any. Returns its row.
 
-        If the upload has a rendition with the same processing already, this returns that one, whatever its status. Returns None if
-        the upload is gone. Raises TooManyRenditions if the upload would have more than `most`, and QuotaExceeded as `add` does,
-        also for a failed rendition that is asked for by name, because that is tried again."""
+        If the upload has a rendition with the same processing already, this returns that one. If it is asked for by name and
+        `may_be_retried`, it is first queued as by `retry_failed`. Returns None if the upload is gone.
+        Raises TooManyRenditions if the upload would have more than `most`, and QuotaExceeded as `add` does, also for a retry."""
 
     async def get(self, image_id: UUID) -> Image | None:
         """Returns an upload as readers see it, with all renditions that have a name (see `Image.as_whole`)."""
@@ -111,9 +111,9 @@ class ImageStore(Protocol):
     async def finish(self, image_id: UUID, fence: int) -> None:
         """Ends the care for a final image: it is never due again. Does nothing if the image was retried meanwhile."""
 
-    async def retry_failed(self, image_id: UUID, expected_bytes: int = 0) -> Image | None:
+    async def retry_failed(self, image_id: UUID) -> Image | None:
         """Sets a failed image back to `queued`, due now, with 0 attempts and the next fence. Returns None if the image hasn't
-        failed. Until it is final again, its result counts as `expected_bytes`."""
+        failed."""
 
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
         """Finds out whether an `add` that ended without an answer has stored the image, and returns the image if so.

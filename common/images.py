@@ -38,6 +38,8 @@ class ImageStatus(StrEnum):
 
 # After this many deaths of workers in a row, an image is processed alone. One death proves nothing: workers die for many reasons.
 DEATHS_BEFORE_ALONE = 2
+# From this fence on, an owner can retry a rendition only once a minute: deleting it has to remove what each attempt left behind.
+MANY_ATTEMPTS = 50
 LEASE_ENDED = "The worker died or lost its connection while it processed the image."
 FINAL = tuple(status for status in ImageStatus if status.is_final)
 # The name of a rendition that was asked for without one.
@@ -187,6 +189,9 @@ class Image:
         made = {each.processing: each for each in self.rows or (self,)}
         names = self.names or {DEFAULT_NAME: self.processing}
         return {name: made[processing] for name, processing in names.items() if processing in made}
+
+    def may_be_retried(self, now: datetime) -> bool:
+        return self.status is ImageStatus.FAILED and (self.fence < MANY_ATTEMPTS or now - self.updated_at > timedelta(minutes=1))
 
     @property
     def is_tried_alone(self) -> bool:

@@ -7,14 +7,11 @@ from common.cost import check_cost, result_bytes
 from common.errors import ImageNotFound
 from common.formats import Format, Limits
 from common.ids import uuid7
-from common.images import AskedBy, Image, ImageStatus, Priority
+from common.images import AskedBy, Image, Priority
 from common.ports import Ports
 from common.processing import Processing
 from common.usecases.announce import announce
 from common.usecases.submit_upload import FIRST_DISPATCH, publish
-
-# From this fence on, a rendition that fails is retried by its name once a minute only.
-MANY_ATTEMPTS = 50
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,11 +61,6 @@ def further_rendition(upload: Image, steps: Processing, policy: RenditionPolicy,
     )
 
 
-def _may_be_retried(row: Image) -> bool:
-    """After many attempts once a minute, because what each may have left behind has to be removed with the image."""
-    return row.fence < MANY_ATTEMPTS or datetime.now(UTC) - row.updated_at > timedelta(minutes=1)
-
-
 async def add_rendition(ports: Ports, wanted: Image, name: str | None, policy: RenditionPolicy) -> Image:
     """Makes a further rendition of a stored upload, and returns its row. `name`: from now on, it means this rendition.
 
@@ -80,8 +72,6 @@ async def add_rendition(ports: Ports, wanted: Image, name: str | None, policy: R
         raise ImageNotFound
     if row.id == wanted.id:
         await publish(ports, row, policy.stale_after)
-    elif row.status is ImageStatus.FAILED and name is not None and _may_be_retried(row):
-        row = await ports.images.retry_failed(row.id, wanted.expected_bytes) or row
     if name is not None:
         # The first time, the upload's row doesn't know yet that it has more.
         await announce(ports, replace(row, has_more=True))

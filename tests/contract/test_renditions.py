@@ -294,3 +294,18 @@ async def test_a_rendition_may_come_from_a_gateway_whose_clock_is_behind(images:
     deleted = await images.mark_deleted(upload.id, None, HOUR)
     assert deleted is not None
     assert deleted.id == upload.id
+
+
+async def test_failed_renditions_that_are_tried_again_at_once_do_not_get_past_a_quota(images: ImageStore) -> None:
+    upload = await images.add(several("resize:1", "resize:2", "resize:3", size_bytes=100), HOUR)
+    for row in upload.rows:
+        await images.fail(row.id, (await claimed(images, row)).fence, FAILURE, HOUR)
+    wanted = {name: rendition_of(upload, steps, expected_bytes=50) for name, steps in upload.names.items()}
+
+    answers = await asyncio.gather(
+        *(images.add_rendition(row, name, HOUR, 9, 150) for name, row in wanted.items()), return_exceptions=True
+    )
+
+    assert sum(isinstance(answer, QuotaExceeded) for answer in answers) == 2
+    assert [answer.status for answer in answers if isinstance(answer, Image)] == [QUEUED]
+    assert await images.usage("alice") == Usage(images=1, stored_bytes=150)

@@ -113,8 +113,9 @@ class FakeImageStore:
                 raise TooManyRenditions(f"An image may have {most} renditions.")
             await self._check_quota(wanted.owner, wanted.expected_bytes, max_stored_bytes)
             self.rows[wanted.id] = Row(wanted, self._clock() + due_in)
-        elif name is not None and found.status is ImageStatus.FAILED:
+        elif name is not None and found.may_be_retried(wanted.created_at):
             await self._check_quota(wanted.owner, wanted.expected_bytes, max_stored_bytes)
+            found = await self.retry_failed(found.id, wanted.expected_bytes)
         if name is not None and names.get(name) != wanted.processing:
             names = names | {name: wanted.processing}
             row = self.rows[(found or wanted).id]

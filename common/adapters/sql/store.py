@@ -14,6 +14,7 @@ from sqlalchemy import (
     ColumnElement,
     Executable,
     Text,
+    Update,
     bindparam,
     case,
     delete,
@@ -99,8 +100,10 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
                     raise _too_many(most)
                 await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
                 await connection.execute(self._add.statement, new_row(wanted) | {"due_in": self.due_in(due_in)})
-            elif name is not None and row["status"] == ImageStatus.FAILED:
+            elif name is not None and to_image(row).may_be_retried(wanted.created_at):
                 await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
+                await connection.execute(self._retrying(row["id"]).values(result_size_bytes=wanted.expected_bytes or None))
+                row = await self._get.one(connection, {"of_image": row["id"]})
             changes: dict[str, Any] = {"has_more": True} if row is None and not upload.has_more else {}
             names = upload.names or {DEFAULT_NAME: upload.processing}
             if name is not None and names.get(name) != wanted.processing:
@@ -192,8 +195,11 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
             rows = rows.where(_C.id < before)
         return [to_image(row) for row in (await self.execute(rows)).mappings()]
 
-    async def retry_failed(self, image_id: UUID, expected_bytes: int = 0) -> Image | None:
-        return await self.changed(
+    async def retry_failed(self, image_id: UUID) -> Image | None:
+        return await self.changed(self._retrying(image_id))
+
+    def _retrying(self, image_id: UUID) -> Update:
+        return (
             update(IMAGES)
             .where(_C.id == image_id, ~_C.deleted, _C.status == ImageStatus.FAILED)
             .values(
@@ -202,7 +208,6 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
                 queued_at=None,
                 failure_code=None,
                 failure_detail=None,
-                result_size_bytes=expected_bytes or None,
                 # The worker that had the last attempt may still be writing.
                 fence=_C.fence + 1,
                 attempts=0,
