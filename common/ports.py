@@ -36,6 +36,7 @@ class Blob:
     chunks: AsyncIterator[bytes]
 
 
+CHUNK_BYTES = 64 * 1024
 LINK_SECONDS = 15 * 60
 
 
@@ -48,10 +49,13 @@ class BlobStore(Protocol):
     async def fetch(self, bucket: Bucket, key: str, target: Path) -> None:
         """Writes the object's content to a file. Raises BlobNotFound."""
 
-    def open(self, bucket: Bucket, key: str, part: range | None = None) -> AbstractAsyncContextManager[Blob]:
+    def open(
+        self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES
+    ) -> AbstractAsyncContextManager[Blob]:
         """Opens the object for streaming, so that memory stays small whatever its size. Entering the context raises BlobNotFound.
 
-        `part`: reads only these bytes. They have to be within the object, and at least one."""
+        `part`: reads only these bytes. They have to be within the object, and at least one.
+        `read_bytes`: how much is read at a time, and stays in memory until it is used."""
 
     async def delete(self, bucket: Bucket, key: str) -> None:
         """Deletes the object. Does nothing if there is none."""

@@ -16,7 +16,7 @@ from fastapi import Depends, Path, Request
 
 from common.errors import ImageNotFound, Unauthorized, Unavailable
 from common.images import Image, Principal
-from common.ports import Blob, Ports
+from common.ports import CHUNK_BYTES, Blob, Ports
 from common.settings import Settings
 from common.telemetry import RATE_UNKNOWN, log
 from common.usecases.add_rendition import RenditionPolicy
@@ -37,6 +37,9 @@ CHUNKS_AT_ONCE = 4
 TRANSFERS_AT_ONCE = 16
 # The same for the threads that parse and write uploads.
 FORMS_AT_ONCE = 2
+# Each read of a file waits for a busy event loop several times. So a few downloads read this much at a time.
+AHEAD_BYTES = 512 * 1024
+AHEAD_AT_ONCE = 32
 # How many renditions of an image a request may keep in memory while it waits.
 KEPT_RENDITIONS = 8
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
@@ -52,6 +55,7 @@ class Gateway:
         self.stopping = stopping or asyncio.Event()
         self.uploads = Places(settings.max_concurrent_uploads, "uploads")
         self.downloads = Places(MAX_DOWNLOADS, "downloads")
+        self._reading_ahead = Places(AHEAD_AT_ONCE, "downloads")
         self.lists = Places(MAX_LISTS, "lists")
         self.waits = Places(settings.max_concurrent_waits, "waits")
         self.admissions = Turns(ADMITTED_AT_ONCE)
@@ -90,8 +94,12 @@ class Gateway:
     async def opened(self, caller: Principal, content: Content, part: range | None) -> AsyncIterator[Blob]:
         """Opens a file for a download. Raises ImageNotFound and Unavailable."""
         async with AsyncExitStack() as opening:
+            read_bytes = CHUNK_BYTES
+            if self._reading_ahead.has_one_for(caller):
+                await opening.enter_async_context(self._reading_ahead.taken_by(caller))
+                read_bytes = AHEAD_BYTES
             async with self.transfer(caller):
-                blob = await opening.enter_async_context(opened(self.ports, content, part))
+                blob = await opening.enter_async_context(opened(self.ports, content, part, read_bytes))
             yield blob
 
     async def read_events(self, caller: Principal, position: UUID) -> list[ToldEvent]:

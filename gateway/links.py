@@ -253,7 +253,7 @@ class LinkedPictures:
             return None
         if before is not None and before.row.result == result:
             return before.body
-        async with self._turn(key), opened(self._gateway.ports, content_of(row)) as blob:
+        async with self._turn(key), opened(self._gateway.ports, content_of(row), None, SMALL_BYTES) as blob:
             return b"".join([chunk async for chunk in blob.chunks])
 
 

@@ -17,9 +17,9 @@ from pathlib import Path, PurePosixPath
 from typing import BinaryIO, TypeVar
 from uuid import uuid4
 
-from common.adapters.threads import CHUNK_BYTES, ObjectReader, run_to_end
+from common.adapters.threads import ObjectReader, run_to_end
 from common.errors import DISK_FULL, BlobNotFound, Full, Unavailable
-from common.ports import Bucket
+from common.ports import CHUNK_BYTES, Bucket
 
 T = TypeVar("T")
 

@@ -11,14 +11,9 @@ from pathlib import Path
 from typing import Protocol, TypeVar
 
 from common.errors import Unavailable
-from common.ports import Blob, Bucket
+from common.ports import CHUNK_BYTES, Blob, Bucket
 
 T = TypeVar("T")
-
-CHUNK_BYTES = 64 * 1024
-# Each call in a thread waits for a busy event loop several times. So a few downloads at a time read this much in one call.
-AHEAD_BYTES = 512 * 1024
-AHEAD_AT_ONCE = 32
 
 
 async def run_to_end(threads: Executor | None, call: Callable[[], T]) -> T:
@@ -44,8 +39,6 @@ class Opened(Protocol):
 
 
 class ObjectReader(ABC):
-    _reading_ahead = 0
-
     @abstractmethod
     def _opened(self, bucket: Bucket, key: str, part: range | None) -> tuple[Opened, int]:
         """Opens the object, or a part of it, and returns how many bytes will follow. Blocks."""
@@ -63,7 +56,7 @@ class ObjectReader(ABC):
         await self._call(copy)
 
     @asynccontextmanager
-    async def open(self, bucket: Bucket, key: str, part: range | None = None) -> AsyncIterator[Blob]:
+    async def open(self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
         # A list, because a caller that is cancelled doesn't get the result, but still has to close the object.
         opened: list[Opened] = []
 
@@ -74,24 +67,17 @@ class ObjectReader(ABC):
 
         try:
             size = await self._call(begin)
-            async with aclosing(self._chunks(opened[0], size)) as chunks:
+            async with aclosing(self._chunks(opened[0], size, read_bytes)) as chunks:
                 yield Blob(size_bytes=size, chunks=chunks)
         finally:
             for origin in opened:
                 origin.close()
 
-    async def _chunks(self, origin: Opened, size: int) -> AsyncGenerator[bytes, None]:
-        reads_ahead = False
-        try:
-            while size:
-                read = await self._call(partial(origin.read, min(AHEAD_BYTES if reads_ahead else CHUNK_BYTES, size)))
-                if not read:
-                    raise Unavailable("object store", f"an object ended {size} bytes early")
-                size -= len(read)
-                for start in range(0, len(read), CHUNK_BYTES):
-                    yield read[start : start + CHUNK_BYTES]
-                if not reads_ahead and self._reading_ahead < AHEAD_AT_ONCE:
-                    reads_ahead = True
-                    self._reading_ahead += 1
-        finally:
-            self._reading_ahead -= reads_ahead
+    async def _chunks(self, origin: Opened, size: int, read_bytes: int) -> AsyncGenerator[bytes, None]:
+        while size:
+            read = await self._call(partial(origin.read, min(read_bytes, size)))
+            if not read:
+                raise Unavailable("object store", f"an object ended {size} bytes early")
+            size -= len(read)
+            for start in range(0, len(read), CHUNK_BYTES):
+                yield read[start : start + CHUNK_BYTES]

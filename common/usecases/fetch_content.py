@@ -7,7 +7,7 @@ from uuid import UUID
 
 from common.errors import BlobNotFound, ImageNotFound, ProcessingFailed, ResultNotReady
 from common.images import Image, Principal
-from common.ports import Blob, Bucket, Ports
+from common.ports import CHUNK_BYTES, Blob, Bucket, Ports
 from common.usecases.get_image import get_image
 
 
@@ -79,10 +79,10 @@ async def find_original(ports: Ports, principal: Principal, image_id: UUID) -> C
 
 
 @asynccontextmanager
-async def opened(ports: Ports, content: Content, part: range | None = None) -> AsyncIterator[Blob]:
+async def opened(ports: Ports, content: Content, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
     """Opens the object, or the given part of it. Raises ImageNotFound when the image has just been deleted."""
     try:
-        async with ports.blobs.open(content.bucket, content.key, part) as blob:
+        async with ports.blobs.open(content.bucket, content.key, part, read_bytes) as blob:
             yield blob
     except BlobNotFound:
         raise ImageNotFound from None

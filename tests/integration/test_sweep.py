@@ -17,7 +17,7 @@ from common.adapters.minio import MinioBlobStore
 from common.errors import PictureRefused, Unavailable
 from common.ids import uuid7
 from common.images import FailureCode, Image, ImageStatus
-from common.ports import Blob, BlobStore, Bucket, Ports
+from common.ports import CHUNK_BYTES, Blob, BlobStore, Bucket, Ports
 from common.settings import Settings
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.expire_images import expire_images
@@ -51,8 +51,8 @@ class OwnBuckets(MinioBlobStore):
         await super().fetch(self._own(bucket), key, target)
 
     @asynccontextmanager
-    async def open(self, bucket: Bucket, key: str, part: range | None = None) -> AsyncIterator[Blob]:
-        async with super().open(self._own(bucket), key, part) as blob:
+    async def open(self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
+        async with super().open(self._own(bucket), key, part, read_bytes) as blob:
             yield blob
 
     async def delete(self, bucket: Bucket, key: str) -> None:

@@ -30,10 +30,9 @@ from common.images import (
     Result,
     Usage,
 )
-from common.ports import Blob, Bucket
+from common.ports import CHUNK_BYTES, Blob, Bucket
 from common.processing import Processing
 
-CHUNK_BYTES = 65_536
 KEY_LIFE = timedelta(hours=24)
 
 
@@ -432,7 +431,7 @@ class FakeBlobStore:
         target.write_bytes(self._content(bucket, key))
 
     @asynccontextmanager
-    async def open(self, bucket: Bucket, key: str, part: range | None = None) -> AsyncIterator[Blob]:
+    async def open(self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
         content = self._content(bucket, key)
         if part:
             content = content[part.start : part.stop]

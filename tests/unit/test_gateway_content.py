@@ -168,9 +168,9 @@ async def test_the_store_is_asked_for_what_is_sent_and_nothing_else(world: World
     opened: list[range | None] = []
     really_open = world.blobs.open
 
-    def watched_open(bucket: Bucket, key: str, part: range | None = None) -> Any:
+    def watched_open(bucket: Bucket, key: str, part: range | None, read_bytes: int) -> Any:
         opened.append(part)
-        return really_open(bucket, key, part)
+        return really_open(bucket, key, part, read_bytes)
 
     monkeypatch.setattr(world.blobs, "open", watched_open)
 

@@ -5,23 +5,27 @@ import threading
 import weakref
 from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
+from io import BytesIO
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import httpx
 import pytest
 
+from common.adapters.files import FileBlobStore
 from common.adapters.minio.store import THREADS
 from common.errors import Unavailable
 from common.formats import Limits
 from common.formats.header import Header
 from common.ids import uuid7
-from common.images import Image, Usage
+from common.images import Image, Principal, Usage
 from common.ports import Blob
 from common.serving import OPEN_FILES
 from common.settings import Settings
+from common.usecases.fetch_content import find_original
 from common.usecases.get_image import get_image
 from gateway.dependencies import ADMITTED_AT_ONCE, CHUNKS_AT_ONCE, READS_AT_ONCE
 from gateway.events import MAX_STREAMS
@@ -173,6 +177,28 @@ async def test_many_downloads_of_one_caller_read_few_chunks_at_once(monkeypatch:
 
     assert {answer.content for answer in answers} == {b"111"}
     assert 1 <= most <= CHUNKS_AT_ONCE
+
+
+async def test_stalled_downloads_take_little_memory_and_let_others_read_ahead(
+    world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    alice, bob, gateway = Principal(subject="alice"), Principal(subject="bob"), world.app.state.gateway
+    content = await find_original(world.ports, alice, await world.uploaded())
+    store, data = FileBlobStore(tmp_path), bytes(range(251)) * 12_000
+    *stalled, whole = files = [Mock(wraps=BytesIO(data)) for _ in range(101)]
+    monkeypatch.setattr(store, "_opened", Mock(side_effect=[(file, len(data)) for file in files]))
+    monkeypatch.setattr(world.blobs, "open", store.open)
+
+    async with AsyncExitStack() as downloads:
+        for _ in stalled:
+            blob = await downloads.enter_async_context(gateway.opened(alice, content, None))
+            await anext(blob.chunks)
+            await anext(blob.chunks)
+        async with gateway.opened(bob, content, None) as blob:
+            assert b"".join([chunk async for chunk in blob.chunks]) == data
+
+        assert sum(file.tell() for file in stalled) < 30 << 20
+        assert whole.read.call_count < 10
 
 
 async def test_waiting_readers_of_one_caller_leave_room_for_others(world: World) -> None:
