@@ -1,6 +1,6 @@
 """The ports for the images' rows. What ports.py says about errors applies here, too."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Protocol
@@ -48,6 +48,9 @@ class ImageStore(Protocol):
 
     async def row(self, row_id: UUID) -> Image | None:
         """Returns the row of one rendition, which may be the upload's own."""
+
+    async def owners(self, image_ids: Collection[UUID]) -> dict[UUID, str]:
+        """Returns the owners of those of the images that exist."""
 
     async def rendition(self, image_id: UUID, processing: str) -> Image | None:
         """Returns the row of an upload's rendition with this canonical processing."""

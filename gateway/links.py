@@ -6,7 +6,6 @@ picture is made even if its first client leaves, and a client that has left cost
 """
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
@@ -26,6 +25,7 @@ from common.processing import Processing
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, expected_bytes, further_rendition
 from common.usecases.fetch_content import Content, content_of, opened
 from gateway.negotiation import picture_formats
+from gateway.owners import Owners
 from gateway.places import MAX_DOWNLOADS, GroupTurns, Places, Turns
 from gateway.streaming import disconnected
 
@@ -45,10 +45,6 @@ LONGEST_TURN_SECONDS = 60.0
 LOOKS_AT_ONCE = 4
 # New pictures of one owner that are added at the same time.
 ADDED_AT_ONCE = 4
-# Of how many images the owner is remembered. Each takes about 300 bytes.
-KNOWN_OWNERS = 100_000
-# Stands for the owners of all other images.
-UNKNOWN = ""
 
 Key = tuple[UUID, Processing | None]
 """An upload's id, and the processing of one of its pictures. None stands for the upload itself."""
@@ -88,8 +84,7 @@ class LinkedPictures:
         # The first one is the first to go.
         self._kept: dict[Key, Picture] = {}
         self._kept_bytes = 0
-        # By image, from earlier looks. None if it is gone.
-        self._owners: OrderedDict[UUID, str | None] = OrderedDict()
+        self._owners = Owners(gateway.ports.images)
         self._looks: dict[Key, asyncio.Task[Picture]] = {}
         # Apart from those of callers with a token, from whom strangers can take nothing.
         self._waits = Places(gateway.settings.max_concurrent_waits, "linked pictures")
@@ -167,21 +162,16 @@ class LinkedPictures:
 
     @asynccontextmanager
     async def _turn(self, key: Key) -> AsyncIterator[None]:
-        """Looks take turns by image, and then by owner. A link doesn't name the owner, who is unknown before the first look."""
+        """Looks take turns by image, and then by owner."""
         # Looks outlast their clients. Too many go straight to their owner's queue, or each image could have a full one.
         is_crowded = len(self._looks) > self._gateway.settings.max_concurrent_waits
         of_image = nullcontext() if is_crowded else self._reading.of(key[0]).turn(key)
-        async with of_image, self._reading.turn_in(self._owners.get(key[0], UNKNOWN), key):
+        async with of_image, self._reading.turn_in(await self._owners.find(key[0]), key):
             yield
-
-    def _note_owner(self, image_id: UUID, row: Image | None) -> None:
-        self._owners[image_id] = row.owner if row else None
-        if len(self._owners) > KNOWN_OWNERS:
-            self._owners.popitem(last=False)
 
     def _look(self, key: Key) -> asyncio.Task[Picture]:
         self._reading.of(key[0]).want_again(key)
-        self._reading.of(self._owners.get(key[0], UNKNOWN)).want_again(key)
+        self._reading.of(self._owners.known(key[0])).want_again(key)
         self._reading.want_again(key)
         looking = self._looks.get(key)
         if looking is None:
@@ -227,7 +217,6 @@ class LinkedPictures:
         async with self._turn((image_id, steps)):
             row = await self._gateway.ports.images.rendition(image_id, steps.canonical)
             if row is not None:
-                self._note_owner(image_id, row)
                 return row
             upload = await self._upload(image_id)
         wanted = further_rendition(upload, steps, policy, Priority.HIGH, AskedBy.LINK)
@@ -241,7 +230,6 @@ class LinkedPictures:
 
     async def _upload(self, image_id: UUID) -> Image:
         upload = await self._gateway.ports.images.row(image_id)
-        self._note_owner(image_id, upload)
         if upload is None or upload.upload_id is not None:
             raise ImageNotFound
         return upload

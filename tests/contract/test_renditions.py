@@ -7,8 +7,10 @@ from typing import Any
 import pytest
 
 from common.errors import QuotaExceeded, TooManyRenditions
+from common.ids import uuid7
 from common.image_store import ImageStore
 from common.images import AskedBy, Image, ImageStatus, Priority, Usage
+from gateway.owners import MOST_WANTED
 from tests.support.builders import image, rendition_of, several
 from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, added, completed, due
 
@@ -309,3 +311,12 @@ async def test_failed_renditions_that_are_tried_again_at_once_do_not_get_past_a_
     assert sum(isinstance(answer, QuotaExceeded) for answer in answers) == 2
     assert [answer.status for answer in answers if isinstance(answer, Image)] == [QUEUED]
     assert await images.usage("alice") == Usage(images=1, stored_bytes=150)
+
+
+async def test_the_owners_of_very_many_images_are_found_at_once(images: ImageStore) -> None:
+    alices, bobs, deleted, _ = [await added(images, owner=owner) for owner in ("alice", "bob", "carol", "dave")]
+    await images.mark_deleted(deleted.id, None, HOUR)
+
+    found = await images.owners({alices.id, bobs.id, deleted.id, *(uuid7() for _ in range(MOST_WANTED))})
+
+    assert found == {alices.id: "alice", bobs.id: "bob"}

@@ -61,7 +61,8 @@ class _Undone(Exception):
 
 
 async def _explain(connection: Any, name: str, statement: str, parameters: tuple[Any, ...]) -> Explained:
-    values = ", ".join("NULL" if value is None else "'" + str(value).replace("'", "''") + "'" for value in parameters)
+    plain = ["{" + ",".join(map(str, value)) + "}" if isinstance(value, list) else value for value in parameters]
+    values = ", ".join("NULL" if value is None else "'" + str(value).replace("'", "''") + "'" for value in plain)
     execution = f"EXECUTE {name}({values})" if values else f"EXECUTE {name}"
     await connection.execute(f"PREPARE {name} AS {statement}")
     # PostgreSQL makes five plans for the very values before it thinks of one for all values.
@@ -125,6 +126,7 @@ WAITING = id_of(90_007)
 
 OF_ONE_IMAGE: dict[str, Call] = {
     "get": lambda store: store.get(id_of(500)),
+    "owners": lambda store: store.owners([id_of(500)]),
     "mark_queued": lambda store: store.mark_queued(WAITING, 1, HOUR),
     "claim": lambda store: store.claim(WAITING, HOUR),
     "renew": lambda store: store.renew(WAITING, 1, HOUR),

@@ -1,7 +1,7 @@
 """Small stand-ins that keep the ports' promises in memory, for tests without services. The contract suites hold them to it."""
 
 import hashlib
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -147,6 +147,9 @@ class FakeImageStore:
     async def row(self, row_id: UUID) -> Image | None:
         row = self._seen(row_id)
         return row.image if row else None
+
+    async def owners(self, image_ids: Collection[UUID]) -> dict[UUID, str]:
+        return {image_id: row.image.owner for image_id in image_ids if (row := self._seen(image_id))}
 
     async def rendition(self, image_id: UUID, processing: str) -> Image | None:
         return next((row.image for row in self._rows_of(image_id) if row.image.processing == processing), None)

@@ -314,11 +314,12 @@ async def test_all_unfinished_pictures_of_one_owner_leave_places_for_links_to_ot
         assert sorted([answer.status_code for answer in await asyncio.gather(*crowd)]) == [200, 200, 503, 503]
 
 
-@pytest.mark.parametrize("is_asked_before", [False, True])
-async def test_a_link_does_not_wait_for_a_crowd_that_wants_other_images(
-    world: World, monkeypatch: pytest.MonkeyPatch, is_asked_before: bool
+@pytest.mark.parametrize("position", [20, 40])
+async def test_a_first_link_does_not_wait_for_a_crowd_that_wants_images_of_another_owner(
+    world: World, monkeypatch: pytest.MonkeyPatch, position: int
 ) -> None:
-    bobs, alices = await image_of_bob(world), [await world.completed() for _ in range(20)]
+    bobs, wanted = await image_of_bob(world), [await world.completed() for _ in range(40)]
+    wanted.insert(position, bobs)
     find, found, going_on = world.images.rendition, [], asyncio.Event()
 
     async def hang(image_id: UUID, steps: str) -> Any:
@@ -328,25 +329,15 @@ async def test_a_link_does_not_wait_for_a_crowd_that_wants_other_images(
 
     monkeypatch.setattr(world.images, "rendition", hang)
 
-    asking: list[asyncio.Task[httpx.Response]] = []
+    async def all_wait() -> bool:
+        return len(world.app.state.gateway.links._looks) == len(wanted) and len(found) == links.LOOKS_AT_ONCE
 
-    async def ask(*image_ids: UUID) -> None:
-        group = world.app.state.gateway.links._reading.of(links.UNKNOWN)
-        keys = group._waiting
-        asking.extend(asyncio.create_task(world.http.get(signed(each, "resize:800|grayscale"))) for each in image_ids)
-
-        async def is_next() -> bool:
-            return bool(keys) and next(reversed(keys))[0] == image_ids[-1]
-
-        await eventually(is_next, "the requests to wait", 5)
-
-    begun, waiting = alices[: links.LOOKS_AT_ONCE], alices[links.LOOKS_AT_ONCE :]
-    await ask(*begun, *([bobs] if is_asked_before else []), *waiting)
-    await ask(bobs)
+    asking = [asyncio.create_task(world.http.get(signed(each, "resize:800|grayscale"))) for each in wanted]
+    await eventually(all_wait, "the requests to wait", 5)
     going_on.set()
 
     assert {answer.content for answer in await asyncio.gather(*asking)} == {RESULT}
-    assert found.index(bobs) == links.LOOKS_AT_ONCE
+    assert found.index(bobs) <= links.LOOKS_AT_ONCE
 
 
 async def test_a_crowd_gets_a_large_picture_one_after_another(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,7 +1,7 @@
 """The ImageStore, which is also Upkeep and EventLog. Each method is one statement in its own transaction, or a few in one."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager, nullcontext
 from datetime import timedelta
 from functools import cache
@@ -11,16 +11,19 @@ from uuid import UUID
 from weakref import WeakValueDictionary
 
 from sqlalchemy import (
+    ARRAY,
     ColumnElement,
     Executable,
     Text,
     Update,
+    any_,
     bindparam,
     case,
     delete,
     exists,
     func,
     insert,
+    literal,
     or_,
     select,
     text,
@@ -144,6 +147,11 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
 
     async def row(self, row_id: UUID) -> Image | None:
         return await self.image(self._get, {"of_image": row_id})
+
+    async def owners(self, image_ids: Collection[UUID]) -> dict[UUID, str]:
+        # With IN, PostgreSQL would prepare another statement for each number of ids.
+        wanted = _C.id == any_(literal(list(image_ids), ARRAY(_C.id.type))) if self._is_postgres else _C.id.in_(image_ids)
+        return {row.id: row.owner for row in await self.execute(select(_C.id, _C.owner).where(wanted, ~_C.deleted))}
 
     async def rendition(self, image_id: UUID, processing: str) -> Image | None:
         return await self.image(self._rendition, {"of_image": image_id, "of_processing": processing})
