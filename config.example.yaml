@@ -94,6 +94,9 @@
 # maximum uploads at once in a gateway process; one caller gets at most half of them
 # max_concurrent_uploads: 200
 
+# memory for the requests and unread answers of a gateway process; whoever has most loses connections first
+# max_connections_bytes: 402653184
+
 # maximum requests that wait (Prefer: wait) in a gateway process; one caller gets at most half of them
 # max_concurrent_waits: 5000
 

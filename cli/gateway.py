@@ -16,7 +16,7 @@ from uvicorn.supervisors import Multiprocess
 
 from cli.scratch import scratch_folder
 from common.errors import Unavailable
-from common.serving import allow_open_files, listen, measured_lag, server_config
+from common.serving import allow_open_files, copies_of, listen, measured_lag, server_config
 from common.settings import Settings
 from common.telemetry import configure_logging, log
 from common.tracing import exporting
@@ -43,12 +43,12 @@ def run_gateway(settings: Settings) -> None:
     processes = settings.gateway_processes
     config = server_config(GatewayProcess(settings), settings.shutdown_seconds, PROTOCOL, "on", processes)
     if processes == 1:
-        uvicorn.Server(config).run([listener])
+        uvicorn.Server(config).run(copies_of(listener))
         return
     with scratch_folder() as folder:
         os.environ["PROMETHEUS_MULTIPROC_DIR"] = str(folder)
         logging.getLogger("uvicorn").setLevel(logging.INFO)  # it says there when a process has died
-        _Supervisor(config, [listener]).run()
+        _Supervisor(config, copies_of(listener)).run()
 
 
 async def _check_database(settings: Settings) -> None:
@@ -90,10 +90,12 @@ class GatewayProcess:
         """Opens the services before the first request, and closes them after the last one."""
         # Imported here because it takes seconds. By now, this process answers the supervisor's health checks.
         from gateway.app import create_app
+        from gateway.protocol import LimitedProtocol
 
         settings = self._settings
         configure_logging(settings.log_level, settings.log_format)
         _end_with_parent()
+        LimitedProtocol.max_memory_bytes = settings.max_connections_bytes
         sys.setswitchinterval(SWITCH_SECONDS)
         stopping = scope["state"]["stopping"] = asyncio.Event()
         with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), measured_lag():

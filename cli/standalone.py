@@ -82,6 +82,7 @@ async def embedded_service(settings: Settings, stop: asyncio.Event, address: str
         preparing = asyncio.create_task(asyncio.to_thread(_prepare, settings))
         async with open_renderer(settings) as renderer, open_ports(settings, issuer := await preparing) as ports:
             await ports.images.make_all_due()
+            LimitedProtocol.max_memory_bytes = settings.max_connections_bytes
             async with asyncio.TaskGroup() as tasks:
                 gateway_drained = asyncio.Event()
                 tasks.create_task(run_worker(settings, ports, renderer, gateway_drained, with_health=False))

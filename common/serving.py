@@ -17,6 +17,7 @@ from common.telemetry import LOOP_LAG_SECONDS
 Protocol = type[asyncio.Protocol] | str
 
 BACKLOG = 2048
+ACCEPTED_AT_ONCE = 16
 LAG_INTERVAL_SECONDS = 0.5
 # How much of an answer the kernel may hold for a client that doesn't read. By default it takes megabytes, which hides slow readers.
 UNSENT_BYTES = 64 * 1024
@@ -50,6 +51,12 @@ def listen(host: str, port: int, variable: str) -> socket.socket:
         listener.close()
         raise WrongConfiguration(variable, f"cannot listen on {host}:{port}: {error.strerror or error}") from None
     return listener
+
+
+def copies_of(listener: socket.socket) -> list[socket.socket]:
+    """Returns the sockets for a server, which closes them. uvloop accepts one connection from each in a turn of the event loop.
+    With only one, new connections would wait for seconds while the open ones keep the loop busy."""
+    return [listener, *(listener.dup() for _ in range(ACCEPTED_AT_ONCE - 1))]
 
 
 def allow_open_files() -> None:
@@ -101,7 +108,7 @@ async def serve(
     allow_open_files()
     server = _Server(server_config(app, drain_seconds, protocol))
     with measured_lag():
-        serving = asyncio.create_task(server.serve([listener]))
+        serving = asyncio.create_task(server.serve(copies_of(listener)))
         stopping = asyncio.create_task(stop.wait())
         try:
             await asyncio.wait([serving, stopping], return_when=asyncio.FIRST_COMPLETED)

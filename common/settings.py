@@ -127,6 +127,11 @@ class Settings(BaseSettings):
         ge=1,
         description="maximum uploads at once in a gateway process; one caller gets at most half of them",
     )
+    max_connections_bytes: int = Field(
+        384 << 20,
+        ge=16 << 20,
+        description="memory for the requests and unread answers of a gateway process; whoever has most loses connections first",
+    )
     max_concurrent_waits: int = Field(
         5000,
         ge=1,

@@ -137,9 +137,9 @@ async def caller_of(request: Request, gateway: Annotated[Gateway, Depends(gatewa
     if scheme.lower() != "bearer" or not token:
         raise Unauthorized("Send an access token in the header Authorization: Bearer …", token_given=False)
     principal = await gateway.ports.tokens.verify(token)
-    await _admit(gateway, principal)
-    # protocol.py keeps the connections of requests that have a caller.
+    # protocol.py counts connections by this.
     request.state.caller = principal
+    await _admit(gateway, principal)
     return principal
 
 

@@ -97,6 +97,9 @@ class LinkedPictures:
         """Returns what the link shows: a row that is final. If the picture is still to be made, this waits for it.
 
         Raises ImageNotFound, InvalidProcessing, TooManyRenditions, QuotaExceeded, and Unavailable if it takes too long."""
+        if owner := await self._owners.find(link.image_id):
+            # Answers take turns by this (middleware.py), and connections are counted by it (protocol.py).
+            request.state.visitors = visitors_of(owner)
         steps = link.steps
         if link.picks_format:
             upload = self._current((link.image_id, None)) or await self._wait(request, (link.image_id, None))
@@ -130,7 +133,7 @@ class LinkedPictures:
                         return picture
                     if picture is not None:
                         if not has_place:
-                            await place.enter_async_context(self._waits.taken_by(visitors_of(picture.row)))
+                            await place.enter_async_context(self._waits.taken_by(visitors_of(picture.row.owner)))
                             has_place = True
                         changing = asyncio.create_task(picture.changed.wait())
                         seconds = max(0.0, min(deadline, picture.until) - now())
@@ -152,7 +155,7 @@ class LinkedPictures:
         """Opens a picture that is too large to be kept. Clients that want pictures of the same owner wait for each other.
 
         Raises ImageNotFound, and Unavailable if it takes too long."""
-        visitors = visitors_of(content.image)
+        visitors = visitors_of(content.image.owner)
         async with (
             self._turns.within(LONGEST_TURN_SECONDS, visitors),
             self._downloads.taken_by(visitors),
@@ -166,7 +169,7 @@ class LinkedPictures:
         # Looks outlast their clients. Too many go straight to their owner's queue, or each image could have a full one.
         is_crowded = len(self._looks) > self._gateway.settings.max_concurrent_waits
         of_image = nullcontext() if is_crowded else self._reading.of(key[0]).turn(key)
-        async with of_image, self._reading.turn_in(await self._owners.find(key[0]), key):
+        async with of_image, self._reading.turn_in(self._owners.known(key[0]), key):
             yield
 
     def _look(self, key: Key) -> asyncio.Task[Picture]:
@@ -245,10 +248,10 @@ class LinkedPictures:
             return b"".join([chunk async for chunk in blob.chunks])
 
 
-def visitors_of(image: Image) -> Principal:
+def visitors_of(owner: str) -> Principal:
     """Stands for all who follow links to images of this owner, where limits are by caller. So only they can delay each other. Their
     addresses would be that of a proxy."""
-    return Principal(subject=f"visitors of {image.owner}")
+    return Principal(subject=f"visitors of {owner}")
 
 
 @lru_cache(maxsize=512)

@@ -4,7 +4,10 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Hashable
 from contextlib import asynccontextmanager
-from weakref import WeakValueDictionary
+from typing import Any, Literal
+from weakref import WeakSet, WeakValueDictionary
+
+from starlette.requests import ClientDisconnect
 
 from common.errors import Unavailable
 from common.images import Principal
@@ -115,6 +118,40 @@ class GroupTurns(AlternateTurns):
             yield
 
 
+# The tasks of requests whose clients have left, and the tasks that wait for a turn.
+_abandoned: WeakSet[asyncio.Task[Any]] = WeakSet()
+_waiting: set[asyncio.Task[Any]] = set()
+
+
+def abandon(request: asyncio.Task[Any]) -> None:
+    """Ends a request if it waits for a turn, now or later. Otherwise clients that ask and leave could fill the memory.
+
+    Nothing else is interrupted: a cancelled query would cost a connection to the database."""
+    _abandoned.add(request)
+    if request in _waiting:
+        request.cancel()
+
+
+class Turn(asyncio.Semaphore):
+    """Raises ClientDisconnect instead of letting an abandoned request wait."""
+
+    async def acquire(self) -> Literal[True]:
+        request = asyncio.current_task()
+        if request is None or not self.locked():
+            return await super().acquire()
+        if request in _abandoned:
+            raise ClientDisconnect
+        _waiting.add(request)
+        try:
+            return await super().acquire()
+        except asyncio.CancelledError:
+            if request in _abandoned and not request.uncancel():
+                raise ClientDisconnect from None
+            raise
+        finally:
+            _waiting.remove(request)
+
+
 class Turns:
     """Lets each caller do a few things at once, by default one. Callers don't wait for each other."""
 
@@ -123,7 +160,7 @@ class Turns:
         self._turns: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     def of(self, caller: Principal) -> asyncio.Semaphore:
-        return self._turns.setdefault(caller.subject, asyncio.Semaphore(self._at_once))
+        return self._turns.setdefault(caller.subject, Turn(self._at_once))
 
     @asynccontextmanager
     async def within(self, seconds: float, caller: Principal) -> AsyncIterator[None]:

@@ -1,11 +1,10 @@
 """Limits for connections, which uvicorn doesn't have: the size of a request's head and the time it may take, how slowly a client
-may read its answer, and which connections to close when there are too many. Malformed HTTP is answered with a problem.
+may read its answer, and how many files and bytes all connections may take. Malformed HTTP is answered with a problem.
 
 The limits for complete headers are in middleware.py.
 """
 
 import asyncio
-from collections import Counter, defaultdict
 from typing import Any, ClassVar, NoReturn
 
 from uvicorn.protocols.http.flow_control import FlowControl
@@ -14,12 +13,14 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResp
 from common.ids import uuid7
 from common.images import Principal
 from common.serving import most_connections
+from common.settings import Settings
 from common.telemetry import HTTP_REQUESTS, log
-from gateway.places import Turns
+from gateway.places import Turns, abandon
 from gateway.problems import BAD_REQUEST, HEADERS_TOO_LARGE, Kind, problem
+from gateway.room import make_room
 
 # Both limits are higher than the middleware's, because its answer explains more. They are checked after each read of the socket, so
-# a request may exceed them for a moment. Each header takes some 140 bytes of memory, however short it is.
+# a request may exceed them for a moment. The headers of pipelined requests count together.
 MAX_HEAD_BYTES = 64 * 1024
 MAX_HEADERS = 250
 # In an address. Both are decoded before the token is checked, and thousands of them take milliseconds.
@@ -28,11 +29,12 @@ MAX_PARAMETERS = 100
 HEAD_SECONDS = 15.0
 # A client has to read about 128 KiB of its answer in this time. Half of that is in the system's buffer (common/serving.py).
 UNREAD_SECONDS = 30.0
-# How many clients may leave their answers unread, as each can take half a megabyte of memory. If there are more, the gateway closes
-# the oldest connection of whoever has most: a caller, those who follow links to one owner's images, or all other clients.
-MAX_UNREAD = 1000
-# A large answer counts once for every so many bytes.
-UNREAD_BYTES = 128 * 1024
+# The memory of a connection, a running request and a header, beside what the client has sent.
+CONNECTION_BYTES = 8 * 1024
+REQUEST_BYTES = 40 * 1024
+HEADER_BYTES = 140
+# What a download holds beside the bytes that it has written.
+STREAM_BYTES = 128 * 1024
 # Every chunk of a body takes time, however short it is, and so does every pipelined request. One read of the socket can bring tens
 # of thousands of them.
 SHORT_CHUNK_BYTES = 64
@@ -78,10 +80,9 @@ class LimitedProtocol(HttpToolsProtocol):
     """uvicorn's protocol with the limits above. uvicorn creates an object for each connection."""
 
     flow: _Flow
-    # The connections whose clients don't read their answers, those that have waited longest first: whose they are, and
-    # how often they count.
-    _unread: ClassVar[dict["LimitedProtocol", tuple[str | None, int]]] = {}
-    _unread_counts: ClassVar[Counter[str | None]] = Counter()
+    max_memory_bytes: ClassVar[int] = Settings.model_fields["max_connections_bytes"].default
+    # All connections take at most this much: what was last counted, and all that was added since.
+    _memory_bound: ClassVar[int] = 0
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
@@ -91,38 +92,68 @@ class LimitedProtocol(HttpToolsProtocol):
         self._chunks_in_read = 0
         self._other_bytes_in_read = 0
         self._unread_timer: asyncio.TimerHandle | None = None
-        # The request that is being answered, and its state. `cycle` may be a later one.
+        # The request that is being answered. `cycle` may be a later one.
         self._answering: RequestResponseCycle | None = None
-        self._state: dict[str, Any] = {}
+        self._task: asyncio.Task[Any] | None = None
         self.idle_since = self.loop.time()
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
         super().connection_made(transport)
         self.flow = _Flow(transport)
         self._head_timer = self.loop.call_later(HEAD_SECONDS, transport.close)
-        if len(self.connections) > most_connections():
-            self._make_room()
+        if len(self.connections) > most_connections() and len(alive := self._alive()) > most_connections():
+            make_room(alive, lambda _: 1, most_connections(), "open files")
+        self._grown(CONNECTION_BYTES)
 
-    def _make_room(self) -> None:
-        """Closes the connections that have gone longest without a request by a known caller. Otherwise a client without a token
-        could take all connections, and keep them by reading or sending slowly.
+    def _alive(self) -> list["LimitedProtocol"]:
+        return [each for each in self.connections if isinstance(each, LimitedProtocol) and not each.transport.is_closing()]
 
-        If callers have nearly all of them, this closes some of the caller who has most."""
-        alive = [one for one in self.connections if isinstance(one, LimitedProtocol) and not one.transport.is_closing()]
-        if len(alive) <= most_connections():
-            return
-        by_caller = defaultdict(list)
-        for one in alive:
-            by_caller[one.caller].append(one)
-        closed = by_caller.pop(None, [])
-        if len(closed) <= len(alive) // 10:
-            closed = max(by_caller.values(), key=len)
-        # Those who follow links to one owner's images don't make room for a larger crowd.
-        [(largest, _)] = Counter(one._state.get("visitors") for one in closed).most_common(1)
-        closed = [one for one in closed if one._state.get("visitors") == largest]
-        # Several at once, because finding them takes time.
-        for one in sorted(closed, key=lambda one: one.idle_since)[: len(closed) // 10 + 1]:
-            one.transport.abort()
+    def _grown(self, size_bytes: int) -> None:
+        """Notes that this connection may take so much more memory, and makes room if all may take too much."""
+        bound = self._memory_bound + size_bytes
+        if bound > self.max_memory_bytes:
+            bound = make_room(self._alive(), lambda each: each.memory_bytes, self.max_memory_bytes, "MAX_CONNECTIONS_BYTES")
+        LimitedProtocol._memory_bound = bound
+
+    @property
+    def memory_bytes(self) -> int:
+        size: int = CONNECTION_BYTES + self._unparsed_bytes + self.transport.get_write_buffer_size()
+        size += HEADER_BYTES * len(self.headers or ())
+        if (cycle := self._answering) is None:
+            return size
+        size += cycle.scope["state"]["head_bytes"]
+        if self.is_idle:
+            return size
+        size += REQUEST_BYTES + len(cycle.body)
+        for later, _ in self.pipeline:
+            size += CONNECTION_BYTES + later.scope["state"]["head_bytes"] + len(later.body)
+        if cycle.scope["state"].get("is_streamed"):
+            return size + STREAM_BYTES
+        # If an answer's head has filled the buffer, its body waits in memory as well.
+        return size + (cycle.expected_content_length if self.flow.write_paused and cycle.scope["method"] != "HEAD" else 0)
+
+    @property
+    def group(self) -> str | None:
+        state = self._answering.scope["state"] if self._answering else {}
+        client = state.get("caller") or state.get("visitors")
+        return client.subject if client else None
+
+    @property
+    def worth(self) -> tuple[bool, float]:
+        """Idle connections go first, and then old ones. But an idle stranger may be a caller who has only just connected."""
+        return not self.is_idle and self.group is not None, self.idle_since
+
+    def abort(self) -> None:
+        self.transport.abort()
+        self._drop_requests()
+
+    def _drop_requests(self) -> None:
+        """Frees their memory at once. uvicorn would leave that to the garbage collector, and tell only the last of a pipeline."""
+        self.pipeline.clear()
+        for cycle in filter(None, (self._answering, self.cycle)):
+            cycle.disconnected |= not cycle.response_complete
+            cycle.body.clear()
+            cycle.message_event.set()
 
     @property
     def caller(self) -> str | None:
@@ -137,52 +168,33 @@ class LimitedProtocol(HttpToolsProtocol):
 
     def on_response_complete(self) -> None:
         self.idle_since = self.loop.time()
+        if self._answering:
+            self._answering.body.clear()
         super().on_response_complete()
-        if self.is_idle and not self.cycle.more_body:
+        if self.cycle and self.is_idle and not self.cycle.more_body:
             self._close_if_last()
 
     def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:
         async def after_reading(*arguments: Any) -> None:
+            self._task = asyncio.current_task()
             # Otherwise a second answer would wait in memory, where it isn't counted.
             await self.flow.drain()
             cycle.disconnected |= self.transport.is_closing()
             if not cycle.disconnected:
                 await app(*arguments)
 
-        self._answering, self._state = cycle, cycle.scope["state"]
-        super()._start_asgi_task(cycle, after_reading if self.flow.write_paused else app)
+        self._answering = cycle
+        super()._start_asgi_task(cycle, after_reading)
 
     def pause_writing(self) -> None:
         self._unread_timer = self.loop.call_later(UNREAD_SECONDS, self.transport.abort)
-        reader = self._state.get("caller") or self._state.get("visitors")
-        subject, count = reader.subject if reader else None, max(1, self._unread_bytes() // UNREAD_BYTES)
-        self._unread[self] = subject, count
-        self._unread_counts[subject] += count
-        while self._unread_counts.total() > MAX_UNREAD:
-            [(has_most, _)] = self._unread_counts.most_common(1)
-            oldest = next(one for one, (whose, _) in self._unread.items() if whose == has_most)
-            oldest._is_read()
-            oldest.transport.abort()
         super().pause_writing()
-
-    def _unread_bytes(self) -> int:
-        """If an answer's head has filled the buffer, its body waits in memory as well, unless it is streamed."""
-        cycle, buffered = self._answering, self.transport.get_write_buffer_size()
-        if cycle is None or cycle.scope["method"] == "HEAD" or self._state.get("is_streamed"):
-            return buffered
-        return buffered + cycle.expected_content_length
+        self._grown(self.memory_bytes)
 
     def resume_writing(self) -> None:
-        self._is_read()
-        super().resume_writing()
-
-    def _is_read(self) -> None:
-        subject, count = self._unread.pop(self, (None, 0))
-        self._unread_counts[subject] -= count
-        if not self._unread_counts[subject]:
-            del self._unread_counts[subject]
         if self._unread_timer:
             self._unread_timer.cancel()
+        super().resume_writing()
 
     def shutdown(self) -> None:
         """uvicorn calls this when the server stops. Answers that are held back (`Prefer: wait`) are then sent at once."""
@@ -191,13 +203,19 @@ class LimitedProtocol(HttpToolsProtocol):
         super().shutdown()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._head_timer.cancel()
-        self._is_read()
+        for timer in filter(None, (self._head_timer, self._unread_timer, self.timeout_keep_alive_task)):
+            timer.cancel()
         if self.flow.pausing:
             self.flow.pausing.cancel()
+        self._drop_requests()
         super().connection_lost(exc)
+        # They refer to this object, and would keep it with all its headers.
+        self._answering = self.cycle = None  # type: ignore[assignment]  # as uvicorn's first value
+        if self._task:
+            abandon(self._task)
 
     def data_received(self, data: bytes) -> None:
+        before = self.memory_bytes
         self._unparsed_bytes += len(data)
         self._chunks_in_read = 0
         self._other_bytes_in_read = len(data)
@@ -208,6 +226,7 @@ class LimitedProtocol(HttpToolsProtocol):
         pauses = self._chunks_in_read // CHUNKS_PER_PAUSE + self._other_bytes_in_read // OTHER_BYTES_PER_PAUSE + is_dropped
         if pauses and not self.transport.is_closing():
             self.flow.pause_for(pauses * PAUSE_SECONDS, self)
+        self._grown(max(0, self.memory_bytes - before))
 
     def send_400_response(self, msg: str) -> None:
         self._refuse(BAD_REQUEST, "This is not a valid HTTP/1.1 request (RFC 9112).")
@@ -216,13 +235,16 @@ class LimitedProtocol(HttpToolsProtocol):
         if len(self.pipeline) >= MAX_REQUESTS_AHEAD:
             self._stop(f"There may be {MAX_REQUESTS_AHEAD} requests on a connection before the first is answered.")
         super().on_message_begin()
+        self.scope["state"]["head_bytes"] = 0
+        self._headers_left = MAX_HEADERS - sum(len([*each.scope["headers"]]) for each, _ in self.pipeline)
         self._short_chunks = 0
         self._head_timer.cancel()
         self._head_timer = self.loop.call_later(HEAD_SECONDS, self.transport.close)
 
     def on_header(self, name: bytes, value: bytes) -> None:
         super().on_header(name, value)
-        if len(self.headers) > MAX_HEADERS:
+        self.scope["state"]["head_bytes"] += HEADER_BYTES + len(name) + len(value)
+        if len(self.headers) > self._headers_left:
             self._stop(f"A request may have {MAX_HEADERS} headers.", HEADERS_TOO_LARGE)
 
     def on_headers_complete(self) -> None:
@@ -230,6 +252,8 @@ class LimitedProtocol(HttpToolsProtocol):
             self._stop(f"An address may have {MAX_PARAMETERS} parameters and {MAX_ESCAPES} percent signs.", HEADERS_TOO_LARGE)
         self._head_timer.cancel()
         self._unparsed_bytes = 0
+        # The address is kept as it came, and decoded.
+        self.scope["state"]["head_bytes"] += 3 * len(self.url)
         super().on_headers_complete()
         # uvicorn would close the connection at the end of the answer, and a client that is still sending its body would lose it.
         self._is_last, self.cycle.keep_alive = not self.cycle.keep_alive, True

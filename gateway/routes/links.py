@@ -112,8 +112,6 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
     accept = ",".join(request.headers.getlist("Accept")) if AUTO in path else ""
     link = await _read(gateway, path, accept)
     picture = await gateway.links.find(request, link)
-    # Answers take turns by this (middleware.py), and unread ones are counted by it (protocol.py).
-    request.state.visitors = visitors_of(picture.row)
     headers = _headers(gateway, link)
     content = content_of(picture.row)
     status, headers, part = head_of(request, content, headers)
@@ -123,7 +121,7 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
         return Response(picture.body[part.start : part.stop] if part else picture.body, status, headers)
     async with AsyncExitStack() as opening:
         blob = await opening.enter_async_context(gateway.links.opened(content, part))
-        return Streamed(blob.chunks, gateway.chunks.of(visitors_of(content.image)), opening.pop_all(), status, headers)
+        return Streamed(blob.chunks, gateway.chunks.of(visitors_of(content.image.owner)), opening.pop_all(), status, headers)
 
 
 async def _read(gateway: Gateway, path: str, accept: str) -> Link:

@@ -6,12 +6,14 @@ import socket
 import tempfile
 import tracemalloc
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
+import uvloop
 
 from common.images import Principal
 from common.ports import Blob
@@ -423,3 +425,21 @@ async def test_cookies_are_not_parsed(server: Server, monkeypatch: pytest.Monkey
         http.head("GET", "/health", "Cookie: a=b")
 
         assert (await http.answer())[0] == 200
+
+
+def test_a_burst_of_connections_is_accepted_in_few_turns_of_the_event_loop(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def count_turns() -> int:
+        async with serving() as server:
+            await uploaded(server)
+            accepted = Mock(return_value=1000)
+            monkeypatch.setattr(protocol, "most_connections", accepted)
+            with ExitStack() as connections:
+                for _ in range(100):
+                    connections.enter_context(socket.create_connection(("127.0.0.1", server.port)))
+                turns = 0
+                while accepted.call_count < 100 and turns < 1000:
+                    await asyncio.sleep(0)
+                    turns += 1
+        return turns
+
+    assert uvloop.run(count_turns()) < 30

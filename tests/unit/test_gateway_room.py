@@ -1,0 +1,199 @@
+"""Clients that take too much memory or too many connections lose their own connections, and nobody else's."""
+
+import asyncio
+import threading
+from collections.abc import AsyncIterator
+from unittest.mock import Mock
+
+import pytest
+from fastapi import Response
+from uvicorn.server import ServerState
+
+from common.images import Principal
+from common.serving import server_config
+from gateway.protocol import LimitedProtocol
+from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running
+from tests.support.polling import eventually
+
+MEMORY_BYTES = 1_000_000
+USAGE = "/api/v1/usage"
+
+
+class Clients:
+    """They read nothing, so the system's buffer is full with the first bytes of an answer."""
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.server = ServerState()
+        self.take_the_head = True
+
+    def send(self, data: bytes, unread_bytes: int = 0) -> Mock:
+        """Opens a connection, and returns its transport."""
+        connection = LimitedProtocol(server_config(self.world.app, 1), self.server, {})
+        transport = Mock(asyncio.Transport, is_stuck=asyncio.Event(), connection=connection)
+
+        def write(data: bytes) -> None:
+            if connection not in self.server.connections:
+                return
+            if not (self.take_the_head and data.startswith(b"HTTP/")) and not transport.is_stuck.is_set():
+                transport.is_stuck.set()
+                connection.pause_writing()
+
+        transport.write = write
+        transport.is_closing = lambda: transport.abort.called
+        transport.get_extra_info.return_value = None
+        transport.get_write_buffer_size = lambda: unread_bytes if transport.is_stuck.is_set() else 0
+        connection.connection_made(transport)
+        connection.data_received(data)
+        return transport
+
+    async def ask(self, path: str, headers: dict[str, str], unread_bytes: int = 150_000, times: int = 1) -> Mock:
+        """Returns the connection's transport once the answer is stuck."""
+        transport = self.send(head(path, headers) * times, unread_bytes)
+        await transport.is_stuck.wait()
+        return transport
+
+    async def have_requests(self, count: int) -> None:
+        async def is_so() -> bool:
+            return len(self.server.tasks) == count
+
+        await eventually(is_so, f"{count} running requests", 5)
+
+
+def head(path: str, headers: dict[str, str]) -> bytes:
+    return "\r\n".join([f"GET {path} HTTP/1.1", "Host: localhost", *map(": ".join, headers.items()), "", ""]).encode()
+
+
+@pytest.fixture
+async def clients(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Clients]:
+    monkeypatch.setattr(LimitedProtocol, "max_memory_bytes", MEMORY_BYTES)
+    async with running() as world:
+        clients = Clients(world)
+        yield clients
+        for connection in list(clients.server.connections):
+            connection.connection_lost(None)
+        await asyncio.wait_for(asyncio.gather(*clients.server.tasks), 5)
+
+
+@pytest.mark.parametrize("crowd", [BOB, {}], ids=["caller", "strangers"])
+async def test_whoever_leaves_most_answers_unread_loses_them(clients: Clients, crowd: dict[str, str]) -> None:
+    image = await clients.world.get("/api/v1/images/{}", await clients.world.completed())
+    others = [await clients.ask(USAGE, ALICE), await clients.ask(image.json()["result"]["url"], {})]
+
+    of_crowd = [await clients.ask(USAGE, crowd) for _ in range(7)]
+
+    assert not any(each.is_closing() for each in others)
+    assert [each.is_closing() for each in of_crowd] == [True] * 4 + [False] * 3
+
+
+async def test_large_answers_count_by_their_size(clients: Clients) -> None:
+    other = await clients.ask(USAGE, ALICE)
+
+    large = [await clients.ask(USAGE, BOB, unread_bytes=600_000) for _ in range(3)]
+
+    assert [each.is_closing() for each in (other, *large)] == [False, True, True, False]
+
+
+@pytest.mark.parametrize("is_in_memory", [True, False])
+async def test_a_body_behind_an_unread_head_counts_if_it_is_in_memory(clients: Clients, is_in_memory: bool) -> None:
+    clients.world.app.add_route("/large", lambda _: Response(bytes(MEMORY_BYTES)))
+    upload = await clients.world.http.post("/upload", headers=ALICE, files={"image": PICTURE + bytes(MEMORY_BYTES)})
+    clients.take_the_head = False
+
+    transport = await clients.ask("/large" if is_in_memory else f"{upload.headers['Location']}/original", ALICE, unread_bytes=10)
+
+    assert transport.is_closing() is is_in_memory
+
+
+async def test_no_further_answer_is_made_while_one_is_unread(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
+    usage = Mock(wraps=clients.world.images.usage)
+    monkeypatch.setattr(clients.world.images, "usage", usage)
+
+    await clients.ask(USAGE, BOB, times=2)
+    (connection,) = clients.server.connections
+    for caller in (ALICE, ADMIN):
+        await clients.ask(USAGE, caller)
+
+    assert usage.call_count == 3
+    connection.resume_writing()
+
+    async def is_made() -> bool:
+        return usage.call_count == 4
+
+    await eventually(is_made, "the second answer")
+
+
+async def test_too_many_connections_without_a_token_do_not_end_a_linked_picture(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    image = await clients.world.get("/api/v1/images/{}", await clients.world.completed())
+    visitor = await clients.ask(image.json()["result"]["url"], {})
+
+    crowd = [await clients.ask("/health", {}) for _ in range(4)]
+
+    assert not visitor.is_closing()
+    assert [each.is_closing() for each in crowd] == [True, True, False, False]
+
+
+LONG = {"Padding": "a" * 30_000}
+LARGE_REQUESTS = {
+    "unfinished head": head(USAGE, LONG)[:-2],
+    "head": head(USAGE, BOB | LONG),
+    "body": head(USAGE, BOB | {"Content-Length": "200000"}) + bytes(200_000),
+    "pipeline": head(USAGE, BOB) + head(USAGE, LONG) * 6,
+}
+
+
+@pytest.mark.parametrize("data", LARGE_REQUESTS.values(), ids=LARGE_REQUESTS)
+async def test_requests_that_wait_count_by_their_size(clients: Clients, data: bytes) -> None:
+    other, crowd = await clients.ask(USAGE, ALICE), []
+
+    async with clients.world.app.state.gateway.queries.of(Principal(subject="bob")):
+        for _ in range(2 * MEMORY_BYTES // len(data)):
+            crowd.append(clients.send(data))
+            await asyncio.sleep(0)
+
+    assert not other.is_closing()
+    assert 0 < sum(len(data) for each in crowd if not each.is_closing()) < MEMORY_BYTES
+
+
+async def test_the_headers_of_a_pipeline_count_together(clients: Clients) -> None:
+    assert clients.send(head(USAGE, {f"h{number}": "" for number in range(90)}) * 4).is_closing()
+
+
+@pytest.mark.parametrize("has_waited", [False, True])
+async def test_a_request_whose_client_has_left_does_not_wait_for_a_turn(clients: Clients, has_waited: bool) -> None:
+    async with clients.world.app.state.gateway.queries.of(Principal(subject="bob")):
+        leaving, staying = (clients.send(head(USAGE, BOB)) for _ in range(2))
+        await (clients.ask(USAGE, ALICE) if has_waited else asyncio.sleep(0))
+
+        leaving.connection.connection_lost(None)
+
+        await clients.have_requests(1)
+    await staying.is_stuck.wait()
+
+
+async def test_no_metrics_are_made_for_clients_that_have_left(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
+    going_on = threading.Event()
+    monkeypatch.setattr("common.probes.choose_encoder", lambda _: (lambda _: bytes(going_on.wait(10)), "text/plain"))
+    crowd = [clients.send(head("/metrics", {})) for _ in range(5)]
+    await clients.ask(USAGE, ALICE)
+
+    for each in crowd:
+        each.connection.connection_lost(None)
+
+    try:
+        await clients.have_requests(1)
+    finally:
+        going_on.set()
+
+
+async def test_the_first_request_of_a_pipeline_notices_that_its_client_has_left(clients: Clients) -> None:
+    waiting = head(f"/status/{await clients.world.uploaded()}", ALICE | {"Prefer": "wait=10"})
+    transport = clients.send(waiting * 2)
+    await clients.ask(USAGE, BOB)
+
+    transport.connection.connection_lost(None)
+
+    await clients.have_requests(0)
