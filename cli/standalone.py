@@ -5,6 +5,7 @@ After a restart, even after `kill -9`, unfinished images go on: the queue is fil
 
 import asyncio
 import fcntl
+import sys
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
@@ -14,6 +15,7 @@ import typer
 
 from cli.connection import connect, token_url_of
 from cli.errors import RequestFailed
+from cli.gateway import SWITCH_SECONDS
 from cli.push import push
 from cli.push.report import Report
 from common.errors import WrongConfiguration
@@ -56,6 +58,7 @@ async def run_standalone(
     settings: Settings, pictures: list[Path], out: Path, processing: str | None, stop: asyncio.Event, *, once: bool
 ) -> None:
     """Raises RequestFailed if `once` is set and a picture failed."""
+    sys.setswitchinterval(SWITCH_SECONDS)
     report, are_sent = Report(), True
     async with embedded_service(settings, stop, address_of(settings)):
         if pictures:
