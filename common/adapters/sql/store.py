@@ -69,9 +69,10 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
     ) -> Image:
         rows = image.rows or (image,)
         if key is None and max_stored_bytes is None and len(rows) == 1:
-            await self.image(self._add, new_row(image) | {"due_in": self.due_in(due_in)})
+            async with self.writing_for(image.owner):
+                await self.image(self._add, new_row(image) | {"due_in": self.due_in(due_in)})
             return image
-        async with self._adding_for(image.owner, max_stored_bytes) as connection:
+        async with self.writing_for(image.owner), self._adding_for(image.owner, max_stored_bytes) as connection:
             if key is not None and (used := await self._first_with(connection, key, image)) is not None:
                 return used
             await check_quota(connection, image.owner, image.size_bytes + _expected_bytes(image), max_stored_bytes)
