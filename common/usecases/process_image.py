@@ -192,16 +192,18 @@ async def _attempt(ports: Ports, renderer: Renderer, image: Image, claims: FairC
     with _full_disk_is_an_outage():
         source = await folder.source(image)
         target = source.with_name(str(image.id))
-        with _stage("render"):
-            async with claims.rendering(image):
-                if folder.unshared and image.frames == 1:
-                    wanted, folder.unshared = folder.unshared, []
-                    await renderer.share(source, (image.width, image.height), wanted)
-                rendered = await renderer.render(source, target, processing.parse(image.processing))
-        claims.count(image, moved_bytes=rendered.size_bytes)
-        with _stage("put"):
-            await ports.blobs.put(Bucket.PROCESSED, image.result_key, target, rendered.content_type)
-        await asyncio.to_thread(target.unlink)
+        try:
+            with _stage("render"):
+                async with claims.rendering(image):
+                    if folder.unshared and image.frames == 1:
+                        wanted, folder.unshared = folder.unshared, []
+                        await renderer.share(source, (image.width, image.height), wanted)
+                    rendered = await renderer.render(source, target, processing.parse(image.processing))
+            claims.count(image, moved_bytes=rendered.size_bytes)
+            with _stage("put"):
+                await ports.blobs.put(Bucket.PROCESSED, image.result_key, target, rendered.content_type)
+        finally:
+            await asyncio.to_thread(target.unlink, missing_ok=True)
     result = Result(key=image.result_key, **asdict(rendered))
     with _stage("complete"):
         completed = await ports.images.complete(image.id, image.fence, result)

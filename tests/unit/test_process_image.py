@@ -215,6 +215,21 @@ async def test_a_rendition_that_fails_leaves_the_others_alone(world: World) -> N
     assert len(world.dead()) == 1
 
 
+async def test_results_that_cannot_be_stored_do_not_pile_up_on_the_disk(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    image = await submitted_several(world)
+    files = []
+
+    async def away(_bucket: Bucket, _key: str, result: Path, _content_type: str) -> None:
+        files.append(len(list(result.parent.iterdir())))
+        raise Unavailable("object store", "away")
+
+    monkeypatch.setattr(world.blobs, "put", away)
+
+    await world.process(image)
+
+    assert files == [2, 2, 2]  # the original and one result
+
+
 async def test_a_worker_that_stops_gives_all_renditions_back(world: World) -> None:
     image = await submitted_several(world)
     world.renderer.error = asyncio.CancelledError()
