@@ -33,6 +33,8 @@ HEAD_START = {Priority.HIGH: 2.0, Priority.NORMAL: 0.0, Priority.LOW: -2.0}
 CLAIMED_SECONDS = 0.01
 # To claim the next image while all processes are busy saves nothing worth mentioning if pictures take longer than this.
 SLOW_SECONDS = 1.0
+# How many owners to look for in each queue while pictures are slow. An owner who isn't found waits for another whole picture.
+OWNERS_WHILE_SLOW = 10
 # What a rendition counts beside its rendering, because it also has to be claimed, fetched and stored.
 OTHER_SECONDS = 0.02
 # Large files count more. This goes by their size and not by the clock, so that an outage of the store counts against nobody.
@@ -50,6 +52,7 @@ class FairClaims:
         # How many images are being processed, and tells when that changes.
         self._at_work = 0
         self._changed = asyncio.Condition()
+        self._claimed: list[Image] = []
         # Those of them whose further renditions go before all that waits.
         self._catching_up: set[Image | None] = set()
         self._clock = clock
@@ -78,26 +81,43 @@ class FairClaims:
         try:
             with span("claim"):
                 image = await self.claim(images, job, lease)
+            if image is not None:
+                self._claimed.append(image)
             yield image
         finally:
             async with self._changed:
                 self._at_work -= 1
                 self._catching_up.discard(image)
-                self._changed.notify()
+                self._claimed = [each for each in self._claimed if each is not image]
+                self._changed.notify_all()
 
     def _has_room(self) -> bool:
         return self._at_work < self._processes or (self._last_seconds <= SLOW_SECONDS and not self._catching_up)
 
     async def may_go_on(self, images: ImageStore, claimed: Image) -> bool:
         """Returns whether another rendition of a claimed image may be made: if nothing waits, or if its owner has had less time
-        than the other owners who wait. To give the renditions back would cost the owner that time."""
+        than the other owners who wait. To give the renditions back would cost the owner that time.
+
+        First waits while the processes are needed for claimed images whose owners have had less time. Otherwise each of their
+        renditions would wait for one of this image, however slow."""
+        async with self._changed:
+            self._changed.notify_all()
+            await self._changed.wait_for(lambda: self._has_process_for(claimed))
         if not await self._find_owners(images):
+            self._level = max(self._level, min(self._seconds.get(each.owner, 0) for each in self._claimed))
             return True
-        own = self._seconds.get(claimed.owner, self._level) - HEAD_START[claimed.priority]
+        own = self._rank_of_claimed(claimed)
         if own >= min((self._rank(owner) for owner in self._waiting if owner != claimed.owner), default=own):
             return False
         self._catching_up.add(claimed)
         return True
+
+    def _has_process_for(self, claimed: Image) -> bool:
+        first = sorted(self._claimed, key=self._rank_of_claimed)[: self._processes]
+        return claimed in first or all(each.owner == claimed.owner for each in first)
+
+    def _rank_of_claimed(self, image: Image) -> float:
+        return self._seconds.get(image.owner, self._level) - HEAD_START[image.priority]
 
     def _rank(self, owner: str) -> float:
         """The waiting owner with the lowest is next."""
@@ -128,15 +148,18 @@ class FairClaims:
         return None
 
     async def _find_owners(self, images: ImageStore) -> bool:
-        """Looks for another owner in each queue. Returns whether any image waits."""
-        found = await images.next_owners(self._found)
-        self._found |= found
-        for queue, owner in found.items():
-            if owner not in self._waiting:
-                self._seconds[owner] = max(self._seconds.get(owner, 0), self._level)
-            queues = self._waiting.setdefault(owner, {})
-            queues.setdefault(queue, min(queues.values(), default=0))
-        return bool(found)
+        """Looks for further owners in each queue. Returns whether any image waits."""
+        for _ in range(OWNERS_WHILE_SLOW if self._last_seconds > SLOW_SECONDS else 1):
+            found = await images.next_owners(self._found)
+            if not found:
+                return False
+            self._found |= found
+            for queue, owner in found.items():
+                if owner not in self._waiting:
+                    self._seconds[owner] = max(self._seconds.get(owner, 0), self._level)
+                queues = self._waiting.setdefault(owner, {})
+                queues.setdefault(queue, min(queues.values(), default=0))
+        return True
 
     async def _claim_next(self, images: ImageStore, lease: timedelta) -> Image | None:
         while self._waiting:
@@ -164,6 +187,9 @@ class FairClaims:
         back, and bytes that are fetched or stored."""
         seconds = renditions * OTHER_SECONDS + moved_bytes / MOVED_BYTES_PER_SECOND
         self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + seconds
+        if renditions and self._last_seconds > SLOW_SECONDS:
+            # Otherwise a few quick renditions would make room for a slow picture, and the rest would wait for it.
+            self._catching_up.add(image)
 
     @asynccontextmanager
     async def rendering(self, image: Image) -> AsyncIterator[None]:

@@ -145,6 +145,15 @@ def test_a_single_picture_waits_for_one_slow_picture_at_most(processes: int) -> 
     assert run(seconds_until_done()) < 21
 
 
+def test_a_picture_behind_a_new_backlog_waits_only_for_what_was_claimed() -> None:
+    async def seconds_until_done() -> float:
+        async with working(1, {"alice": 20, "bob": 0.1}, {"alice": NORMAL}) as worker:
+            await asyncio.sleep(0.5)
+            return await worker.seconds_until_done(await worker.send("bob", NORMAL))
+
+    assert run(seconds_until_done()) < 41
+
+
 @several_sizes
 def test_pictures_that_are_refused_at_once_do_not_go_before_those_that_take_long(processes: int) -> None:
     async def seconds_until_done() -> float:
@@ -198,3 +207,48 @@ def test_an_owners_own_images_share_the_time_by_priority(processes: int) -> None
 
     found = run(shares())
     assert (round(found[HIGH], 1), round(found[NORMAL], 1), round(found[LOW], 1)) == (0.6, 0.3, 0.1)
+
+
+async def seconds_for_renditions(claims: FairClaims, owner: str, seconds: list[float], after: float = 0) -> float:
+    """Returns how long an image takes whose renditions take so many `seconds`, while nothing waits in a queue."""
+    await asyncio.sleep(after)
+    images, now = FakeImageStore(), asyncio.get_running_loop().time
+    new, began = await images.add(image(owner=owner), HOUR), now()
+    async with claims.claimed(images, Job(image_id=new.id, request_id="", queue=NORMAL), HOUR) as claimed:
+        assert claimed is not None
+        claims.count(claimed, renditions=len(seconds) - 1)
+        for number, each in enumerate(seconds):
+            assert number == 0 or await claims.may_go_on(images, claimed)
+            async with claims.rendering(claimed):
+                await asyncio.sleep(each)
+            await asyncio.sleep(0.01)  # the result is stored
+    return now() - began
+
+
+@pytest.mark.parametrize("processes", [1, 2, 4])
+def test_quick_renditions_do_not_each_wait_for_a_slow_one_of_another_owner(processes: int) -> None:
+    async def seconds_of_bob() -> float:
+        claims = FairClaims(processes, asyncio.get_running_loop().time)
+        slow = [seconds_for_renditions(claims, "alice", [20] * 30) for _ in range(processes)]
+        return (await asyncio.gather(seconds_for_renditions(claims, "bob", [0.1] * 20, after=1), *slow))[0]
+
+    assert run(seconds_of_bob()) < 23
+
+
+def test_an_owner_saves_up_no_time_while_the_renditions_of_another_are_made() -> None:
+    async def seconds_of_bob() -> float:
+        claims = FairClaims(1, asyncio.get_running_loop().time)
+        late = seconds_for_renditions(claims, "alice", [0.5] * 100, after=49)
+        return (await asyncio.gather(seconds_for_renditions(claims, "bob", [0.5] * 100), late))[0]
+
+    assert run(seconds_of_bob()) < 55
+
+
+def test_no_slow_picture_is_claimed_between_quick_renditions() -> None:
+    async def seconds_of_bob() -> float:
+        claims = FairClaims(1, asyncio.get_running_loop().time)
+        await seconds_for_renditions(claims, "alice", [20])
+        slow = seconds_for_renditions(claims, "alice", [20], after=1)
+        return (await asyncio.gather(seconds_for_renditions(claims, "bob", [0.1] * 20), slow))[0]
+
+    assert run(seconds_of_bob()) < 3
