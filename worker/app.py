@@ -81,7 +81,8 @@ async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyn
 
 async def _consume(settings: Settings, ports: Ports, renderer: Renderer, stop: asyncio.Event) -> None:
     lease = timedelta(seconds=settings.lease_seconds)
-    policy = ProcessPolicy(lease=lease, retry=retry_policy(settings), patience=lease)
+    stale_after = timedelta(seconds=settings.stale_seconds)
+    policy = ProcessPolicy(lease=lease, retry=retry_policy(settings), patience=lease, stale_after=stale_after)
     # One more than can be rendered at once, so that no core waits while a picture is fetched or stored.
     capacity = settings.worker_processes + 1
     claims = FairClaims(settings.worker_processes)

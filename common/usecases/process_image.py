@@ -37,6 +37,7 @@ from common.tracing import span
 from common.usecases.announce import announce
 from common.usecases.claim_image import FairClaims
 from common.usecases.end_attempt import age_seconds, fail_image, record_final, requeue_at_once, retry_after_outage, retry_or_fail
+from common.usecases.submit_upload import publish
 
 # After this time, an image's other renditions are made only while it is no other image's turn.
 TOGETHER_SECONDS = 1.0
@@ -45,11 +46,13 @@ TOGETHER_SECONDS = 1.0
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProcessPolicy:
     """`patience`: how long a worker waits for a database that is away, to store that an outage ended its attempt. Otherwise the
-    image would wait until the lease ends, and the attempt would count as the death of a worker."""
+    image would wait until the lease ends, and the attempt would count as the death of a worker.
+    `stale_after`: how long an image waits in the queue before its message may be lost."""
 
     lease: timedelta
     retry: RetryPolicy
     patience: timedelta = timedelta(0)
+    stale_after: timedelta = timedelta(minutes=10)
 
 
 async def process_image(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: Job, claims: FairClaims) -> None:
@@ -89,6 +92,9 @@ async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, 
         finally:
             if others:
                 await asyncio.shield(_give_back(ports, others))
+    if others:
+        # The dispatcher would do this, too, but it may be busy with the backlog of another owner.
+        await publish(ports, others[0], policy.stale_after)
 
 
 async def _claim_others(ports: Ports, policy: ProcessPolicy, image: Image, others: deque[Image]) -> bool:

@@ -100,7 +100,7 @@ async def _remove_object(ports: Ports, image: Image) -> None:
 
 
 async def publish(ports: Ports, image: Image, stale_after: timedelta) -> None:
-    """Sends the message of a new row. Doesn't fail if the queue or the database is away, because the dispatcher finds the row a few
+    """Sends the message of a row. Doesn't fail if the queue or the database is away, because the dispatcher finds the row a few
     seconds later."""
     try:
         await send_job(ports, image)

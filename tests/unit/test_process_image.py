@@ -257,6 +257,17 @@ async def test_renditions_that_take_long_are_left_while_others_wait(world: World
     assert [row.status for row in done.rows] == [ImageStatus.COMPLETED, ImageStatus.QUEUED, ImageStatus.QUEUED]
 
 
+async def test_renditions_that_were_left_do_not_wait_for_the_dispatcher(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(process, "TOGETHER_SECONDS", 0)
+    image = await submitted_several(world)
+    of_bob = await world.submit(principal=BOB)
+
+    await world.work()
+
+    assert (await get_image(world.ports, ALICE, image.id)).status is ImageStatus.COMPLETED
+    assert (await get_image(world.ports, BOB, of_bob.id)).status is ImageStatus.COMPLETED
+
+
 @pytest.mark.parametrize(("seconds_of_bob", "made"), [(0.6, 2), (30, 3)])
 async def test_renditions_go_on_until_their_owner_has_had_an_equal_share(
     world: World, monkeypatch: pytest.MonkeyPatch, seconds_of_bob: float, made: int
