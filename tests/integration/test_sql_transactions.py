@@ -224,13 +224,13 @@ async def test_several_gateways_at_once_do_not_get_past_a_quota(url: str) -> Non
         assert sum(added) == (await first.usage("alice")).images == 25
 
 
-async def test_a_crowd_of_uploads_to_sqlite_does_not_go_before_another_owner(sqlite_url: str) -> None:
+async def test_a_crowd_of_uploads_does_not_go_before_another_owner(url: str) -> None:
     added = []
 
     async def add(store: SqlImageStore, owner: str) -> None:
         added.append((await store.add(image(owner=owner), HOUR)).owner)
 
-    async with opened(sqlite_url, 1) as store:
+    async with opened(url, 1) as store:
         await store.check()
         await asyncio.gather(*(add(store, owner) for owner in ["alice"] * 20 + ["bob"]))
 

@@ -3,13 +3,11 @@
 The clock is PostgreSQL's. With SQLite, it is this process's.
 """
 
-import asyncio
 from collections.abc import AsyncIterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
-from weakref import WeakValueDictionary
 
 from sqlalchemy import ColumnElement, CursorResult, Executable, Interval, Table, Update, bindparam, func, literal
 from sqlalchemy.dialects import postgresql, sqlite
@@ -28,17 +26,12 @@ class Database:
         self._engine = open_engine(url, pool_size, time_limit_seconds, ca_file)
         self._time_limit_seconds = time_limit_seconds
         self._is_postgres = self._engine.dialect.name == "postgresql"
-        self._writing: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     async def close(self) -> None:
         await self._engine.dispose()
 
     def connected(self) -> AbstractAsyncContextManager[AsyncConnection]:
         return connected(self._engine, self._time_limit_seconds)
-
-    def writing_for(self, owner: str) -> AbstractAsyncContextManager[None]:
-        """SQLite has one writer at a time. So an owner's other writes wait here, and don't hold connections that others need."""
-        return nullcontext() if self._is_postgres else self._writing.setdefault(owner, asyncio.Lock())
 
     def insert(self, table: Table) -> postgresql.Insert | sqlite.Insert:
         return (postgresql.insert if self._is_postgres else sqlite.insert)(table)

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Collection, Sequence
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import asynccontextmanager
 from datetime import timedelta
 from functools import cache
 from pathlib import Path
@@ -50,8 +50,9 @@ _QUOTA_LOCK = 7_240_114
 class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
     def __init__(self, url: str, pool_size: int, time_limit_seconds: float, ca_file: Path | None = None) -> None:
         super().__init__(url, pool_size, time_limit_seconds, ca_file)
-        # By owner, for uploads with a limit on what the owner may store.
-        self._adding: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._adding: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
+        # SQLite has one writer at a time.
+        self._added_at_once = max(1, pool_size // 2) if self._is_postgres else 1
         self._add = self.prepared(insert(IMAGES).values(due_at=self.due()))
         self._get = self.prepared(select(IMAGES).where(_C.id == bindparam("of_image"), ~_C.deleted))
         image_id = bindparam("of_image", type_=_C.id.type)
@@ -69,10 +70,10 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
     ) -> Image:
         rows = image.rows or (image,)
         if key is None and max_stored_bytes is None and len(rows) == 1:
-            async with self.writing_for(image.owner):
+            async with self._turn_of(image.owner, None):
                 await self.image(self._add, new_row(image) | {"due_in": self.due_in(due_in)})
             return image
-        async with self.writing_for(image.owner), self._adding_for(image.owner, max_stored_bytes) as connection:
+        async with self._turn_of(image.owner, max_stored_bytes), self.transaction() as connection:
             if key is not None and (used := await self._first_with(connection, key, image)) is not None:
                 return used
             await check_quota(connection, image.owner, image.size_bytes + _expected_bytes(image), max_stored_bytes)
@@ -80,18 +81,25 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         return image
 
     @asynccontextmanager
-    async def _adding_for(self, owner: str, max_stored_bytes: int | None) -> AsyncIterator[AsyncConnection]:
-        """Yields a connection in a transaction. With a quota, the owner's other uploads would only wait for a lock, and keep
-        connections that others need."""
-        turn = nullcontext() if max_stored_bytes is None else self._adding.setdefault(owner, asyncio.Lock())
-        async with turn, self.transaction() as connection:
-            yield connection
+    async def _turn_of(self, owner: str, max_stored_bytes: int | None) -> AsyncIterator[None]:
+        """Lets an owner add a few rows at once, so that connections are left for others. With a quota it is one, because more
+        would only wait for its lock."""
+        turn = self._adding.setdefault(owner, asyncio.Semaphore(self._added_at_once if max_stored_bytes is None else 1))
+        try:
+            async with asyncio.timeout(self._time_limit_seconds):
+                await turn.acquire()
+        except TimeoutError:
+            raise Unavailable("database", f"this owner's other uploads took more than {self._time_limit_seconds} s") from None
+        try:
+            yield
+        finally:
+            turn.release()
 
     async def add_rendition(
         self, wanted: Image, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
     ) -> Image | None:
         of_upload = _C.id == wanted.upload_id
-        async with self._adding_for(wanted.owner, max_stored_bytes) as connection:
+        async with self._turn_of(wanted.owner, max_stored_bytes), self.transaction() as connection:
             # Whoever adds a rendition to this upload, or deletes it, waits here.
             found = await connection.execute(select(IMAGES).where(of_upload, ~_C.deleted).with_for_update())
             if (locked := found.mappings().one_or_none()) is None:
