@@ -107,12 +107,13 @@ class EventFeed:
                 was_notified = notified.is_set()
                 notified.clear()
                 owners: set[str | None] = set()
+                is_behind = False
                 try:
                     if position is None:
                         position = await self._ports.events.latest_event(None)
                         owners = set(self._streams)
                     elif events := await self._ports.events.events_after(position, None, PAGE_EVENTS, self._keep_for):
-                        position = events[-1].id
+                        position, is_behind = events[-1].id, len(events) == PAGE_EVENTS
                         owners = {None, *(event.owner for event in events)}
                 except EventsExpired:
                     # The database was restored. The streams notice that themselves.
@@ -122,6 +123,8 @@ class EventFeed:
                     log.debug("no events while the database is away", reason=error.reason)
                 self._shared = {}
                 await self._wake(owners)
+                if is_behind:
+                    continue
                 pause = SHORTEST_PAUSE_SECONDS if owners or was_notified else min(2 * pause, LONGEST_PAUSE_SECONDS)
                 # Not more often than that, however many notifications there are.
                 await asyncio.sleep(SHORTEST_PAUSE_SECONDS)

@@ -33,8 +33,9 @@ HEAD_START = {Priority.HIGH: 2.0, Priority.NORMAL: 0.0, Priority.LOW: -2.0}
 CLAIMED_SECONDS = 0.01
 # To claim the next image while all processes are busy saves nothing worth mentioning if pictures take longer than this.
 SLOW_SECONDS = 1.0
-# How many owners to look for in each queue while pictures are slow. An owner who isn't found waits for another whole picture.
-OWNERS_WHILE_SLOW = 10
+# An owner who isn't found waits for another whole picture. So the slower pictures are, the more owners are looked for.
+SECONDS_PER_SEARCH = 0.1
+MOST_SEARCHES = 10
 # What a rendition counts beside its rendering, because it also has to be claimed, fetched and stored.
 OTHER_SECONDS = 0.02
 # Large files count more. This goes by their size and not by the clock, so that an outage of the store counts against nobody.
@@ -149,7 +150,7 @@ class FairClaims:
 
     async def _find_owners(self, images: ImageStore) -> bool:
         """Looks for further owners in each queue. Returns whether any image waits."""
-        for _ in range(OWNERS_WHILE_SLOW if self._last_seconds > SLOW_SECONDS else 1):
+        for _ in range(min(MOST_SEARCHES, 1 + int(self._last_seconds / SECONDS_PER_SEARCH))):
             found = await images.next_owners(self._found)
             if not found:
                 return False

@@ -145,13 +145,14 @@ def test_a_single_picture_waits_for_one_slow_picture_at_most(processes: int) -> 
     assert run(seconds_until_done()) < 21
 
 
-def test_a_picture_behind_a_new_backlog_waits_only_for_what_was_claimed() -> None:
+@pytest.mark.parametrize("seconds", [0.9, 20])
+def test_a_picture_behind_a_new_backlog_waits_only_for_what_was_claimed(seconds: float) -> None:
     async def seconds_until_done() -> float:
-        async with working(1, {"alice": 20, "bob": 0.1}, {"alice": NORMAL}) as worker:
+        async with working(1, {"alice": seconds, "bob": 0.1}, {"alice": NORMAL}) as worker:
             await asyncio.sleep(0.5)
             return await worker.seconds_until_done(await worker.send("bob", NORMAL))
 
-    assert run(seconds_until_done()) < 41
+    assert run(seconds_until_done()) < 2 * seconds + 1
 
 
 @several_sizes

@@ -15,6 +15,7 @@ from prometheus_client import REGISTRY
 
 from common.ids import uuid7
 from common.images import Event, EventType
+from common.usecases.read_events import PAGE_EVENTS
 from tests.support.gateway import ADMIN, ALICE, BOB, World, away, running, slug
 from tests.support.polling import eventually
 
@@ -277,3 +278,16 @@ async def test_many_streams_with_many_events_leave_time_for_others(world: World)
                 longest = max(longest, time.thread_time() - began)
         assert [await client.ids(300) for client in clients] == [told] * len(clients)
     assert longest < 0.03
+
+
+async def test_an_event_does_not_wait_while_those_of_another_owner_are_read_with_pauses(world: World) -> None:
+    async with stream(world) as client:
+        await tell(world)
+        await client.ids(1)
+
+        # With a pause after each page, these would take longer than the client waits.
+        for _ in range(100 * PAGE_EVENTS):
+            await tell(world, "bob", notifies=False)
+        event = await tell(world)
+
+        assert await client.ids(1) == [str(event.id)]
