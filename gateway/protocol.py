@@ -100,13 +100,20 @@ class LimitedProtocol(HttpToolsProtocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
         super().connection_made(transport)
         self.flow = _Flow(transport)
+        # Any unread byte pauses the writing, and starts its timer. Otherwise `close` could wait for the client for ever.
+        transport.set_write_buffer_limits(0)
         self._head_timer = self.loop.call_later(HEAD_SECONDS, transport.close)
         if len(self.connections) > most_connections() and len(alive := self._alive()) > most_connections():
             make_room(alive, lambda _: 1, most_connections(), "open files")
         self._grown(CONNECTION_BYTES)
 
     def _alive(self) -> list["LimitedProtocol"]:
-        return [each for each in self.connections if isinstance(each, LimitedProtocol) and not each.transport.is_closing()]
+        return [each for each in self.connections if isinstance(each, LimitedProtocol) and each.is_alive]
+
+    @property
+    def is_alive(self) -> bool:
+        """A connection that is closing keeps its file and memory until the client has read its answer."""
+        return self.flow.write_paused or not self.transport.is_closing()
 
     def _grown(self, size_bytes: int) -> None:
         """Notes that this connection may take so much more memory, and makes room if all may take too much."""
@@ -146,6 +153,7 @@ class LimitedProtocol(HttpToolsProtocol):
     def abort(self) -> None:
         self.transport.abort()
         self._drop_requests()
+        self.flow.resume_writing()
 
     def _drop_requests(self) -> None:
         """Frees their memory at once. uvicorn would leave that to the garbage collector, and tell only the last of a pipeline."""

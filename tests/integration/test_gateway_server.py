@@ -14,13 +14,17 @@ from unittest.mock import Mock
 
 import pytest
 import uvloop
+from fastapi import Response
+from uvicorn.server import ServerState
 
 from common.images import Principal
 from common.ports import Blob
+from common.serving import server_config
 from gateway import multipart, protocol
 from gateway.protocol import MAX_HEAD_BYTES, MAX_HEADERS
 from tests.support.gateway import PICTURE
 from tests.support.gateway_server import END, FORM, PART, TOKEN, Client, Server, client, serving, uploaded
+from tests.support.polling import eventually
 
 LIMIT = 10_485_760
 
@@ -443,3 +447,20 @@ def test_a_burst_of_connections_is_accepted_in_few_turns_of_the_event_loop(monke
         return turns
 
     assert uvloop.run(count_turns()) < 30
+
+
+async def test_a_client_that_leaves_a_short_answer_unread_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(protocol, "UNREAD_SECONDS", 0.05)
+    state = ServerState()
+    connection = protocol.LimitedProtocol(server_config(Response(bytes(50_000)), 1), state, {})
+    ours, theirs = socket.socketpair()
+    ours.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
+
+    async def is_closed() -> bool:
+        return not state.connections
+
+    with theirs:
+        await asyncio.get_running_loop().connect_accepted_socket(lambda: connection, ours)
+        theirs.sendall(b"GET / HTTP/1.1\r\nConnection: close\r\n\r\n")
+
+        await eventually(is_closed, "the connection to be closed", 5)

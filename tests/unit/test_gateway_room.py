@@ -40,7 +40,7 @@ class Clients:
                 connection.pause_writing()
 
         transport.write = write
-        transport.is_closing = lambda: transport.abort.called
+        transport.is_closing = lambda: transport.abort.called or transport.close.called
         transport.get_extra_info.return_value = None
         transport.get_write_buffer_size = lambda: unread_bytes if transport.is_stuck.is_set() else 0
         connection.connection_made(transport)
@@ -197,3 +197,15 @@ async def test_the_first_request_of_a_pipeline_notices_that_its_client_has_left(
     transport.connection.connection_lost(None)
 
     await clients.have_requests(0)
+
+
+@pytest.mark.parametrize("limit", ["memory", "files"])
+async def test_a_connection_counts_until_its_last_answer_is_read(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch, limit: str
+) -> None:
+    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4 if limit == "files" else 100)
+    unread_bytes = 1 if limit == "files" else MEMORY_BYTES // 4
+
+    crowd = [await clients.ask("/health", {"Connection": "close"}, unread_bytes) for _ in range(10)]
+
+    assert 2 <= sum(not each.abort.called for each in crowd) <= 4
