@@ -174,14 +174,9 @@ class EventStream(Response):
                 while not gone.done() and not self._feed.stopping.is_set() and (left := self._caller.expires_at - time.time()) > 0:
                     if await is_set_within(woken, min(left, HEARTBEAT_SECONDS)):
                         woken.clear()
-                        text = await self._next(woken)
+                        await _send_pieces(send, await self._next(woken))
                     else:
-                        text = b":\n\n"
-                    for start in range(0, len(text), PIECE_BYTES):
-                        piece = text[start : start + PIECE_BYTES]
-                        await send({"type": "http.response.body", "body": piece, "more_body": True})
-                        # Neither reading a shared page nor sending has to wait, so others might not get a turn.
-                        await asyncio.sleep(0)
+                        await _send_pieces(send, b":\n\n")
         except EventsExpired:
             return  # Whoever asks again with this position is told so.
         finally:
@@ -202,6 +197,14 @@ class EventStream(Response):
         self._position = page.last
         EVENTS_SENT.inc(page.count)
         return page.text
+
+
+async def _send_pieces(send: Send, text: bytes) -> None:
+    """Sends views, by which protocol.py counts the whole text while the client doesn't read."""
+    for start in range(0, len(text), PIECE_BYTES):
+        await send({"type": "http.response.body", "body": memoryview(text)[start : start + PIECE_BYTES], "more_body": True})
+        # Neither reading a shared page nor sending has to wait, so others might not get a turn.
+        await asyncio.sleep(0)
 
 
 def _page(events: list[ToldEvent]) -> Page:

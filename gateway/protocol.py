@@ -5,8 +5,10 @@ The limits for complete headers are in middleware.py.
 """
 
 import asyncio
+from functools import partial
 from typing import Any, ClassVar, NoReturn
 
+from starlette.types import Message, Send
 from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 
@@ -91,6 +93,8 @@ class LimitedProtocol(HttpToolsProtocol):
         self._short_chunks = 0
         self._chunks_in_read = 0
         self._other_bytes_in_read = 0
+        # The latest body of an answer. All of it stays in memory while any of it is unread.
+        self._body_bytes = 0
         self._unread_timer: asyncio.TimerHandle | None = None
         # The request that is being answered. `cycle` may be a later one.
         self._answering: RequestResponseCycle | None = None
@@ -124,8 +128,9 @@ class LimitedProtocol(HttpToolsProtocol):
 
     @property
     def memory_bytes(self) -> int:
-        size: int = CONNECTION_BYTES + self._unparsed_bytes + self.transport.get_write_buffer_size()
-        size += HEADER_BYTES * len(self.headers or ())
+        size: int = CONNECTION_BYTES + self._unparsed_bytes + HEADER_BYTES * len(self.headers or ())
+        if self.flow.write_paused:
+            size += max(self._body_bytes, self.transport.get_write_buffer_size())
         if (cycle := self._answering) is None:
             return size
         size += cycle.scope["state"]["head_bytes"]
@@ -134,10 +139,7 @@ class LimitedProtocol(HttpToolsProtocol):
         size += REQUEST_BYTES + len(cycle.body)
         for later, _ in self.pipeline:
             size += CONNECTION_BYTES + later.scope["state"]["head_bytes"] + len(later.body)
-        if cycle.scope["state"].get("is_streamed"):
-            return size + STREAM_BYTES
-        # If an answer's head has filled the buffer, its body waits in memory as well.
-        return size + (cycle.expected_content_length if self.flow.write_paused and cycle.scope["method"] != "HEAD" else 0)
+        return size + (STREAM_BYTES if cycle.expected_content_length else 0)
 
     @property
     def group(self) -> str | None:
@@ -183,16 +185,24 @@ class LimitedProtocol(HttpToolsProtocol):
             self._close_if_last()
 
     def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:
-        async def after_reading(*arguments: Any) -> None:
+        async def after_reading(scope: Any, receive: Any, send: Any) -> None:
             self._task = asyncio.current_task()
             # Otherwise a second answer would wait in memory, where it isn't counted.
             await self.flow.drain()
             cycle.disconnected |= self.transport.is_closing()
             if not cycle.disconnected:
-                await app(*arguments)
+                await app(scope, receive, partial(self._send_counted, send))
 
         self._answering = cycle
         super()._start_asgi_task(cycle, after_reading)
+
+    async def _send_counted(self, send: Send, message: Message) -> None:
+        # A view of a part keeps the whole in memory.
+        whole = memoryview(message.get("body", b"")).obj
+        self._body_bytes = memoryview(whole).nbytes
+        if self.flow.write_paused:
+            self._grown(self._body_bytes)
+        await send(message)
 
     def pause_writing(self) -> None:
         self._unread_timer = self.loop.call_later(UNREAD_SECONDS, self.transport.abort)

@@ -27,7 +27,6 @@ class Streamed(Response):
         self._chunks, self._turn, self._opening = chunks, turn, opening
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        scope["state"]["is_streamed"] = True  # for protocol.py, which counts what unread answers keep in memory
         gone = asyncio.create_task(disconnected(receive))
         try:
             await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})

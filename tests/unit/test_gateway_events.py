@@ -57,7 +57,7 @@ class Stream:
             self.status = message["status"]
             self.headers = {name.decode().lower(): value.decode() for name, value in message["headers"]}
         else:
-            self.parts.put_nowait(message["body"].decode() if message.get("more_body") else None)
+            self.parts.put_nowait(bytes(message["body"]).decode() if message.get("more_body") else None)
 
     async def part(self) -> str | None:
         """Returns the next part of the body, or None at its end."""

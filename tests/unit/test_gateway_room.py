@@ -3,14 +3,16 @@
 import asyncio
 import threading
 from collections.abc import AsyncIterator
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from fastapi import Response
 from uvicorn.server import ServerState
 
-from common.images import Principal
+from common.ids import uuid7
+from common.images import EventType, Principal
 from common.serving import server_config
+from common.usecases.read_events import ToldEvent
 from gateway.protocol import LimitedProtocol
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running
 from tests.support.polling import eventually
@@ -83,7 +85,7 @@ async def test_whoever_leaves_most_answers_unread_loses_them(clients: Clients, c
     of_crowd = [await clients.ask(USAGE, crowd) for _ in range(7)]
 
     assert not any(each.is_closing() for each in others)
-    assert [each.is_closing() for each in of_crowd] == [True] * 4 + [False] * 3
+    assert [each.is_closing() for each in of_crowd] == [True] * 5 + [False] * 2
 
 
 async def test_large_answers_count_by_their_size(clients: Clients) -> None:
@@ -209,3 +211,14 @@ async def test_a_connection_counts_until_its_last_answer_is_read(
     crowd = [await clients.ask("/health", {"Connection": "close"}, unread_bytes) for _ in range(10)]
 
     assert 2 <= sum(not each.abort.called for each in crowd) <= 4
+
+
+@pytest.mark.parametrize("path", ["/large", "/api/v1/events"])
+async def test_a_body_counts_in_full_while_a_part_of_it_is_unread(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch, path: str
+) -> None:
+    event = ToldEvent(id=uuid7(), type=EventType.IMAGE_COMPLETED, text="a" * MEMORY_BYTES)
+    monkeypatch.setattr("gateway.dependencies.read_events", AsyncMock(return_value=[event]))
+    clients.world.app.add_route("/large", lambda _: Response(event.text))
+
+    assert (await clients.ask(path, ALICE, unread_bytes=10)).is_closing()
