@@ -155,7 +155,7 @@ class LinkedPictures:
         """Opens a picture that is too large to be kept. Clients that want pictures of the same owner wait for each other.
 
         Raises ImageNotFound, and Unavailable if it takes too long."""
-        visitors = visitors_of(content.image.owner)
+        visitors = visitors_of(content.owner)
         async with (
             self._turns.within(LONGEST_TURN_SECONDS, visitors),
             self._downloads.taken_by(visitors),

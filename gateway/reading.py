@@ -82,7 +82,7 @@ async def content_response(
     """Answers with the bytes of a file, or the part that the client asked for. Asks the object store only if bytes will be sent.
 
     Raises range_not_satisfiable, ImageNotFound and Unavailable."""
-    disposition = {"Content-Disposition": content_disposition(content.image.filename, content.content_type)}
+    disposition = {"Content-Disposition": content_disposition(content.filename, content.content_type)}
     status, headers, part = head_of(request, content, {**headers, **disposition})
     if status == 304 or request.method == "HEAD":
         return Response(status_code=status, headers=headers)

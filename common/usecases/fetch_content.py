@@ -13,9 +13,10 @@ from common.usecases.get_image import get_image
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Content:
-    """Describes an object without asking the object store."""
+    """Describes an object without asking the object store. It leaves out the image, which can take half a megabyte."""
 
-    image: Image
+    owner: str
+    filename: str
     content_type: str
     size_bytes: int
     sha256: str
@@ -56,7 +57,8 @@ def content_of(image: Image) -> Content:
     if result is None:
         raise ResultNotReady(f"The image is {row.status}; ask again in a second.")
     return Content(
-        image=image,
+        owner=image.owner,
+        filename=image.filename,
         content_type=result.content_type,
         size_bytes=result.size_bytes,
         sha256=result.sha256,
@@ -69,7 +71,8 @@ async def find_original(ports: Ports, principal: Principal, image_id: UUID) -> C
     """Finds the file as it was uploaded. Raises ImageNotFound."""
     image = await get_image(ports, principal, image_id)
     return Content(
-        image=image,
+        owner=image.owner,
+        filename=image.filename,
         content_type=image.content_type,
         size_bytes=image.size_bytes,
         sha256=image.sha256,

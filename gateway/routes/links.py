@@ -121,7 +121,7 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
         return Response(picture.body[part.start : part.stop] if part else picture.body, status, headers)
     async with AsyncExitStack() as opening:
         blob = await opening.enter_async_context(gateway.links.opened(content, part))
-        return Streamed(blob.chunks, gateway.chunks.of(visitors_of(content.image.owner)), opening.pop_all(), status, headers)
+        return Streamed(blob.chunks, gateway.chunks.of(visitors_of(content.owner)), opening.pop_all(), status, headers)
 
 
 async def _read(gateway: Gateway, path: str, accept: str) -> Link:

@@ -25,7 +25,7 @@ from common.images import Image, Principal, Usage
 from common.ports import Blob
 from common.serving import OPEN_FILES
 from common.settings import Settings
-from common.usecases.fetch_content import find_original
+from common.usecases.fetch_content import find_content, find_original
 from common.usecases.get_image import get_image
 from gateway.dependencies import ADMITTED_AT_ONCE, CHUNKS_AT_ONCE, READS_AT_ONCE
 from gateway.events import MAX_STREAMS
@@ -528,3 +528,13 @@ async def test_requests_that_wait_do_not_keep_all_renditions_in_memory(monkeypat
 
     assert kept == 0
     assert path or len(answer.json()["renditions"]) == 20
+
+
+async def test_downloads_do_not_keep_all_renditions_in_memory(world: World) -> None:
+    form = {"rendition": ["a=flip", "b=mirror"]}
+    await world.http.post("/upload", headers=ALICE, files={"image": ("a.jpg", PICTURE)}, data=form)
+    for row in list(world.images.rows.values()):
+        await world.complete(row.image.id)
+
+    for find in (find_content, find_original):
+        assert "mirror" not in repr(await find(world.ports, Principal(subject="alice"), row.image.image_id))
