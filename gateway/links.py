@@ -90,7 +90,8 @@ class LinkedPictures:
         self._waits = Places(gateway.settings.max_concurrent_waits, "linked pictures")
         self._downloads = Places(MAX_DOWNLOADS, "linked pictures")
         self._turns = Turns(READ_AT_ONCE)
-        self._additions = Turns(ADDED_AT_ONCE)
+        # Looks outlast their clients. No more of them wait for an owner than clients may.
+        self._additions = GroupTurns(ADDED_AT_ONCE, max(1, gateway.settings.max_concurrent_waits // 2))
         self._reading = GroupTurns(LOOKS_AT_ONCE, gateway.settings.max_concurrent_waits)
 
     async def find(self, request: Request, link: Link) -> Picture:
@@ -211,8 +212,8 @@ class LinkedPictures:
             else:
                 row = await self._row(image_id, steps)
             # Without the names, which can take a hundred kilobytes.
-            kept = replace(row, names={})
-            return Picture(kept, await self._body(key, row), changed, until, watching.pop_all().close)
+            row = replace(row, names={})
+            return Picture(row, await self._body(key, row), changed, until, watching.pop_all().close)
 
     async def _row(self, image_id: UUID, steps: Processing) -> Image:
         """Returns the row of the picture, and adds it if there is none."""
@@ -225,7 +226,7 @@ class LinkedPictures:
         wanted = further_rendition(upload, steps, policy, Priority.HIGH, AskedBy.LINK)
         try:
             # This can take seconds while the queue is away, and pictures that are there needn't wait for it.
-            async with self._additions.of(Principal(subject=upload.owner)):
+            async with self._additions.of(upload.owner).turn((image_id, steps)):
                 return await add_rendition(self._gateway.ports, wanted, None, policy)
         except QuotaExceeded as error:
             error.detail = "The image's owner has no room left for another picture."  # strangers needn't know how much there is
@@ -235,7 +236,7 @@ class LinkedPictures:
         upload = await self._gateway.ports.images.row(image_id)
         if upload is None or upload.upload_id is not None:
             raise ImageNotFound
-        return upload
+        return replace(upload, names={})
 
     async def _body(self, key: Key, row: Image) -> bytes | None:
         """Returns the bytes of a small picture. Raises ImageNotFound if they are gone."""

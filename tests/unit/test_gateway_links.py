@@ -1,7 +1,9 @@
 """Links: pictures for anybody who has one, made on the first request, and nothing at all without a good signature."""
 
 import asyncio
+import tracemalloc
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from io import BytesIO
 from typing import Any
@@ -596,3 +598,30 @@ async def test_looks_whose_clients_have_gone_do_not_pile_up_by_image(monkeypatch
         await asyncio.wait(looks)
 
     assert waiting <= 2 * 40 + links.LOOKS_AT_ONCE
+
+
+async def test_new_pictures_whose_clients_have_gone_do_not_fill_the_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def hang(*_: Any) -> None:
+        await going_on.wait()
+
+    async def with_long_names(image_id: UUID) -> Any:
+        return replace(world.images.rows[image_id].image, names={"long": "a" * names_bytes})
+
+    async with running(max_concurrent_waits=40) as world:
+        pictures, looks, going_on = world.app.state.gateway.links, [], asyncio.Event()
+        image_id, names_bytes = await world.completed(), 1_000_000
+        monkeypatch.setattr(world.images, "add_rendition", hang)
+        monkeypatch.setattr(world.images, "row", with_long_names)
+
+        tracemalloc.start()
+        for width in range(1, 101):
+            looks.append(pictures._look((image_id, parse(f"resize:{width}"))))
+            for _ in range(10):
+                await asyncio.sleep(0)
+        waiting, (held_bytes, _) = sum(not look.done() for look in looks), tracemalloc.get_traced_memory()
+        tracemalloc.stop()
+        going_on.set()
+        await asyncio.wait(looks)
+
+    assert waiting == 20 + links.ADDED_AT_ONCE
+    assert held_bytes < 10 * names_bytes
