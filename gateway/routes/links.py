@@ -118,7 +118,8 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
     if status == 304 or request.method == "HEAD":
         return Response(status_code=status, headers=headers)
     if picture.body is not None:
-        return Response(picture.body[part.start : part.stop] if part else picture.body, status, headers)
+        # Not a copy, because a thousand answers may wait for their turn.
+        return Response(memoryview(picture.body)[part.start : part.stop] if part else picture.body, status, headers)
     async with AsyncExitStack() as opening:
         blob = await opening.enter_async_context(gateway.links.opened(content, part))
         return Streamed(blob.chunks, gateway.chunks.of(visitors_of(content.owner)), opening.pop_all(), status, headers)

@@ -625,3 +625,21 @@ async def test_new_pictures_whose_clients_have_gone_do_not_fill_the_memory(monke
 
     assert waiting == 20 + links.ADDED_AT_ONCE
     assert held_bytes < 10 * names_bytes
+
+
+async def test_a_crowd_that_asks_for_a_range_shares_the_picture(world: World) -> None:
+    path, bodies = signed(await world.completed(), "resize:800|grayscale"), []
+
+    async def watched(scope: Any, receive: Any, send: Any) -> None:
+        async def note(message: Any) -> None:
+            if "body" in message:
+                bodies.append(memoryview(message["body"]).obj)
+            await send(message)
+
+        await world.app(scope, receive, note)
+
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(watched), base_url=world.http.base_url) as http:
+        answers = await asyncio.gather(*(http.get(path, headers={"Range": "bytes=1-"}) for _ in range(3)))
+
+    assert {answer.content for answer in answers} == {RESULT[1:]}
+    assert len(set(map(id, bodies))) == 1
