@@ -99,7 +99,7 @@ class LimitedProtocol(HttpToolsProtocol):
         # The request that is being answered. `cycle` may be a later one.
         self._answering: RequestResponseCycle | None = None
         self._task: asyncio.Task[Any] | None = None
-        self.idle_since = self.loop.time()
+        self._used_at = self.loop.time()
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
         super().connection_made(transport)
@@ -150,7 +150,7 @@ class LimitedProtocol(HttpToolsProtocol):
     @property
     def worth(self) -> tuple[bool, float]:
         """Idle connections go first, and then old ones. But an idle stranger may be a caller who has only just connected."""
-        return not self.is_idle and self.group is not None, self.idle_since
+        return not self.is_idle and self.group is not None, self._used_at
 
     def abort(self) -> None:
         self.transport.abort()
@@ -177,7 +177,7 @@ class LimitedProtocol(HttpToolsProtocol):
         return self.cycle is None or self.cycle.response_complete
 
     def on_response_complete(self) -> None:
-        self.idle_since = self.loop.time()
+        self._used_at = self.loop.time()
         if self._answering:
             self._answering.body.clear()
         super().on_response_complete()
@@ -194,6 +194,8 @@ class LimitedProtocol(HttpToolsProtocol):
                 await app(scope, receive, partial(self._send_counted, send))
 
         self._answering = cycle
+        # It counts as a stranger's until its token or link is checked, and must not be the oldest of them.
+        self._used_at = self.loop.time()
         super()._start_asgi_task(cycle, after_reading)
 
     async def _send_counted(self, send: Send, message: Message) -> None:

@@ -222,3 +222,17 @@ async def test_a_body_counts_in_full_while_a_part_of_it_is_unread(
     clients.world.app.add_route("/large", lambda _: Response(event.text))
 
     assert (await clients.ask(path, ALICE, unread_bytes=10)).is_closing()
+
+
+async def test_an_old_connection_is_not_the_first_to_go_while_its_next_token_is_checked(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    caller = await clients.ask(USAGE, ALICE)
+    caller.connection.resume_writing()
+    crowd = [clients.send(b"") for _ in range(3)]
+
+    caller.connection.data_received(head(USAGE, ALICE))
+    clients.send(b"")
+
+    assert [each.is_closing() for each in (caller, *crowd)] == [False, True, True, False]
