@@ -235,3 +235,24 @@ async def test_a_crowd_of_uploads_does_not_go_before_another_owner(url: str) -> 
         await asyncio.gather(*(add(store, owner) for owner in ["alice"] * 20 + ["bob"]))
 
     assert added.index("bob") <= 2
+
+
+@pytest.mark.parametrize("is_away", [False, True])
+async def test_uploads_wait_for_each_other_unless_the_database_is_away(
+    sqlite_url: str, monkeypatch: pytest.MonkeyPatch, is_away: bool
+) -> None:
+    tried = 0
+
+    async def slow(*_: Any) -> None:
+        nonlocal tried
+        tried += 1
+        await asyncio.sleep(0.02)
+        if is_away:
+            raise Unavailable("database", "no answer")
+
+    async with opened(sqlite_url, 1, 0.05) as store:
+        monkeypatch.setattr(store, "image", slow)
+        ends = await asyncio.gather(*(store.add(image(), HOUR) for _ in range(10)), return_exceptions=True)
+
+    assert {isinstance(end, Unavailable) for end in ends} == {is_away}
+    assert (tried < 10) is is_away

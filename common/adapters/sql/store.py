@@ -1,6 +1,7 @@
 """The ImageStore, which is also Upkeep and EventLog. Each method is one statement in its own transaction, or a few in one."""
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager
 from datetime import timedelta
@@ -8,7 +9,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 from uuid import UUID
-from weakref import WeakValueDictionary
+from weakref import WeakSet, WeakValueDictionary
 
 from sqlalchemy import (
     ARRAY,
@@ -51,6 +52,7 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
     def __init__(self, url: str, pool_size: int, time_limit_seconds: float, ca_file: Path | None = None) -> None:
         super().__init__(url, pool_size, time_limit_seconds, ca_file)
         self._adding: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
+        self._failing: WeakSet[asyncio.Semaphore] = WeakSet()
         # SQLite has one writer at a time.
         self._added_at_once = max(1, pool_size // 2) if self._is_postgres else 1
         self._add = self.prepared(insert(IMAGES).values(due_at=self.due()))
@@ -85,15 +87,17 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         """Lets an owner add a few rows at once, so that connections are left for others. With a quota it is one, because more
         would only wait for its lock."""
         turn = self._adding.setdefault(owner, asyncio.Semaphore(self._added_at_once if max_stored_bytes is None else 1))
-        try:
-            async with asyncio.timeout(self._time_limit_seconds):
-                await turn.acquire()
-        except TimeoutError:
-            raise Unavailable("database", f"this owner's other uploads took more than {self._time_limit_seconds} s") from None
-        try:
-            yield
-        finally:
-            turn.release()
+        deadline = time.monotonic() + self._time_limit_seconds
+        async with turn:
+            # Otherwise each would wait for the time limits of all before it. A database that is only slow refuses nobody.
+            if turn in self._failing and time.monotonic() > deadline:
+                raise Unavailable("database", "it failed for this owner's previous upload")
+            try:
+                yield
+            except Unavailable:
+                self._failing.add(turn)
+                raise
+            self._failing.discard(turn)
 
     async def add_rendition(
         self, wanted: Image, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
