@@ -17,6 +17,7 @@ from common.images import Image, Principal
 from common.telemetry import WAIT_SECONDS, WAITS
 from common.usecases.wait_until_final import wait_until_final
 from gateway.dependencies import Gateway
+from gateway.places import abandon
 from gateway.streaming import disconnected
 
 LONGEST_WAIT_SECONDS = 30
@@ -57,7 +58,7 @@ async def awaited(
 
 
 async def _wait(request: Request, gateway: Gateway, image: Image, read: Callable[[], Awaitable[Image]], seconds: int) -> Image:
-    waiting = asyncio.create_task(wait_until_final(gateway.ports, read, image.image_id, seconds))
+    waiting = asyncio.create_task(wait_until_final(gateway.ports, partial(_uninterrupted, read), image.image_id, seconds))
     stopping = asyncio.create_task(gateway.stopping.wait())
     gone = asyncio.create_task(disconnected(request.receive))
     try:
@@ -70,3 +71,14 @@ async def _wait(request: Request, gateway: Gateway, image: Image, read: Callable
             task.cancel()
         # Collects their exceptions, which the event loop would otherwise log.
         await asyncio.gather(waiting, stopping, gone, return_exceptions=True)
+
+
+async def _uninterrupted(read: Callable[[], Awaitable[Image]]) -> Image:
+    """Lets a running query end if the wait is cancelled. Otherwise clients could close connections to the database by leaving."""
+    reading = asyncio.ensure_future(read())
+    try:
+        return await asyncio.shield(reading)
+    except asyncio.CancelledError:
+        abandon(reading)
+        await asyncio.gather(reading, return_exceptions=True)
+        raise

@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from collections.abc import AsyncIterator
+from typing import Any
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -10,8 +11,9 @@ from fastapi import Response
 from uvicorn.server import ServerState
 
 from common.ids import uuid7
-from common.images import EventType, Principal
+from common.images import EventType, Image, Principal
 from common.serving import server_config
+from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent
 from gateway.protocol import LimitedProtocol
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running
@@ -236,3 +238,25 @@ async def test_an_old_connection_is_not_the_first_to_go_while_its_next_token_is_
     clients.send(b"")
 
     assert [each.is_closing() for each in (caller, *crowd)] == [False, True, True, False]
+
+
+async def test_a_waiting_client_that_leaves_does_not_interrupt_a_query(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
+    image_id, querying, going_on = await clients.world.uploaded(), asyncio.Event(), asyncio.get_running_loop().create_future()
+
+    async def slow(*arguments: Any) -> Image:
+        if clients.world.notifier and not querying.is_set():
+            querying.set()
+            await going_on
+        return await get_image(*arguments)
+
+    monkeypatch.setattr("gateway.dependencies.get_image", slow)
+    transport = clients.send(head(f"/status/{image_id}", ALICE | {"Prefer": "wait=10"}))
+    await querying.wait()
+
+    transport.connection.connection_lost(None)
+    for _ in range(50):
+        await asyncio.sleep(0)
+
+    assert not going_on.cancelled()
+    going_on.set_result(None)
+    await clients.have_requests(0)
