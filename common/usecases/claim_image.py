@@ -150,6 +150,7 @@ class FairClaims:
 
     async def _find_owners(self, images: ImageStore) -> bool:
         """Looks for further owners in each queue. Returns whether any image waits."""
+        seen: set[tuple[Priority, str]] = set()
         for _ in range(min(MOST_SEARCHES, 1 + int(self._last_seconds / SECONDS_PER_SEARCH))):
             found = await images.next_owners(self._found)
             if not found:
@@ -160,6 +161,9 @@ class FairClaims:
                     self._seconds[owner] = max(self._seconds.get(owner, 0), self._level)
                 queues = self._waiting.setdefault(owner, {})
                 queues.setdefault(queue, min(queues.values(), default=0))
+            if seen.issuperset(found.items()):
+                break
+            seen.update(found.items())
         return True
 
     async def _claim_next(self, images: ImageStore, lease: timedelta) -> Image | None:

@@ -253,3 +253,13 @@ def test_no_slow_picture_is_claimed_between_quick_renditions() -> None:
         return (await asyncio.gather(seconds_for_renditions(claims, "bob", [0.1] * 20), slow))[0]
 
     assert run(seconds_of_bob()) < 3
+
+
+def test_an_owner_who_is_alone_does_not_wait_for_many_searches_for_others() -> None:
+    async def searches_per_picture() -> float:
+        async with working(1, {"alice": 2}, {"alice": NORMAL}) as worker:
+            with patch.object(worker.images, "next_owners", wraps=worker.images.next_owners) as search:
+                await asyncio.sleep(100)
+            return search.call_count / worker.done.total()
+
+    assert run(searches_per_picture()) < 3
