@@ -100,8 +100,9 @@ class ImageStore(Protocol):
     async def complete(self, image_id: UUID, fence: int, result: Result) -> Image | None:
         """Stores the result, and sets the status to `completed`. The image is never due again."""
 
-    async def give_back(self, image_id: UUID, fence: int) -> Image | None:
-        """Undoes a claim whose worker hasn't begun: the attempt doesn't count. Sets the status to `queued`, due now."""
+    async def give_back(self, claimed: Collection[Image]) -> list[Image]:
+        """Undoes claims whose worker hasn't begun: the attempts don't count. Sets the status to `queued`, due now. Returns the rows
+        that it changed."""
 
     async def requeue(self, image_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Image | None:
         """Ends an attempt that had no result: stores the error, and sets the status to `queued`. The image is due after `due_in`.

@@ -121,14 +121,10 @@ async def _announce_all(ports: Ports, changed: Collection[Image]) -> None:
 
 async def _give_back(ports: Ports, images: Collection[Image]) -> None:
     """For renditions that this worker hasn't begun. The next one may claim them at once."""
-    queued = []
-    for image in images:
-        try:
-            if (row := await ports.images.give_back(image.id, image.fence)) is not None:
-                queued.append(row)
-        except Unavailable as away:
-            log.warning("lease left to end by itself", service=away.service, reason=away.reason)
-    await _announce_all(ports, queued)
+    try:
+        await _announce_all(ports, await ports.images.give_back(images))
+    except Unavailable as away:
+        log.warning("lease left to end by itself", service=away.service, reason=away.reason)
 
 
 class _Folder:

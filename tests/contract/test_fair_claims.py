@@ -242,7 +242,7 @@ async def test_renditions_with_messages_of_their_own_do_not_go_before_other_owne
         await images.mark_queued(row.id, 0, HOUR)
     if given_back:
         for row in await images.claim_others(rows[-1], HOUR):
-            await images.give_back(row.id, row.fence)
+            await images.give_back([row])
     # when
     worker = Worker(images, messages_of(rows) + of_bob)
     await worker.work()

@@ -92,14 +92,13 @@ async def test_a_worker_that_is_faster_than_the_gateway_gets_all_as_well(images:
 async def test_a_claim_that_was_not_used_costs_no_attempt(images: ImageStore) -> None:
     upload = await images.add(several("resize:1", "resize:2"), HOUR)
     [other] = await images.claim_others(await claimed(images, upload), HOUR)
-    assert await images.give_back(other.id, other.fence + 1) is None
+    assert await images.give_back([replace(other, fence=other.fence + 1)]) == []
 
-    given_back = await images.give_back(other.id, other.fence)
+    (given_back,) = await images.give_back([replace(other, id=uuid7()), other])
 
-    assert given_back is not None
     assert (given_back.status, given_back.attempts, given_back.outages) == (QUEUED, 0, 0)
     assert [row.id for row in await due(images)] == [other.id]
-    assert await images.give_back(other.id, other.fence) is None
+    assert await images.give_back([other]) == []
 
 
 async def test_others_are_claimed_by_one_worker(images: ImageStore) -> None:

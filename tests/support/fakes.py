@@ -242,7 +242,10 @@ class FakeImageStore:
             return None
         return self._change(row, None, status=ImageStatus.COMPLETED, result=result, completed_at=self._clock())
 
-    async def give_back(self, image_id: UUID, fence: int) -> Image | None:
+    async def give_back(self, claimed: Collection[Image]) -> list[Image]:
+        return [queued for each in claimed if (queued := self._give_back(each.id, each.fence))]
+
+    def _give_back(self, image_id: UUID, fence: int) -> Image | None:
         row = self._fenced(image_id, fence)
         if row is None or row.image.status is not ImageStatus.PROCESSING:
             return None

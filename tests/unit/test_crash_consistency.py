@@ -358,7 +358,7 @@ DEEDS = {
     "process several until told to stop": Deed(
         several,
         process_until_told_to_stop,
-        f"images.claim images.claim_others {SHOWN} blobs.fetch images.requeue {SHOWN} images.give_back images.give_back {SHOWN}",
+        f"images.claim images.claim_others {SHOWN} blobs.fetch images.requeue {SHOWN} images.give_back {SHOWN}",
     ),
     "add a rendition": Deed(
         one_that_nobody_has_read, add_another, f"images.add_rendition queue.publish images.mark_queued {SHOWN}"

@@ -3,7 +3,7 @@
 The statements that run for every image are made once, because making them takes longer than executing them.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import asdict
 from datetime import timedelta
 from functools import cached_property
@@ -27,6 +27,7 @@ from sqlalchemy import (
     or_,
     select,
     true,
+    tuple_,
     update,
 )
 
@@ -78,10 +79,15 @@ class SqlClaims(Database):
         columns = {f"result_{name}": value for name, value in asdict(result).items()}
         return await self.image(self._completing, {"of_image": image_id, "of_fence": fence, **columns})
 
-    async def give_back(self, image_id: UUID, fence: int) -> Image | None:
-        begun = _fenced(image_id, fence).where(_C.status == ImageStatus.PROCESSING)
-        queued = self.now_in(ImageStatus.QUEUED)
-        return await self.changed(begun.values(**queued, attempts=_C.attempts - 1, due_at=self.current_time(), queued_at=None))
+    async def give_back(self, claimed: Collection[Image]) -> list[Image]:
+        is_claimed = tuple_(_C.id, _C.fence).in_([(each.id, each.fence) for each in claimed])
+        # SQLite uses no index for pairs.
+        rows = select(_C.id).where(_C.id.in_([each.id for each in claimed]), is_claimed)
+        # Locked in the same order as in _others_waiting.
+        begun = rows.where(_C.status == ImageStatus.PROCESSING, ~_C.deleted).order_by(*UPLOAD_FIRST).with_for_update().cte("begun")
+        queued = self.now_in(ImageStatus.QUEUED) | {"attempts": _C.attempts - 1, "due_at": self.current_time(), "queued_at": None}
+        changed = await self.execute(update(IMAGES).where(_C.id.in_(select(begun.c.id))).values(queued).returning(IMAGES))
+        return [to_image(row) for row in changed.mappings()]
 
     async def requeue(self, image_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Image | None:
         return await self.changed(
