@@ -498,7 +498,7 @@ PORTS: dict[str, type] = {
     "notifier": StatusNotifier,
 }
 ONLY_LOOK = {
-    *("images.check", "blobs.check", "queue.check", "queue.depths", "cache.check", "cache.version"),
+    *("images.check", "blobs.check", "queue.check", "queue.depths", "cache.check", "cache.version", "images.owners"),
     *("upkeep.backlog", "images.usage", "images.page", "images.rendition", "blobs.open", "blobs.link", "notifier.subscribe"),
 }
 # The job goes on whatever becomes of the first, see test_process_image.py; the other is done at a start, before anything else.
