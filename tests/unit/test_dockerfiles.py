@@ -13,3 +13,7 @@ def build_stage(name: str) -> list[str]:
 
 def test_the_gateway_and_the_worker_are_built_the_same_way() -> None:
     assert build_stage("Dockerfile.api") == build_stage("Dockerfile.worker")
+
+
+def test_the_gateway_has_one_allocator_so_that_its_memory_limit_holds() -> None:
+    assert "\nENV PYTHONMALLOC=malloc\n" in (ROOT / "Dockerfile.api").read_text()
