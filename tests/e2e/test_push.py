@@ -194,14 +194,14 @@ def test_two_that_need_a_service_of_their_own_run_one_after_the_other(tmp_path: 
 
 @pytest.mark.parametrize("stack", ["embedded"], indirect=True)
 def test_it_finds_the_service_that_uses_the_same_data(stack: Stack, tmp_path: Path) -> None:
-    write(tmp_path / "cat.jpg", photo_jpeg(64, 48))
+    # Found by its name, because uploads of a push that another test has interrupted may still arrive.
+    write(tmp_path / "same-data.jpg", photo_jpeg(64, 48))
     environment = {"GATEWAY_PORT": str(free_port()), "DATA_DIR": str(stack.folder / "data")}
-    before = uploads(stack)
 
-    ended = run_command("push", "cat.jpg", cwd=tmp_path, environment=environment)
+    ended = run_command("push", "same-data.jpg", cwd=tmp_path, environment=environment)
 
     assert (ended.returncode, ended.stderr) == (0, "")
-    assert uploads(stack) == before + 1
+    assert len(stack.http.get("/api/v1/images?name=same-data.jpg", headers=stack.as_user()).json()["items"]) == 1
 
 
 @pytest.mark.parametrize("stack", ["embedded"], indirect=True)
