@@ -99,7 +99,7 @@ services:
       minio-setup: { condition: service_completed_successfully }
       keycloak: { condition: service_healthy }
     # For several processes, 256 MiB more for each.
-    mem_limit: ${GATEWAY_MEMORY:-768m}
+    mem_limit: ${GATEWAY_MEMORY:-1g}
     cpus: ${GATEWAY_CPUS:-1}
     pids_limit: 1024
     # More than SHUTDOWN_SECONDS, in which running requests may end.

@@ -423,7 +423,7 @@ spec:
           timeoutSeconds: 5
         resources:
           limits:
-            memory: 768Mi
+            memory: 1Gi
           requests:
             cpu: 500m
             memory: 384Mi

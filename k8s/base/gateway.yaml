@@ -72,7 +72,7 @@ spec:
             capabilities: { drop: [ALL] }
           resources:
             requests: { cpu: 500m, memory: 384Mi }
-            limits: { memory: 768Mi }
+            limits: { memory: 1Gi }
           startupProbe:
             httpGet: { path: /health, port: http }
             periodSeconds: 2
