@@ -90,7 +90,7 @@ class LinkedPictures:
         self._waits = Places(gateway.settings.max_concurrent_waits, "linked pictures")
         self._downloads = Places(MAX_DOWNLOADS, "linked pictures")
         self._turns = Turns(READ_AT_ONCE)
-        # Looks outlast their clients. No more of them wait for an owner than clients may.
+        # Looks outlast their clients, so each owner's queue needs a limit.
         self._additions = GroupTurns(ADDED_AT_ONCE, max(1, gateway.settings.max_concurrent_waits // 2))
         self._reading = GroupTurns(LOOKS_AT_ONCE, gateway.settings.max_concurrent_waits)
 
