@@ -135,9 +135,10 @@ class ImageStore(Protocol):
     async def remove(self, image_id: UUID) -> None:
         """Deletes a row that is marked as deleted."""
 
-    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False) -> list[Image]:
+    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Image]:
         """Returns the images that have been due for longest, up to `limit`, and makes them due again after `hold`. With `deleted`,
         returns only images that are marked as deleted, else only the others. Concurrent calls get different images.
+        With `after_owner`, they are all of one owner: the first after it, by name, who has due images.
 
         An image in `processing` is due because its worker died. It becomes `queued`, and its attempt counts as an outage.
         `claim` can claim the images from now on, because a worker may receive the message before `mark_queued`. `claim_next`

@@ -8,6 +8,7 @@ is sent again, and then whenever the image has waited for twice as long, up to a
 messages.
 """
 
+from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
@@ -39,15 +40,24 @@ class DispatchPolicy:
 async def dispatch_due(ports: Ports, policy: DispatchPolicy) -> None:
     """Dispatches until nothing is due, or until a service is away. What could not be dispatched is due again after HOLD."""
     try:
-        while True:
-            taken = await ports.images.take_due(BATCH, HOLD)
-            if not taken:
-                return
-            if not await _dispatch_all(ports, policy, taken, await ports.upkeep.now()) or len(taken) < BATCH:
+        async for taken in _due_batches(ports):
+            if not await _dispatch_all(ports, policy, taken, await ports.upkeep.now()):
                 return
     except Unavailable as error:
         DISPATCHED.labels("unavailable").inc()
         log.warning("dispatching postponed", service=error.service, reason=error.reason)
+
+
+async def _due_batches(ports: Ports) -> AsyncIterator[list[Image]]:
+    """Yields the images that have been due for longest. If they fill a batch, each owner gets a batch before the next of them."""
+    while oldest := await ports.images.take_due(BATCH, HOLD):
+        yield oldest
+        if len(oldest) < BATCH:
+            return
+        owner = ""
+        while of_owner := await ports.images.take_due(BATCH, HOLD, after_owner=owner):
+            yield of_owner
+            owner = of_owner[0].owner
 
 
 async def _dispatch_all(ports: Ports, policy: DispatchPolicy, images: list[Image], now: datetime) -> bool:

@@ -263,6 +263,15 @@ async def test_what_has_been_due_for_longest_is_taken_first_and_as_much_as_asked
     assert await images.take_due(2, HOUR) == []
 
 
+async def test_what_is_due_can_be_taken_owner_by_owner(images: ImageStore) -> None:
+    await added(images, HOUR, owner="bob")
+    of_dave, first, _, of_carol = [await added(images, PAST, owner=owner) for owner in ("dave", "alice", "alice", "carol")]
+    assert await images.take_due(1, HOUR, after_owner="") == [first]
+    assert await images.take_due(5, HOUR, after_owner="alice") == [of_carol]
+    assert await images.take_due(5, HOUR, after_owner="carol") == [of_dave]
+    assert await images.take_due(5, HOUR, after_owner="dave") == []
+
+
 async def test_a_row_taken_is_due_again_after_the_hold(images: ImageStore) -> None:
     new = await added(images, PAST)
     assert await images.take_due(1, -timedelta(minutes=1)) == [new]

@@ -4,6 +4,7 @@ On PostgreSQL the plan is the one that a connection comes to keep, over 100,000 
 is held against a limit is how many rows were read, so that a sort or a filter over many rows is found out, too.
 """
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import timedelta
@@ -16,10 +17,11 @@ import asyncpg
 import pytest
 
 from common.adapters.sql import SqlImageStore
+from common.adapters.sql.migrate import upgrade
 from common.ids import uuid7
 from common.images import Failure, FailureCode, IdempotencyKey, ImageStatus, Priority, Result
 from tests.support.builders import image
-from tests.support.databases import execute, opened, recorded
+from tests.support.databases import execute, opened, postgres_database, recorded
 
 pytestmark = pytest.mark.slow
 
@@ -167,7 +169,9 @@ async def test_a_deletion_finds_the_image_and_its_key(large: str) -> None:
 @pytest.mark.parametrize("deleted", [False, True])
 async def test_without_the_index_of_what_is_due_everything_would_be_read(large: str, deleted: bool) -> None:
     # so that the tests here are known to see it
-    [found] = await explained(large, lambda store: store.take_due(10, HOUR, deleted=deleted), without="images_due")
+    [found] = await explained(
+        large, lambda store: store.take_due(10, HOUR, deleted=deleted), without="images_due, images_owner_due"
+    )
     assert found.rows_read > 90_000
 
 
@@ -267,6 +271,16 @@ async def test_deletions_that_are_due_read_the_partial_index(large: str) -> None
     assert found.rows_read <= 100
 
 
+async def test_an_owners_due_images_are_found_without_reading_those_of_another(database: str) -> None:
+    async with postgres_database(database) as url:
+        await asyncio.to_thread(upgrade, url)
+        # All are due, and all but the last four have the same owner.
+        await execute(url, _MANY_ROWS.replace("100000", "20000").replace("n % 1000 = 7", "true").replace("n % 200", "n / 19997"))
+        await execute(url, "ANALYZE images")
+        [found] = await explained(url, lambda store: store.take_due(2, HOUR, after_owner="owner-0"))
+    assert found.rows_read <= 20, found.plan
+
+
 # ---- SQLite
 
 PAGES: dict[str, Call] = {
@@ -280,6 +294,7 @@ PAGES: dict[str, Call] = {
 OTHERS: dict[str, Call] = {
     "take_due": lambda store: store.take_due(10, HOUR),
     "take_due, deleted": lambda store: store.take_due(10, HOUR, deleted=True),
+    "take_due, of an owner": lambda store: store.take_due(10, HOUR, after_owner="alice"),
     "make_all_due": lambda store: store.make_all_due(),
     "add with a key": lambda store: store.add(image(), HOUR, IdempotencyKey(text="a key", fingerprint="1")),
     "mark_deleted": lambda store: store.mark_deleted(WAITING, None, HOUR),

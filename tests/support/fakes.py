@@ -302,9 +302,12 @@ class FakeImageStore:
         if row and row.image.deleted:
             del self.rows[image_id]
 
-    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False) -> list[Image]:
-        rows = [row for row in self.rows.values() if row.image.deleted is deleted]
-        due = sorted((row.due, row.image.id) for row in rows if row.due and self._is_due(row))
+    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Image]:
+        rows = [row for row in self.rows.values() if row.image.deleted is deleted and row.due and self._is_due(row)]
+        if after_owner is not None:
+            owner = min((row.image.owner for row in rows if row.image.owner > after_owner), default=None)
+            rows = [row for row in rows if row.image.owner == owner]
+        due = sorted((row.due, row.image.id) for row in rows)
         taken = [self.rows[image_id] for _, image_id in due[:limit]]
         due_again = self._clock() + hold
         for row in taken:

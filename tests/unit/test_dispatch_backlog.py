@@ -51,6 +51,18 @@ async def test_a_backlog_gets_few_second_messages(world: World) -> None:
     assert all(row.due for row in world.images.rows.values())
 
 
+async def test_a_due_image_does_not_wait_for_all_that_is_due_of_another_owner(world: World) -> None:
+    await submitted(world, 4 * BATCH)
+    late = await world.submit(world.upload_of(b"good"), principal=BOB)
+    lose(world, Priority.HIGH)
+
+    await dispatched(world)
+
+    sent = [decode(message.body, "").image_id for message in world.queue._waiting.drain()]
+    assert len(sent) == len(set(sent)) == 4 * BATCH + 1
+    assert sent.index(late.id) <= 2 * BATCH
+
+
 async def test_an_image_with_many_renditions_gets_one_message(world: World) -> None:
     await world.submit(world.upload_of(b"good", priority=Priority.HIGH, further=tuple(f"resize:{width}" for width in range(1, 20))))
     lose(world, Priority.HIGH)

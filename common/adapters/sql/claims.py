@@ -17,6 +17,7 @@ from sqlalchemy import (
     ColumnElement,
     Executable,
     Integer,
+    Select,
     Text,
     Update,
     and_,
@@ -119,8 +120,12 @@ class SqlClaims(Database):
         final = (_C.id == image_id) & (_C.fence == fence) & _C.status.in_(FINAL) & ~_C.deleted
         await self.execute(update(IMAGES).where(final).values(due_at=None))
 
-    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False) -> list[Image]:
-        taken = await self.execute(self._taking_due, {"of_deleted": deleted, "at_most": limit, "due_in": self.due_in(hold)})
+    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Image]:
+        wanted = {"of_deleted": deleted, "at_most": limit, "due_in": self.due_in(hold)}
+        if after_owner is None:
+            taken = await self.execute(self._taking_oldest, wanted)
+        else:
+            taken = await self.execute(self._taking_of_next_owner, wanted | {"after_owner": after_owner})
         return sorted((to_image(row) for row in taken.mappings()), key=lambda image: image.id)
 
     async def make_all_due(self) -> int:
@@ -149,16 +154,23 @@ class SqlClaims(Database):
         return update(IMAGES).where(_C.id.in_(select(waiting.c.id))).values(self._claimed()).returning(IMAGES)
 
     @cached_property
-    def _taking_due(self) -> Executable:
+    def _taking_oldest(self) -> Executable:
+        return self._taking_due(select(_C.id).where(self._is_due()).order_by(_C.due_at, _C.id))
+
+    @cached_property
+    def _taking_of_next_owner(self) -> Executable:
+        order = _C.owner, _C.due_at, _C.id
+        later = select(_C.owner).where(self._is_due(), _C.owner > bindparam("after_owner", type_=Text))
+        owner = select(later.order_by(*order).limit(1).cte("next_owner")).scalar_subquery()
+        # With `=`, PostgreSQL may go through all that is due, if nearly all of it has the same owner.
+        return self._taking_due(select(_C.id).where(self._is_due(), _C.owner.between(owner, owner)).order_by(*order))
+
+    def _is_due(self) -> ColumnElement[bool]:
+        return (_C.due_at <= self.current_time()) & (_C.deleted == bindparam("of_deleted", type_=Boolean))
+
+    def _taking_due(self, ids: Select[Any]) -> Executable:
         # A CTE, because PostgreSQL may execute a subquery more than once, and lock other rows each time.
-        due = (
-            select(_C.id)
-            .where(_C.due_at <= self.current_time(), _C.deleted == bindparam("of_deleted", type_=Boolean))
-            .order_by(_C.due_at, _C.id)
-            .limit(bindparam("at_most", type_=Integer))
-            .with_for_update(skip_locked=True)
-            .cte("due")
-        )
+        due = ids.limit(bindparam("at_most", type_=Integer)).with_for_update(skip_locked=True).cte("due")
         return (
             update(IMAGES)
             .where(_C.id.in_(select(due.c.id)))
