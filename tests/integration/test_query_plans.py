@@ -274,9 +274,10 @@ async def test_deletions_that_are_due_read_the_partial_index(large: str) -> None
 async def test_an_owners_due_images_are_found_without_reading_those_of_another(database: str) -> None:
     async with postgres_database(database) as url:
         await asyncio.to_thread(upgrade, url)
-        # All are due, and all but the last four have the same owner.
-        await execute(url, _MANY_ROWS.replace("100000", "20000").replace("n % 1000 = 7", "true").replace("n % 200", "n / 19997"))
+        # All are due, and PostgreSQL's statistics know only one owner.
+        await execute(url, _MANY_ROWS.replace("100000", "20000").replace("n % 1000 = 7", "true").replace("n % 200", "0"))
         await execute(url, "ANALYZE images")
+        await execute(url, "UPDATE images SET owner = 'owner-1' WHERE created_at > to_timestamp(1700019996)")
         [found] = await explained(url, lambda store: store.take_due(2, HOUR, after_owner="owner-0"))
     assert found.rows_read <= 20, found.plan
 
