@@ -1,15 +1,11 @@
 """The ImageStore, which is also Upkeep and EventLog. Each method is one statement in its own transaction, or a few in one."""
 
-import asyncio
-import time
-from collections.abc import AsyncIterator, Collection, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Collection, Sequence
 from datetime import timedelta
 from functools import cache
 from pathlib import Path
 from typing import Any
 from uuid import UUID
-from weakref import WeakSet, WeakValueDictionary
 
 from sqlalchemy import (
     ARRAY,
@@ -19,7 +15,6 @@ from sqlalchemy import (
     Update,
     any_,
     bindparam,
-    case,
     delete,
     exists,
     func,
@@ -35,26 +30,22 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.claims import SqlClaims
 from common.adapters.sql.events import SqlEvents
 from common.adapters.sql.migrate import current_revision, head_revision
+from common.adapters.sql.owners import OwnerTurns, check_quota, usage_of
 from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, UPLOAD_FIRST, names_column, new_row, to_image
 from common.adapters.sql.upkeep import SqlUpkeep
 from common.adapters.sql.webhooks import SqlWebhooks
-from common.errors import IdempotencyMismatch, NotMigrated, QuotaExceeded, TooManyRenditions, Unavailable
+from common.errors import IdempotencyMismatch, NotMigrated, TooManyRenditions, Unavailable
 from common.image_store import PAGE_ROWS
 from common.images import DEFAULT_NAME, AskedBy, IdempotencyKey, Image, ImageStatus, Usage
-from common.telemetry import QUOTA_USED
 
 _C = IMAGES.c
-# For PostgreSQL's advisory locks: any number that nothing else in the database uses.
-_QUOTA_LOCK = 7_240_114
 
 
 class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
     def __init__(self, url: str, pool_size: int, time_limit_seconds: float, ca_file: Path | None = None) -> None:
         super().__init__(url, pool_size, time_limit_seconds, ca_file)
-        self._adding: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
-        self._failing: WeakSet[asyncio.Semaphore] = WeakSet()
         # SQLite has one writer at a time.
-        self._added_at_once = max(1, pool_size // 2) if self._is_postgres else 1
+        self._turns = OwnerTurns(max(1, pool_size // 2) if self._is_postgres else 1, time_limit_seconds)
         self._add = self.prepared(insert(IMAGES).values(due_at=self.due()))
         self._get = self.prepared(select(IMAGES).where(_C.id == bindparam("of_image"), ~_C.deleted))
         image_id = bindparam("of_image", type_=_C.id.type)
@@ -72,38 +63,21 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
     ) -> Image:
         rows = image.rows or (image,)
         if key is None and max_stored_bytes is None and len(rows) == 1:
-            async with self._turn_of(image.owner, None):
+            async with self._turns.of(image.owner, None):
                 await self.image(self._add, new_row(image) | {"due_in": self.due_in(due_in)})
             return image
-        async with self._turn_of(image.owner, max_stored_bytes), self.transaction() as connection:
+        async with self._turns.of(image.owner, max_stored_bytes), self.transaction() as connection:
             if key is not None and (used := await self._first_with(connection, key, image)) is not None:
                 return used
             await check_quota(connection, image.owner, image.size_bytes + _expected_bytes(image), max_stored_bytes)
             await connection.execute(self._add.statement, [new_row(each) | {"due_in": self.due_in(due_in)} for each in rows])
         return image
 
-    @asynccontextmanager
-    async def _turn_of(self, owner: str, max_stored_bytes: int | None) -> AsyncIterator[None]:
-        """Lets an owner add a few rows at once, so that connections are left for others. With a quota it is one, because more
-        would only wait for its lock."""
-        turn = self._adding.setdefault(owner, asyncio.Semaphore(self._added_at_once if max_stored_bytes is None else 1))
-        deadline = time.monotonic() + self._time_limit_seconds
-        async with turn:
-            # Otherwise each would wait for the time limits of all before it. A database that is only slow refuses nobody.
-            if turn in self._failing and time.monotonic() > deadline:
-                raise Unavailable("database", "it failed for this owner's previous upload")
-            try:
-                yield
-            except Unavailable:
-                self._failing.add(turn)
-                raise
-            self._failing.discard(turn)
-
     async def add_rendition(
         self, wanted: Image, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
     ) -> Image | None:
         of_upload = _C.id == wanted.upload_id
-        async with self._turn_of(wanted.owner, max_stored_bytes), self.transaction() as connection:
+        async with self._turns.of(wanted.owner, max_stored_bytes), self.transaction() as connection:
             # Whoever adds a rendition to this upload, or deletes it, waits here.
             found = await connection.execute(select(IMAGES).where(of_upload, ~_C.deleted).with_for_update())
             if (locked := found.mappings().one_or_none()) is None:
@@ -329,24 +303,3 @@ def _too_many(most: int) -> TooManyRenditions:
 
 def _expected_bytes(image: Image) -> int:
     return sum(each.expected_bytes for each in image.rows or (image,))
-
-
-async def usage_of(connection: AsyncConnection, owner: str) -> Usage:
-    is_upload = _C.upload_id.is_(None)
-    stored = func.sum(case((is_upload, _C.size_bytes), else_=0) + func.coalesce(_C.result_size_bytes, 0))
-    found = await connection.execute(select(func.count().filter(is_upload), stored).where(_C.owner == owner, ~_C.deleted))
-    images, stored_bytes = found.one()
-    return Usage(images=images, stored_bytes=int(stored_bytes or 0))
-
-
-async def check_quota(connection: AsyncConnection, owner: str, more_bytes: int, max_stored_bytes: int | None) -> None:
-    """Raises QuotaExceeded if so many bytes more would take the owner over the limit, if there is one. Call this before inserting
-    what has them, in the same transaction. Other transactions that do the same for this owner wait until it ends."""
-    if max_stored_bytes is None:
-        return
-    if connection.dialect.name == "postgresql":  # SQLite has one writer at a time
-        await connection.execute(select(func.pg_advisory_xact_lock(_QUOTA_LOCK, func.hashtext(owner))))
-    stored_bytes = (await usage_of(connection, owner)).stored_bytes
-    QUOTA_USED.observe((stored_bytes + more_bytes) / max_stored_bytes)
-    if stored_bytes + more_bytes > max_stored_bytes:
-        raise QuotaExceeded(stored_bytes, more_bytes, max_stored_bytes)

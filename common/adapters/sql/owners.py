@@ -1,0 +1,65 @@
+"""What one owner may take: connections to the database, and storage."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from weakref import WeakSet, WeakValueDictionary
+
+from sqlalchemy import case, func, select
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from common.adapters.sql.rows import IMAGES
+from common.errors import QuotaExceeded, Unavailable
+from common.images import Usage
+from common.telemetry import QUOTA_USED
+
+_C = IMAGES.c
+# For PostgreSQL's advisory locks: any number that nothing else in the database uses.
+_QUOTA_LOCK = 7_240_114
+
+
+class OwnerTurns:
+    def __init__(self, at_once: int, time_limit_seconds: float) -> None:
+        self._at_once = at_once
+        self._time_limit_seconds = time_limit_seconds
+        self._turns: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
+        self._failing: WeakSet[asyncio.Semaphore] = WeakSet()
+
+    @asynccontextmanager
+    async def of(self, owner: str, max_stored_bytes: int | None) -> AsyncIterator[None]:
+        """Lets an owner add a few rows at once, so that connections are left for others. With a quota it is one, because more
+        would only wait for its lock."""
+        turn = self._turns.setdefault(owner, asyncio.Semaphore(self._at_once if max_stored_bytes is None else 1))
+        deadline = time.monotonic() + self._time_limit_seconds
+        async with turn:
+            # Otherwise each would wait for the time limits of all before it. A database that is only slow refuses nobody.
+            if turn in self._failing and time.monotonic() > deadline:
+                raise Unavailable("database", "it failed for this owner's previous upload")
+            try:
+                yield
+            except Unavailable:
+                self._failing.add(turn)
+                raise
+            self._failing.discard(turn)
+
+
+async def usage_of(connection: AsyncConnection, owner: str) -> Usage:
+    is_upload = _C.upload_id.is_(None)
+    stored = func.sum(case((is_upload, _C.size_bytes), else_=0) + func.coalesce(_C.result_size_bytes, 0))
+    found = await connection.execute(select(func.count().filter(is_upload), stored).where(_C.owner == owner, ~_C.deleted))
+    images, stored_bytes = found.one()
+    return Usage(images=images, stored_bytes=int(stored_bytes or 0))
+
+
+async def check_quota(connection: AsyncConnection, owner: str, more_bytes: int, max_stored_bytes: int | None) -> None:
+    """Raises QuotaExceeded if so many bytes more would take the owner over the limit, if there is one. Call this before inserting
+    what has them, in the same transaction. Other transactions that do the same for this owner wait until it ends."""
+    if max_stored_bytes is None:
+        return
+    if connection.dialect.name == "postgresql":  # SQLite has one writer at a time
+        await connection.execute(select(func.pg_advisory_xact_lock(_QUOTA_LOCK, func.hashtext(owner))))
+    stored_bytes = (await usage_of(connection, owner)).stored_bytes
+    QUOTA_USED.observe((stored_bytes + more_bytes) / max_stored_bytes)
+    if stored_bytes + more_bytes > max_stored_bytes:
+        raise QuotaExceeded(stored_bytes, more_bytes, max_stored_bytes)
