@@ -56,7 +56,9 @@ def stack() -> Iterator[Observed]:
         pytest.skip("no Docker engine with docker compose answers")
     stack = Observed()
     try:
-        stack.compose(*PROFILE, "up", "-d", "--wait", "--build", "--scale", "worker=2", "gateway", "worker", "prometheus")
+        stack.compose(*PROFILE, "up", "-d", "--wait", "--build", "--scale", "worker=2", "gateway", "worker")
+        # Prometheus comes last. If the gateway takes a minute to start, it would rightly report that there is none.
+        stack.compose(*PROFILE, "up", "-d", "--wait", "prometheus")
         yield stack
     finally:
         stack.close()
