@@ -51,8 +51,8 @@ class ProcessPolicy:
 
     lease: timedelta
     retry: RetryPolicy
+    stale_after: timedelta
     patience: timedelta = timedelta(0)
-    stale_after: timedelta = timedelta(minutes=10)
 
 
 async def process_image(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: Job, claims: FairClaims) -> None:

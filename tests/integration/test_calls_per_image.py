@@ -134,7 +134,9 @@ async def system(postgres_url: str, redis_url: str, rabbitmq_url: str, minio_end
 async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
     """The gateway, and of a worker what it does for an image."""
     stop = asyncio.Event()
-    policy = ProcessPolicy(lease=timedelta(seconds=30), retry=RetryPolicy(max_attempts=1, max_outages=0))
+    policy = ProcessPolicy(
+        lease=timedelta(seconds=30), retry=RetryPolicy(max_attempts=1, max_outages=0), stale_after=timedelta(hours=1)
+    )
     async with open_ports(settings) as of_gateway, open_ports(settings) as of_worker, RenderPool(settings) as renderer:
 
         async def handle(job: Job) -> None:

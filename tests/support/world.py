@@ -203,7 +203,7 @@ class World:
 
     async def process(self, image: Image, ports: Ports | None = None, retry: RetryPolicy = RETRY) -> Image | None:
         """→ what became of it."""
-        policy = ProcessPolicy(lease=LEASE, retry=retry)
+        policy = ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE)
         job = Job(image_id=image.id, request_id=image.request_id)
         await process_image(ports or self.ports, self.renderer, policy, job, FairClaims(1))
         return await self.images.get(image.id)
@@ -214,7 +214,9 @@ class World:
             while await self.waiting():
                 delivery = await anext(deliveries)
                 job = decode(delivery.body, delivery.request_id, delivery.priority)
-                await process_image(self.ports, self.renderer, ProcessPolicy(lease=LEASE, retry=retry), job, self.claims)
+                await process_image(
+                    self.ports, self.renderer, ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE), job, self.claims
+                )
                 await delivery.ack()
 
     async def waiting(self) -> int:

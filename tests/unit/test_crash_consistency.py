@@ -156,7 +156,7 @@ async def process(life: Life, ports: Ports) -> None:
 
 
 async def process_from_the_queue(life: Life, ports: Ports) -> None:
-    policy = ProcessPolicy(lease=LEASE, retry=RETRY)
+    policy = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
     job = Job(image_id=life.image.id, request_id="request-1", queue=life.image.priority)
     await process_image(ports, life.renderer, policy, job, FairClaims(1))
 

@@ -88,7 +88,9 @@ async def test_images_that_swapped_messages_are_all_done(world: World) -> None:
             delivery = await anext(deliveries)
             job = decode(delivery.body, delivery.request_id, delivery.priority)
             world.let_pass(BACKLOG_AFTER)
-            await process_image(world.ports, world.renderer, ProcessPolicy(lease=LEASE, retry=RETRY), job, world.claims)
+            await process_image(
+                world.ports, world.renderer, ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE), job, world.claims
+            )
             await delivery.ack()
     done = [row.image.owner for row in world.images.rows.values() if row.image.status.is_final]
     assert (done.count("alice"), done.count("bob")) == (4, 4)

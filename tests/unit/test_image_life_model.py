@@ -41,7 +41,7 @@ from tests.support.world import ADMIN, ALICE, BOB, LEASE, STALE, World
 
 RETRY = RetryPolicy(max_attempts=2, max_outages=3, first_delay=timedelta(0))
 T = TypeVar("T")
-PROCESS = ProcessPolicy(lease=LEASE, retry=RETRY)
+PROCESS = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
 DISPATCH = DispatchPolicy(stale_after=STALE, retry=RETRY)
 LIMITS = Limits(pixels=10**8, frames=100, total_pixels=10**9, result_bytes=10**9)
 RENDITIONS = RenditionPolicy(limits=LIMITS, render_seconds=30, most=10, max_stored_bytes=None, stale_after=STALE)
@@ -77,7 +77,9 @@ class LossyWorld(World):
     async def work(self, retry: RetryPolicy = RETRY) -> None:
         while self.lossy.messages:
             job = self.lossy.messages.pop()
-            await process_image(self.ports, self.renderer, ProcessPolicy(lease=LEASE, retry=retry), job, self.claims)
+            await process_image(
+                self.ports, self.renderer, ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE), job, self.claims
+            )
 
     async def waiting(self) -> int:
         return len(self.lossy.messages)

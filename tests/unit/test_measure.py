@@ -126,6 +126,6 @@ async def test_a_lost_lease_is_counted(tmp_path: Path) -> None:
         await eventually(is_counted, "the loss to be noticed")
 
     world.renderer.meanwhile = taken_over
-    policy = ProcessPolicy(lease=timedelta(milliseconds=60), retry=RETRY)
+    policy = ProcessPolicy(lease=timedelta(milliseconds=60), retry=RETRY, stale_after=STALE)
     await process_image(world.ports, world.renderer, policy, Job(image_id=image.id, request_id="r"), FairClaims(1))
     assert value("leases_lost_total") == before + 1

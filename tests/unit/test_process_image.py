@@ -33,7 +33,7 @@ from tests.support.fakes import FakeRenderer
 from tests.support.spans import recorded
 from tests.support.world import ALICE, BOB, DISPATCH, LEASE, RETRY, STALE
 
-POLICY = ProcessPolicy(lease=LEASE, retry=RETRY)
+POLICY = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
 
 
 class World(worlds.World):
@@ -505,7 +505,11 @@ async def test_the_lease_is_renewed_while_a_render_runs_long(world: World, monke
     world.renderer.meanwhile = renewed.wait
 
     await process_image(
-        world.ports, world.renderer, ProcessPolicy(lease=timedelta(seconds=0.03), retry=RETRY), world.job, world.claims
+        world.ports,
+        world.renderer,
+        ProcessPolicy(lease=timedelta(seconds=0.03), retry=RETRY, stale_after=STALE),
+        world.job,
+        world.claims,
     )
 
     image = await world.images.get(world.image.id)
@@ -528,7 +532,11 @@ async def test_a_renewal_that_fails_is_tried_again(world: World, monkeypatch: py
     world.renderer.meanwhile = renewed.wait
 
     await process_image(
-        world.ports, world.renderer, ProcessPolicy(lease=timedelta(seconds=0.03), retry=RETRY), world.job, world.claims
+        world.ports,
+        world.renderer,
+        ProcessPolicy(lease=timedelta(seconds=0.03), retry=RETRY, stale_after=STALE),
+        world.job,
+        world.claims,
     )
 
     assert (await get_image(world.ports, ALICE, world.image.id)).status is ImageStatus.COMPLETED
@@ -554,7 +562,7 @@ async def test_a_database_that_is_away_for_a_moment_costs_the_picture_no_attempt
     monkeypatch.setattr(world.images, "requeue", away_for_a_moment)
     monkeypatch.setattr(world.images, "complete", away)
     # when
-    patient = ProcessPolicy(lease=LEASE, retry=RETRY, patience=LEASE)
+    patient = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE, patience=LEASE)
     await process_image(world.ports, world.renderer, patient, world.job, world.claims)
     # then
     image = await world.images.get(world.image.id)
