@@ -319,3 +319,14 @@ async def test_the_owners_of_very_many_images_are_found_at_once(images: ImageSto
     found = await images.owners({alices.id, bobs.id, deleted.id, *(uuid7() for _ in range(MOST_WANTED))})
 
     assert found == {alices.id: "alice", bobs.id: "bob"}
+
+
+async def test_of_renditions_that_are_queued_at_the_same_moment_one_waits_for_its_owners_turn(images: ImageStore) -> None:
+    for _ in range(20):
+        upload = await images.add(several("resize:800", "resize:400", "resize:200"), HOUR)
+
+        await asyncio.gather(*(images.mark_queued(row.id, row.fence, HOUR) for row in upload.rows))
+
+        first = await images.claim_next(Priority.NORMAL, "alice", HOUR)
+        assert first is not None
+        assert len(await images.claim_others(first, HOUR)) == 2

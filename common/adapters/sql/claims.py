@@ -84,7 +84,7 @@ class SqlClaims(Database):
         is_claimed = tuple_(_C.id, _C.fence).in_([(each.id, each.fence) for each in claimed])
         # SQLite uses no index for pairs.
         rows = select(_C.id).where(_C.id.in_([each.id for each in claimed]), is_claimed)
-        # Locked in the same order as in _others_waiting.
+        # Locked in the same order as in _renditions_waiting.
         begun = rows.where(_C.status == ImageStatus.PROCESSING, ~_C.deleted).order_by(*UPLOAD_FIRST).with_for_update().cte("begun")
         queued = self.now_in(ImageStatus.QUEUED) | {"attempts": _C.attempts - 1, "due_at": self.current_time(), "queued_at": None}
         changed = await self.execute(update(IMAGES).where(_C.id.in_(select(begun.c.id))).values(queued).returning(IMAGES))
@@ -143,14 +143,17 @@ class SqlClaims(Database):
 
     @cached_property
     def _marking_others(self) -> Executable:
-        waiting = self._others_waiting()
+        waiting = self._renditions_waiting()
+        # Two renditions that are queued at the same moment must not hide each other from `claim_next`.
+        is_found = select(waiting.c.id).where(waiting.c.id == _ID, waiting.c.queued_at <= self.current_time()).exists()
+        others = _C.id.in_(select(waiting.c.id)) & (_C.id != _ID) & (_C.status != ImageStatus.PROCESSING)
         # They have no message of their own, so `claim_next` leaves them out, as in _taking_due.
         queued = self._queued() | {"queued_at": self.due()}
-        return update(IMAGES).where(_C.id.in_(select(waiting.c.id)), _C.status != ImageStatus.PROCESSING).values(queued)
+        return update(IMAGES).where(others, is_found).values(queued)
 
     @cached_property
     def _claiming_others(self) -> Executable:
-        waiting = self._others_waiting()
+        waiting = self._renditions_waiting(_C.id != _ID)
         return update(IMAGES).where(_C.id.in_(select(waiting.c.id))).values(self._claimed()).returning(IMAGES)
 
     @cached_property
@@ -229,18 +232,18 @@ class SqlClaims(Database):
         newly = self._queued_where(_C.status == ImageStatus.UPLOADED)
         return newly | {"due_at": self.due(), "queued_at": self.current_time()}
 
-    def _others_waiting(self) -> CTE:
-        """Locks the upload's other renditions that a worker may claim together with this one.
+    def _renditions_waiting(self, *conditions: ColumnElement[bool]) -> CTE:
+        """Locks the upload's renditions that a worker may claim together.
 
         Waits for whoever else has locked them. A worker is often as fast as the gateway that marks them as queued, and to skip them
         would leave them without a worker and without a message."""
-        of_upload = or_(_C.id == _UPLOAD, _C.upload_id == _UPLOAD) & (_C.id != _ID) & ~_C.deleted
+        of_upload = or_(_C.id == _UPLOAD, _C.upload_id == _UPLOAD) & ~_C.deleted
         waits = or_(_C.status == ImageStatus.UPLOADED, _C.queued_at.is_not(None), _C.due_at <= self.current_time())
-        others = select(_C.id).where(of_upload, ~_is_final(), waits, _C.deaths < DEATHS_BEFORE_ALONE)
+        rows = select(_C.id, _C.queued_at).where(of_upload, ~_is_final(), waits, _C.deaths < DEATHS_BEFORE_ALONE, *conditions)
         if self._is_postgres:
             # All lock them in the same order, so nobody waits for ever. SQLite locks the whole database.
-            others = others.order_by(*UPLOAD_FIRST).with_for_update()
-        return others.cte("waiting")
+            rows = rows.order_by(*UPLOAD_FIRST).with_for_update()
+        return rows.cte("waiting")
 
     def _waits(self) -> ColumnElement[bool]:
         return and_(WAITING, _C.queued_at <= self.current_time(), _C.deaths < DEATHS_BEFORE_ALONE)
