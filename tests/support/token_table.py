@@ -154,7 +154,7 @@ HEADERS = {
     "kid path-like, file://": (with_header(kid="file:///dev/null"), UNKNOWN_KEY),
     "kid an address": (with_header(kid="http://attacker.example/key"), UNKNOWN_KEY),
     "kid SQL-like": (with_header(kid="rsa' UNION SELECT 'key"), UNKNOWN_KEY),
-    "kid very long": (with_header(kid="rsa" * 3000), UNKNOWN_KEY),
+    "kid very long": (with_header(kid="rsa" * 3000), TOO_LARGE),
     "kid in other case": (with_header(kid="RSA"), UNKNOWN_KEY),
     "kid with a space after it": (with_header(kid="rsa "), UNKNOWN_KEY),
     "kid empty": (with_header(kid=""), UNKNOWN_KEY),
@@ -180,7 +180,7 @@ HEADERS = {
     "header a list": (raw_token(b'["RS256"]', claims()), NOT_A_JWT),
     "header a string": (raw_token(b'"RS256"', claims()), NOT_A_JWT),
     "header not UTF-8": (raw_token(b'{"alg":"\xff"}', claims()), NOT_A_JWT),
-    "header nested too deep": (raw_token(b"[" * 8000, b"{}"), NOT_A_JWT),
+    "header nested too deep": (raw_token(b"[" * 8000, b"{}"), TOO_LARGE),
 }
 
 ISSUERS_AND_AUDIENCES = {

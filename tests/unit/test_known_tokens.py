@@ -1,12 +1,14 @@
 """A token that was found good is not judged in full again, and is refused all the same as soon as a new judgement would."""
 
 import asyncio
+import tracemalloc
 from collections.abc import Mapping
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from jose.backends.base import Key
+from jose.utils import base64url_encode
 
 from common.adapters.keycloak import KeycloakTokenVerifier, tokens
 from common.adapters.keycloak.keys import read_jwks
@@ -223,3 +225,20 @@ def test_a_known_token_is_judged_like_a_new_one(steps: list[str | float | list[d
                     realm.publish(*keys)
 
     asyncio.run(walk())
+
+
+@pytest.mark.parametrize("part", [0, 1], ids=["header", "claims"])
+async def test_a_forged_token_takes_little_memory(realm: Realm, part: int) -> None:
+    verifier, parts = realm.verifier(), TOKEN.split(".")
+    await verifier.verify(TOKEN)
+    parts[part] = base64url_encode(b'{"a":[' + b"[[[[]]]]," * 1200 + b"1]}").decode()
+
+    tracemalloc.start()
+    try:
+        with pytest.raises(Unauthorized):
+            await verifier.verify(".".join(parts))
+        _, most_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+
+    assert most_bytes < 100_000

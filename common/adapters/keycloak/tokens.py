@@ -21,6 +21,8 @@ from common.images import Principal
 
 LEEWAY_SECONDS = 10
 MAX_TOKEN_CHARACTERS = 16_384
+# Anybody can have a header parsed, and JSON can take thirty times its size in memory. Keycloak's have about 110 characters.
+MAX_HEADER_CHARACTERS = 1024
 MAX_KNOWN_TOKENS = 1000
 # Three parts of base64url without padding (RFC 7515, section 7.1). Python's decoder would skip other characters.
 _COMPACT_JWS = re.compile(r"([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)")
@@ -28,7 +30,7 @@ _COMPACT_JWS = re.compile(r"([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)
 
 @dataclass(slots=True)
 class _Token:
-    """`verified_by`: the key that its signature was checked with."""
+    """`verified_by`: the key that its signature was checked with. Until then, `claims` is empty."""
 
     header: dict[str, Any]
     claims: dict[str, Any]
@@ -56,6 +58,7 @@ class KeycloakTokenVerifier:
             signed, _, signature = token.rpartition(".")
             if not key.verify(signed.encode(), _decode(signature)):
                 raise Unauthorized("The signature of the token is wrong.")
+            read.claims = _object(signed.partition(".")[2])
             read.verified_by = key
         self._check_purpose(read)
         self._check_times(read.claims)
@@ -113,7 +116,9 @@ def _read(token: str) -> _Token:
     parts = _COMPACT_JWS.fullmatch(token)
     if parts is None:
         raise Unauthorized("The token is not a signed JWT.")
-    return _Token(_object(parts[1]), _object(parts[2]))
+    if len(parts[1]) > MAX_HEADER_CHARACTERS:
+        raise Unauthorized("The token is too large.")
+    return _Token(_object(parts[1]), {})
 
 
 def _decode(part: str) -> bytes:
