@@ -40,6 +40,8 @@ MOST_SEARCHES = 10
 OTHER_SECONDS = 0.02
 # Large files count more. This goes by their size and not by the clock, so that an outage of the store counts against nobody.
 MOVED_BYTES_PER_SECOND = 100e6
+# A process that has nothing to do while an image waits for the services counts, too. A longer wait than this is an outage.
+LONGEST_IDLE_SECONDS = 0.25
 # How many owners are remembered whose images don't wait.
 MOST_OWNERS = 10_000
 
@@ -83,10 +85,12 @@ class FairClaims:
             with span("claim"):
                 image = await self.claim(images, job, lease)
             if image is not None:
+                self._count_time()
                 self._claimed.append(image)
             yield image
         finally:
             async with self._changed:
+                self._count_time()
                 self._at_work -= 1
                 self._catching_up.discard(image)
                 self._claimed = [each for each in self._claimed if each is not image]
@@ -213,6 +217,10 @@ class FairClaims:
     def _count_time(self) -> None:
         now = self._clock()
         elapsed, self._counted_at = now - self._counted_at, now
+        rendered = {image.image_id for image in self._rendering}
+        idle = [image for image in self._claimed if image.image_id not in rendered]
+        for image in idle[: self._processes - len(self._rendering)]:
+            self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + min(elapsed, LONGEST_IDLE_SECONDS)
         for image in self._rendering:
             self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + elapsed
             queues = self._waiting.get(image.owner, {})

@@ -263,3 +263,26 @@ def test_an_owner_who_is_alone_does_not_wait_for_many_searches_for_others() -> N
             return search.call_count / worker.done.total()
 
     assert run(searches_per_picture()) < 3
+
+
+def test_slow_services_do_not_stretch_a_head_start() -> None:
+    async def seconds_until_done() -> float:
+        async with working(1, {"alice": 0.002, "bob": 0.1}, {"alice": HIGH}, 30) as worker:
+            worker.to_fetch["alice"] = 0.2
+            await asyncio.sleep(1.5)  # the backlog has just begun
+            return await worker.seconds_until_done(await worker.send("bob", NORMAL))
+
+    assert run(seconds_until_done()) < 3
+
+
+def test_an_outage_does_not_count_against_the_owner_whose_images_meet_it() -> None:
+    async def seconds_until_done() -> float:
+        async with working(1, {"alice": 0.1, "bob": 0.1}, {}) as worker:
+            worker.to_fetch["bob"] = 30
+            await worker.seconds_until_done(await worker.send("bob", NORMAL))
+            worker.to_fetch.clear()
+            for _ in range(100):
+                await worker.send("alice", NORMAL)
+            return await worker.seconds_until_done(await worker.send("bob", NORMAL))
+
+    assert run(seconds_until_done()) < 3
