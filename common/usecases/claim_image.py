@@ -109,6 +109,7 @@ class FairClaims:
             self._changed.notify_all()
             await self._changed.wait_for(lambda: self._has_process_for(claimed))
         if not await self._find_owners(images):
+            self._waiting.clear()
             self._level = max(self._level, min(self._seconds.get(each.owner, 0) for each in self._claimed))
             return True
         own = self._rank_of_claimed(claimed)

@@ -286,3 +286,16 @@ def test_an_outage_does_not_count_against_the_owner_whose_images_meet_it() -> No
             return await worker.seconds_until_done(await worker.send("bob", NORMAL))
 
     assert run(seconds_until_done()) < 3
+
+
+def test_an_owner_whose_backlog_is_over_saves_up_no_time() -> None:
+    async def seconds_of_bob() -> float:
+        async with working(1, {"alice": 0.5, "bob": 0.1}, {}) as worker:
+            backlog = [await worker.send("alice", NORMAL) for _ in range(8)]
+            await worker.seconds_until_done(backlog[-1])
+            await seconds_for_renditions(worker._claims, "bob", [0.5] * 100)
+            for _ in range(100):
+                await worker.send("alice", NORMAL)
+            return await worker.seconds_until_done(await worker.send("bob", NORMAL))
+
+    assert run(seconds_of_bob()) < 5
