@@ -282,6 +282,15 @@ async def test_an_owners_due_images_are_found_without_reading_those_of_another(d
     assert found.rows_read <= 20, found.plan
 
 
+async def test_the_next_image_of_a_large_owner_is_found_without_reading_the_completed_ones(database: str) -> None:
+    async with postgres_database(database) as url:
+        await asyncio.to_thread(upgrade, url)
+        await execute(url, _MANY_ROWS.replace("n % 200", "0").replace("n % 1000 = 7", "n > 50000"))
+        await execute(url, "VACUUM ANALYZE images")
+        [found] = await explained(url, lambda store: store.claim_next(Priority.NORMAL, "owner-0", HOUR))
+    assert found.rows_read <= 10, found.plan
+
+
 # ---- SQLite
 
 PAGES: dict[str, Call] = {

@@ -220,11 +220,12 @@ class SqlClaims(Database):
 
     @cached_property
     def _claiming_next(self) -> PreparedStatement:
-        of_owner = (_C.priority == bindparam("of_queue", type_=Text)) & (_C.owner == bindparam("of_owner", type_=Text))
+        owner = bindparam("of_owner", type_=Text)
+        # A range, so that only `images_waiting` has this order. With `=`, PostgreSQL may read all older images by their ids.
+        of_owner = (_C.priority == bindparam("of_queue", type_=Text)) & _C.owner.between(owner, owner)
+        waiting = select(_C.id).where(self._waits(), of_owner).order_by(_C.owner, _C.id)
         # A CTE, as in _taking_due.
-        oldest = (
-            select(_C.id).where(self._waits(), of_owner).order_by(_C.id).limit(1).with_for_update(skip_locked=True).cte("oldest")
-        )
+        oldest = waiting.limit(1).with_for_update(skip_locked=True).cte("oldest")
         claimed = update(IMAGES).where(_C.id == select(oldest.c.id).scalar_subquery()).values(self._claimed())
         return self.prepared(claimed.returning(IMAGES))
 
