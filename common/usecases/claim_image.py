@@ -147,11 +147,15 @@ class FairClaims:
             return image
         while await self._find_owners(images):
             if (image := await self._claim_next(images, lease)) is not None:
-                self._in_order = self._in_order + 1 if image.id == job.image_id else 0
+                self._in_order = self._in_order + 1 if image.id == job.image_id and not self._is_anybody_ahead() else 0
                 return image
             # Another worker is claiming what was found.
             await asyncio.sleep(CLAIMED_SECONDS)
         return None
+
+    def _is_anybody_ahead(self) -> bool:
+        """The backlog lasts until the others have caught up. Otherwise this owner's next image would be claimed at once."""
+        return max(self._seconds.values(), default=0) > self._level + SLOW_SECONDS
 
     async def _find_owners(self, images: ImageStore) -> bool:
         """Looks for further owners in each queue. Returns whether any image waits."""

@@ -299,3 +299,15 @@ def test_an_owner_whose_backlog_is_over_saves_up_no_time() -> None:
             return await worker.seconds_until_done(await worker.send("bob", NORMAL))
 
     assert run(seconds_of_bob()) < 5
+
+
+@pytest.mark.parametrize("waiting", [5, 30])
+def test_slow_pictures_with_pauses_between_them_get_no_more_than_an_equal_share(waiting: int) -> None:
+    async def share() -> float:
+        async with working(1, {"alice": 10, "bob": 0.1}, {"bob": NORMAL}, waiting) as worker:
+            for _ in range(6):
+                await asyncio.sleep(2)
+                await worker.seconds_until_done(await worker.send("alice", LOW))
+        return worker.spent["bob"] / sum(worker.spent.values())
+
+    assert run(share()) > 0.4
