@@ -20,7 +20,7 @@ from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
 from common.ids import uuid7
 from common.images import Failure, FailureCode, IdempotencyKey, ImageStatus, Priority, Result
-from tests.support.builders import image
+from tests.support.builders import image, several
 from tests.support.databases import execute, opened, postgres_database, recorded
 
 pytestmark = pytest.mark.slow
@@ -288,6 +288,18 @@ async def test_the_next_image_of_a_large_owner_is_found_without_reading_the_comp
         await execute(url, _MANY_ROWS.replace("n % 200", "0").replace("n % 1000 = 7", "n > 50000"))
         await execute(url, "VACUUM ANALYZE images")
         [found] = await explained(url, lambda store: store.claim_next(Priority.NORMAL, "owner-0", HOUR))
+    assert found.rows_read <= 10, found.plan
+
+
+async def test_owners_are_found_without_reading_renditions_that_have_no_message(database: str) -> None:
+    async with postgres_database(database) as url:
+        await asyncio.to_thread(upgrade, url)
+        await execute(url, _MANY_ROWS)
+        async with opened(url, 1) as store:
+            new = await store.add(several(*(f"resize:{width}" for width in range(1, 100)), owner="alice"), HOUR)
+            await store.mark_queued(new.rows[-1].id, 0, HOUR)
+        await execute(url, "VACUUM ANALYZE images")
+        [found] = await explained(url, lambda store: store.next_owners(dict.fromkeys(Priority, "")))
     assert found.rows_read <= 10, found.plan
 
 

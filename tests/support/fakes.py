@@ -180,8 +180,8 @@ class FakeImageStore:
             return None
         others = [] if row.image.is_tried_alone else self._others_waiting(row.image)
         for each in (row, *(other for other in others if other.image.status is not ImageStatus.PROCESSING)):
-            each.queued_at = self._clock() + (timedelta(0) if each is row else due_in)
             self._queue(each, due_in)
+            each.queued_at = self._clock() if each is row else each.due
         return row.image
 
     async def claim(self, image_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Image | None:
@@ -216,7 +216,7 @@ class FakeImageStore:
     def _waiting(self, queue: Priority) -> list[Row]:
         now = self._clock()
         in_queue = [row for row in self.rows.values() if row.image.priority is queue and not row.image.is_tried_alone]
-        return [row for row in in_queue if row.is_waiting(now)]
+        return [row for row in in_queue if row.is_waiting(now) and row.queued_at != row.due]
 
     def _claim(self, row: Row, lease: timedelta) -> Image:
         if row.image.status is ImageStatus.PROCESSING:

@@ -36,6 +36,7 @@ class UtcDateTime(TypeDecorator[datetime]):
 class ImageRow(SQLModel, table=True):
     """`due_at`: from when on somebody should put the image on the queue (again); null once it is finished.
     `queued_at`: when its message was put in the queue; null while a worker has the image or while it waits for its next attempt.
+    It equals `due_at` while the image waits without a message of its own.
     `result_size_bytes`: until there is a result, how large it may become. `names`: a JSON object.
     `deleted`: nobody sees the image, and the row stays only until its objects are removed."""
 
@@ -181,7 +182,7 @@ DELIVERIES: Table = METADATA.tables["deliveries"]
 
 # The images whose messages are in the queue: the condition of the index `images_waiting`. PostgreSQL uses a partial index only for
 # queries with the same condition, so the status is written out.
-WAITING = (IMAGES.c.status == literal_column("'queued'")) & IMAGES.c.queued_at.is_not(None) & ~IMAGES.c.deleted
+WAITING = (IMAGES.c.status == literal_column("'queued'")) & (IMAGES.c.queued_at != IMAGES.c.due_at) & ~IMAGES.c.deleted
 
 # The fields of an Image whose columns have the same name and content.
 _OTHERS = ("first_error", "last_error", "names")
