@@ -79,7 +79,8 @@ class ImageStore(Protocol):
         calls, at most one succeeds.
 
         With `queued_within`, a queued image is claimed only if its own message was recorded within that time. Otherwise
-        `claim_next` finds it from now on, because the caller has a message for it."""
+        `claim_next` finds it from now on, because the caller has a message for it. If that time is zero, nothing is claimed, and
+        an image that is still `uploaded` becomes `queued`."""
 
     async def claim_others(self, image: Image, lease: timedelta) -> list[Image]:
         """Claims the upload's other renditions that wait, for the worker that has claimed `image`. Leaves out those that must be

@@ -135,14 +135,12 @@ class FairClaims:
         if job.queue is None or job.alone:
             return await images.claim(job.image_id, lease)
         self._count_time()
-        # In a backlog, only if the image isn't marked as queued yet: `next_owners` doesn't find it, and this may be its only
-        # message.
+        # In a backlog, this claims nothing. It makes sure that `next_owners` finds the image, as this may be its only message.
         is_backlog = bool(self._waiting) and self._in_order < MESSAGES_IN_ORDER
         within = timedelta(0) if is_backlog else BACKLOG_AFTER
         if (image := await images.claim(job.image_id, lease, within)) is not None:
-            if not is_backlog:
-                self._waiting.clear()
-                self._in_order = 0
+            self._waiting.clear()
+            self._in_order = 0
             self._begin(image.owner)
             return image
         while await self._find_owners(images):

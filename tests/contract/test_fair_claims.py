@@ -172,6 +172,18 @@ async def test_a_message_may_come_before_its_image_is_marked_as_queued(images: I
     assert claimed.id == new.id
 
 
+async def test_an_image_that_is_not_marked_as_queued_yet_waits_for_its_turn(images: ImageStore) -> None:
+    # given that alice has had her share
+    messages = await backlog(images, alice=1, bob=5)
+    worker = Worker(images, messages, {"alice": 5.0})
+    await worker.work(2)
+    # when
+    messages.extendleft(messages_of([await images.add(image(owner="alice"), HOUR)]))
+    await worker.work()
+    # then
+    assert worker.served == ["alice", *["bob"] * 5, "alice"]
+
+
 # ---- What the store promises
 
 

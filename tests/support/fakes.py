@@ -190,12 +190,15 @@ class FakeImageStore:
             return None
         if not (row.queued_at or row.image.status is ImageStatus.UPLOADED or self._is_due(row)):
             return None
+        if queued_within == timedelta(0) and row.image.status is ImageStatus.UPLOADED:
+            assert row.due is not None
+            self._queue(row, row.due - self._clock())
         if queued_within is not None and row.image.status is ImageStatus.QUEUED:
             now = self._clock()
             if row.queued_at is None or not now - queued_within < row.queued_at <= now:
                 row.queued_at = min(row.queued_at or now, now)
                 return None
-        return self._claim(row, lease)
+        return None if queued_within == timedelta(0) else self._claim(row, lease)
 
     async def claim_others(self, image: Image, lease: timedelta) -> list[Image]:
         return [self._claim(row, lease) for row in self._others_waiting(image)]

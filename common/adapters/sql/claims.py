@@ -55,7 +55,8 @@ class SqlClaims(Database):
         claim = {"of_image": image_id, "due_in": self.due_in(lease)}
         if queued_within is None:
             return await self.image(self._claiming, claim)
-        claimed = await self.image(self._claiming_recent, claim | {"queued_after": self.due_in(-queued_within)})
+        claim["queued_after"] = self.due_in(-queued_within)
+        claimed = await self.image(self._claiming_recent, claim) if queued_within else None
         if claimed is None:
             await self.image(self._marking_waiting, {"of_image": image_id})
         return claimed
@@ -201,8 +202,9 @@ class SqlClaims(Database):
     def _marking_waiting(self) -> PreparedStatement:
         now = self.current_time()
         is_left_out = or_(_C.queued_at > now, _C.queued_at.is_(None) & (_C.due_at <= now))
-        queued = update(IMAGES).where(_C.id == _ID, ~_C.deleted, _C.status == ImageStatus.QUEUED, is_left_out)
-        return self.prepared(queued.values(queued_at=now))
+        is_new = _C.status == ImageStatus.UPLOADED
+        queued = update(IMAGES).where(_C.id == _ID, ~_C.deleted, or_(is_new, (_C.status == ImageStatus.QUEUED) & is_left_out))
+        return self.prepared(queued.values(**self._queued_where(is_new), queued_at=now))
 
     def _claiming_if(self, *reasons: ColumnElement[bool]) -> PreparedStatement:
         may_be_claimed = or_(_C.status == ImageStatus.UPLOADED, *reasons)
