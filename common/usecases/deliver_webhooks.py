@@ -28,6 +28,9 @@ OF_ONE_WEBHOOK = 5
 # How many of them use the database at the same moment. The others of its connections are for pictures.
 READING_AT_ONCE = 3
 READING_OF_ONE_OWNER = 2
+# To describe an image with a hundred renditions holds up the worker's pictures. So a large event uses its owner's turn for longer.
+LARGE_BYTES = 8_000
+BYTES_PER_SECOND = 250_000
 GONE = 410
 
 
@@ -77,7 +80,9 @@ class Deliveries:
         turn = self._turns.setdefault(webhook.owner, asyncio.Semaphore(READING_OF_ONE_OWNER))
         try:
             while (
-                not stop.is_set() and await self._send_next(webhook.id, turn) and self._of_owners[webhook.owner] <= self._free + 1
+                not stop.is_set()
+                and await self._send_next(webhook.id, turn, stop)
+                and self._of_owners[webhook.owner] <= self._free + 1
             ):
                 pass
         except Unavailable as error:
@@ -88,17 +93,20 @@ class Deliveries:
             self._senders[webhook.id] -= 1
             self._of_owners[webhook.owner] -= 1
 
-    async def _send_next(self, webhook_id: UUID, turn: asyncio.Semaphore) -> bool:
+    async def _send_next(self, webhook_id: UUID, turn: asyncio.Semaphore, stop: asyncio.Event) -> bool:
         """Returns whether there was anything to send. `turn`: the owner's, to use the database."""
-        async with turn, self._reading:
-            # As it is now: the address may have changed.
-            webhook = await self._ports.webhooks.webhook(webhook_id)
-            if webhook is None or not webhook.enabled:
-                return False
-            delivery = await self._ports.webhooks.take_delivery(webhook_id, self._policy.hold)
-            if delivery is None:
-                return False
-            body = (await describe_event(self._ports, delivery.event, self._policy.link_of)).encode()
+        async with turn:
+            async with self._reading:
+                # As it is now: the address may have changed.
+                webhook = await self._ports.webhooks.webhook(webhook_id)
+                if webhook is None or not webhook.enabled:
+                    return False
+                delivery = await self._ports.webhooks.take_delivery(webhook_id, self._policy.hold)
+                if delivery is None:
+                    return False
+                body = (await describe_event(self._ports, delivery.event, self._policy.link_of)).encode()
+            if len(body) > LARGE_BYTES:
+                await sleep_or_stop(stop, (len(body) - LARGE_BYTES) / BYTES_PER_SECOND)
         try:
             status = await self._ports.web.post(webhook.url, _headers(webhook, delivery, body), body)
         except (AddressRefused, NoAnswer) as error:

@@ -240,3 +240,19 @@ async def test_events_of_one_owner_that_take_long_to_read_delay_no_other(
             await is_reading.wait()
             await completed(store, owner="bob")
             await until(store, hook, DeliveryStatus.DELIVERED)
+
+
+async def test_large_events_of_one_owner_leave_time_for_pictures(store: SqlImageStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def describe(*_: object) -> str:
+        times.append(asyncio.get_running_loop().time())
+        return "{}".ljust(100_000)
+
+    times: list[float] = []
+    monkeypatch.setattr("common.usecases.deliver_webhooks.describe_event", describe)
+    async with Server(Receiver()) as server:
+        hook = await added(store, server)
+        for _ in range(5):
+            await completed(store)
+        async with working(store):
+            await until(store, hook, DeliveryStatus.DELIVERED, 5)
+    assert times[-1] - times[0] > 0.5
