@@ -10,6 +10,7 @@ looks the same. For a similar reason, this removes nothing if the database doesn
 wrong database, or an old copy.
 """
 
+import asyncio
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, field
@@ -21,7 +22,9 @@ from common.images import Image
 from common.ports import Bucket, Ports
 from common.telemetry import KEYS_EXPIRED, SWEPT, about, log
 
-BATCH = 1_000
+# The worker's pictures wait while it reads rows. So it reads few at a time, and pauses in between.
+BATCH = 200
+ROWS_PER_SECOND = 5_000
 # How many objects one run removes at most, which limits its memory.
 MOST = 100_000
 # If no row names more than both of these, another installation may use the same store, and nothing is removed.
@@ -119,6 +122,7 @@ async def _survey(ports: Ports) -> Findings:
         del found.without_object[MOST:]
         if after is None:
             return found
+        await asyncio.sleep(len(rows) / ROWS_PER_SECOND)
 
 
 class _Keys:

@@ -1,5 +1,6 @@
 """The sweeper: what no row names goes, nothing else does, whatever happens in between."""
 
+import asyncio
 import dataclasses
 import math
 import time
@@ -399,3 +400,13 @@ async def test_an_outage_puts_the_upkeep_off(world: World, monkeypatch: pytest.M
         raise AssertionError
 
     await do_chores(world.ports, policy, pause)
+
+
+async def test_a_sweep_of_many_rows_leaves_time_for_pictures(world: World) -> None:
+    for _ in range(200):
+        await world.submit()
+    sweeping = asyncio.create_task(swept(world))
+    for _ in range(20):  # as often as a picture waits for a service
+        await asyncio.sleep(0)
+    assert not sweeping.done()
+    assert (await sweeping).objects == 200
