@@ -303,6 +303,16 @@ async def test_owners_are_found_without_reading_renditions_that_have_no_message(
     assert found.rows_read <= 10, found.plan
 
 
+async def test_a_plan_that_is_made_for_a_small_table_uses_an_index_too(database: str) -> None:
+    async with postgres_database(database) as url:
+        await asyncio.to_thread(upgrade, url)
+        await execute(url, _MANY_ROWS.replace("100000", "5"))
+        await execute(url, "ANALYZE images")
+        async with opened(url, 1) as store, store.connected() as connection:
+            plan = await connection.exec_driver_sql("EXPLAIN SELECT * FROM images WHERE id = (SELECT gen_random_uuid())")
+    assert "images_pkey" in str(plan.all())
+
+
 # ---- SQLite
 
 PAGES: dict[str, Call] = {

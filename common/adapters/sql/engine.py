@@ -24,6 +24,9 @@ from common.errors import Unavailable, WrongConfiguration
 from common.tls import trusting
 
 VERIFYING = ("verify-ca", "verify-full")
+# A connection keeps its plans. One that was made while a table was small would go on reading all of it, however fast it grows.
+# Statements that have no index now seem costly, and must not be compiled for that. PgBouncer refuses both as start parameters.
+PLANNING = "SET enable_seqscan = off; SET jit = off"
 # These mean that the program or its data is wrong, so trying again wouldn't help.
 BUGS = (
     exc.ProgrammingError,
@@ -49,7 +52,13 @@ def _postgres(url: str, pool_size: int, ca_file: Path | None) -> AsyncEngine:
 
     async def connect() -> Any:
         # asyncpg reads the URL itself, because SQLAlchemy doesn't pass `sslmode` on as libpq understands it.
-        return await asyncpg.connect(url, **trust)
+        connection = await asyncpg.connect(url, **trust)
+        try:
+            await connection.execute(PLANNING)
+        except BaseException:
+            connection.terminate()
+            raise
+        return connection
 
     engine = create_async_engine(
         "postgresql+asyncpg://",
