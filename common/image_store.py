@@ -143,7 +143,7 @@ class ImageStore(Protocol):
 
         An image in `processing` is due because its worker died. It becomes `queued`, and its attempt counts as an outage.
         `claim` can claim the images from now on, because a worker may receive the message before `mark_queued`. `claim_next`
-        leaves out those without a message until `hold` is over."""
+        leaves out those without a message."""
 
     async def make_all_due(self) -> int:
         """Makes every unfinished image due now, as if none had a message, and returns how many there are. For a process that is

@@ -181,8 +181,8 @@ class SqlClaims(Database):
             .values(
                 **self._queued_where(_C.status == ImageStatus.PROCESSING),
                 **self._died(),
-                # An image without a message gets a time in the future. Until then `claim_next` leaves it out, because the broker
-                # may refuse the message.
+                # An image without a message gets its due time. So `claim_next` leaves it out, because the broker may refuse the
+                # message.
                 queued_at=func.coalesce(_C.queued_at, self.due()),
                 due_at=self.due(),
             )
