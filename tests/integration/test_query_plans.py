@@ -5,7 +5,7 @@ is held against a limit is how many rows were read, so that a sort or a filter o
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
@@ -122,6 +122,14 @@ async def large(database: str) -> str:
     await execute(database, _MANY_KEYS)
     await execute(database, "VACUUM ANALYZE images, idempotency_keys")
     return database
+
+
+@pytest.fixture
+async def empty(database: str) -> AsyncIterator[str]:
+    """A migrated database for one test, which needs rows and statistics of its own."""
+    async with postgres_database(database) as url:
+        await asyncio.to_thread(upgrade, url)
+        yield url
 
 
 WAITING = id_of(90_007)
@@ -271,45 +279,37 @@ async def test_deletions_that_are_due_read_the_partial_index(large: str) -> None
     assert found.rows_read <= 100
 
 
-async def test_an_owners_due_images_are_found_without_reading_those_of_another(database: str) -> None:
-    async with postgres_database(database) as url:
-        await asyncio.to_thread(upgrade, url)
-        # All are due, and PostgreSQL's statistics know only one owner.
-        await execute(url, _MANY_ROWS.replace("100000", "20000").replace("n % 1000 = 7", "true").replace("n % 200", "0"))
-        await execute(url, "ANALYZE images")
-        await execute(url, "UPDATE images SET owner = 'owner-1' WHERE created_at > to_timestamp(1700019996)")
-        [found] = await explained(url, lambda store: store.take_due(2, HOUR, after_owner="owner-0"))
+async def test_an_owners_due_images_are_found_without_reading_those_of_another(empty: str) -> None:
+    # All are due, and PostgreSQL's statistics know only one owner.
+    await execute(empty, _MANY_ROWS.replace("100000", "20000").replace("n % 1000 = 7", "true").replace("n % 200", "0"))
+    await execute(empty, "ANALYZE images")
+    await execute(empty, "UPDATE images SET owner = 'owner-1' WHERE created_at > to_timestamp(1700019996)")
+    [found] = await explained(empty, lambda store: store.take_due(2, HOUR, after_owner="owner-0"))
     assert found.rows_read <= 20, found.plan
 
 
-async def test_the_next_image_of_a_large_owner_is_found_without_reading_the_completed_ones(database: str) -> None:
-    async with postgres_database(database) as url:
-        await asyncio.to_thread(upgrade, url)
-        await execute(url, _MANY_ROWS.replace("n % 200", "0").replace("n % 1000 = 7", "n > 50000"))
-        await execute(url, "VACUUM ANALYZE images")
-        [found] = await explained(url, lambda store: store.claim_next(Priority.NORMAL, "owner-0", HOUR))
+async def test_the_next_image_of_a_large_owner_is_found_without_reading_the_completed_ones(empty: str) -> None:
+    await execute(empty, _MANY_ROWS.replace("n % 200", "0").replace("n % 1000 = 7", "n > 50000"))
+    await execute(empty, "VACUUM ANALYZE images")
+    [found] = await explained(empty, lambda store: store.claim_next(Priority.NORMAL, "owner-0", HOUR))
     assert found.rows_read <= 10, found.plan
 
 
-async def test_owners_are_found_without_reading_renditions_that_have_no_message(database: str) -> None:
-    async with postgres_database(database) as url:
-        await asyncio.to_thread(upgrade, url)
-        await execute(url, _MANY_ROWS)
-        async with opened(url, 1) as store:
-            new = await store.add(several(*(f"resize:{width}" for width in range(1, 100)), owner="alice"), HOUR)
-            await store.mark_queued(new.rows[-1].id, 0, HOUR)
-        await execute(url, "VACUUM ANALYZE images")
-        [found] = await explained(url, lambda store: store.next_owners(dict.fromkeys(Priority, "")))
+async def test_owners_are_found_without_reading_renditions_that_have_no_message(empty: str) -> None:
+    await execute(empty, _MANY_ROWS)
+    async with opened(empty, 1) as store:
+        new = await store.add(several(*(f"resize:{width}" for width in range(1, 100)), owner="alice"), HOUR)
+        await store.mark_queued(new.rows[-1].id, 0, HOUR)
+    await execute(empty, "VACUUM ANALYZE images")
+    [found] = await explained(empty, lambda store: store.next_owners(dict.fromkeys(Priority, "")))
     assert found.rows_read <= 10, found.plan
 
 
-async def test_a_plan_that_is_made_for_a_small_table_uses_an_index_too(database: str) -> None:
-    async with postgres_database(database) as url:
-        await asyncio.to_thread(upgrade, url)
-        await execute(url, _MANY_ROWS.replace("100000", "5"))
-        await execute(url, "ANALYZE images")
-        async with opened(url, 1) as store, store.connected() as connection:
-            plan = await connection.exec_driver_sql("EXPLAIN SELECT * FROM images WHERE id = (SELECT gen_random_uuid())")
+async def test_a_plan_that_is_made_for_a_small_table_uses_an_index_too(empty: str) -> None:
+    await execute(empty, _MANY_ROWS.replace("100000", "5"))
+    await execute(empty, "ANALYZE images")
+    async with opened(empty, 1) as store, store.connected() as connection:
+        plan = await connection.exec_driver_sql("EXPLAIN SELECT * FROM images WHERE id = (SELECT gen_random_uuid())")
     assert "images_pkey" in str(plan.all())
 
 
