@@ -124,8 +124,8 @@ services:
       redis: { condition: service_healthy }
       rabbitmq: { condition: service_healthy }
       minio-setup: { condition: service_completed_successfully }
-    # RENDER_MEMORY_BYTES (1 GiB) a process, and 512 MiB for the worker itself.
-    mem_limit: ${WORKER_MEMORY:-1536m}
+    # RENDER_MEMORY_BYTES (1 GiB) for each process and for the spare one, and 512 MiB for the worker itself.
+    mem_limit: ${WORKER_MEMORY:-2560m}
     cpus: ${WORKER_CPUS:-1}
     pids_limit: 256
     # More than SHUTDOWN_SECONDS for what runs to finish and RENDER_SECONDS for the last child to end.

@@ -534,10 +534,10 @@ spec:
           timeoutSeconds: 5
         resources:
           limits:
-            memory: 1536Mi
+            memory: 2560Mi
           requests:
             cpu: "1"
-            memory: 1536Mi
+            memory: 2560Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

@@ -32,8 +32,8 @@ LONGEST_TICK_SECONDS = 30.0
 
 @asynccontextmanager
 async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
-    """Starts the render processes. Raises WrongConfiguration if this machine renders pictures wrongly."""
-    async with RenderPool(settings) as renderer:
+    """Starts the render processes, and the spare one of `FairClaims`. Raises WrongConfiguration if they render pictures wrongly."""
+    async with RenderPool(settings, spare_processes=1) as renderer:
         await check_rendering(renderer)
         yield renderer
 
@@ -83,15 +83,13 @@ async def _consume(settings: Settings, ports: Ports, renderer: Renderer, stop: a
     lease = timedelta(seconds=settings.lease_seconds)
     stale_after = timedelta(seconds=settings.stale_seconds)
     policy = ProcessPolicy(lease=lease, retry=retry_policy(settings), patience=lease, stale_after=stale_after)
-    # One more than can be rendered at once, so that no core waits while a picture is fetched or stored.
-    capacity = settings.worker_processes + 1
     claims = FairClaims(settings.worker_processes)
 
     async def handle(job: Job) -> None:
         await process_image(ports, renderer, policy, job, claims)
 
-    log.info("worker started", processes=settings.worker_processes, capacity=capacity)
-    await consume(ports.jobs, handle, capacity, stop, settings.shutdown_seconds)
+    log.info("worker started", processes=settings.worker_processes, capacity=claims.capacity)
+    await consume(ports.jobs, handle, claims.capacity, stop, settings.shutdown_seconds)
 
 
 async def _repeat(stop: asyncio.Event, seconds: float, work: Callable[[], Awaitable[None]]) -> None:

@@ -37,8 +37,9 @@ HANG_FACTOR = 10
 class RenderPool:
     """A Renderer. Leaving its context ends what is still being rendered."""
 
-    def __init__(self, settings: Settings, render: RenderFunction = render_file) -> None:
+    def __init__(self, settings: Settings, render: RenderFunction = render_file, spare_processes: int = 0) -> None:
         self._settings = settings
+        self._processes = settings.worker_processes + spare_processes
         self._render = render
         self._pool: ProcessPool
         self._restarting = asyncio.Lock()
@@ -139,7 +140,7 @@ class RenderPool:
         # Blocks of up to a kilobyte would go into a cache that doesn't overwrite them (see `keep_freed_memory`).
         os.environ["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=0"
         pool = ProcessPool(
-            max_workers=self._settings.worker_processes,
+            max_workers=self._processes,
             max_tasks=self._settings.render_tasks_per_child,
             initializer=become_child,
             initargs=(os.getpid(),),

@@ -7,14 +7,18 @@ and slow pictures get their owner no more than an equal share. An owner who is a
 Priority decides which of an owner's images are next. Between owners it is a head start of two seconds, so nobody can use it to keep
 others waiting.
 
+A render can't be interrupted, and may take a minute. So a worker has a spare process. While slow pictures occupy all the other
+processes, it renders for the owners who have none.
+
 A worker that claims another image than its message names leaves no image without a message: the claimed image's own message is
 still in a queue, and whoever receives that one claims another image that waits.
 """
 
 import asyncio
+import math
 import time
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Collection
+from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 
 from common.image_store import ImageStore
@@ -33,6 +37,10 @@ HEAD_START = {Priority.HIGH: 2.0, Priority.NORMAL: 0.0, Priority.LOW: -2.0}
 CLAIMED_SECONDS = 0.01
 # To claim the next image while all processes are busy saves nothing worth mentioning if pictures take longer than this.
 SLOW_SECONDS = 1.0
+# Other owners get the spare process once every running render has taken this long.
+SPARE_AFTER_SECONDS = 0.5
+# How often a worker then looks for their images. Their messages may be behind a whole backlog.
+LOOK_SECONDS = 0.2
 # An owner who isn't found waits for another whole picture. So the slower pictures are, the more owners are looked for.
 SECONDS_PER_SEARCH = 0.1
 MOST_SEARCHES = 10
@@ -47,19 +55,23 @@ MOST_OWNERS = 10_000
 
 
 class FairClaims:
-    """A worker keeps one object for all its jobs. `processes`: how many pictures it renders at once."""
+    """A worker keeps one object for all its jobs. `processes`: how many pictures it renders at once, without the spare one."""
 
     def __init__(self, processes: int, clock: Callable[[], float] = time.monotonic) -> None:
         self._processes = processes
-        self._free = asyncio.Semaphore(processes)
-        # How many images are being processed, and tells when that changes.
+        self.capacity = processes + 2
+        """How many jobs the worker has to run at once. One fetches or stores a picture while all processes render, and one is for
+        the spare process."""
+        self._entrance = asyncio.Lock()
+        # How many images are being claimed or processed.
         self._at_work = 0
-        self._changed = asyncio.Condition()
+        self._changed = asyncio.Event()
         self._claimed: list[Image] = []
         # Those of them whose further renditions go before all that waits.
         self._catching_up: set[Image | None] = set()
         self._clock = clock
-        self._rendering: list[Image] = []
+        # What is being rendered, and since when.
+        self._rendering: dict[Image, float] = {}
         self._counted_at = clock()
         # How long the latest pictures took.
         self._last_seconds = 0.0
@@ -75,29 +87,61 @@ class FairClaims:
 
     @asynccontextmanager
     async def claimed(self, images: ImageStore, job: Job, lease: timedelta) -> AsyncIterator[Image | None]:
-        """Does what `claim` does, and yields the image while it is processed. While pictures are slow, this first waits until a
-        process has nothing to do: nobody can overtake an image that was claimed ahead of time."""
-        async with self._changed:
-            await self._changed.wait_for(self._has_room)
-            self._at_work += 1
+        """Does what `claim` does, and yields the image while it is processed. Until the worker has room, this claims only for the
+        spare process."""
         image = None
+        async with self._entrance:
+            while not self._has_room() and (image := await self._claim_for_spare(images, job, lease)) is None:
+                if not self._has_room():
+                    await self._next_change()
+        self._at_work += 1
         try:
-            with span("claim"):
-                image = await self.claim(images, job, lease)
+            if image is None:
+                with span("claim"):
+                    image = await self.claim(images, job, lease)
             if image is not None:
                 self._count_time()
                 self._claimed.append(image)
             yield image
         finally:
-            async with self._changed:
-                self._count_time()
-                self._at_work -= 1
-                self._catching_up.discard(image)
-                self._claimed = [each for each in self._claimed if each is not image]
-                self._changed.notify_all()
+            self._count_time()
+            self._at_work -= 1
+            self._catching_up.discard(image)
+            self._claimed = [each for each in self._claimed if each is not image]
+            self._notify()
 
     def _has_room(self) -> bool:
-        return self._at_work < self._processes or (self._last_seconds <= SLOW_SECONDS and not self._catching_up)
+        """While pictures are slow, there is room only if a process has nothing to do. Nobody can overtake a claimed image."""
+        may_claim_ahead = self._last_seconds <= SLOW_SECONDS and not self._catching_up
+        return self._at_work < self._processes + may_claim_ahead
+
+    def _slow_owners(self) -> set[str]:
+        """Returns the owners whose slow pictures occupy all processes but the spare one, if that is free."""
+        if len(self._rendering) != self._processes or self._clock() - max(self._rendering.values()) < SPARE_AFTER_SECONDS:
+            return set()
+        return {image.owner for image in self._rendering}
+
+    def _has_spare_for(self, owner: str) -> bool:
+        return bool(slow := self._slow_owners()) and owner not in slow
+
+    async def _claim_for_spare(self, images: ImageStore, job: Job, lease: timedelta) -> Image | None:
+        slow = self._slow_owners()
+        if not slow or job.alone or any(each.owner not in slow for each in self._claimed):
+            return None
+        # As in `claim`, this claims nothing, and makes sure that the named image is found.
+        await images.claim(job.image_id, lease, timedelta(0))
+        self._count_time()
+        return await self._claim_next(images, lease, but=slow) if await self._find_owners(images) else None
+
+    def _notify(self) -> None:
+        self._changed.set()
+        self._changed.clear()
+
+    async def _next_change(self) -> None:
+        """Waits for `_notify`, but not for long, because renders become slow and images arrive without it."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(LOOK_SECONDS):
+                await self._changed.wait()
 
     async def may_go_on(self, images: ImageStore, claimed: Image) -> bool:
         """Returns whether another rendition of a claimed image may be made: if nothing waits, or if its owner has had less time
@@ -105,22 +149,25 @@ class FairClaims:
 
         First waits while the processes are needed for claimed images whose owners have had less time. Otherwise each of their
         renditions would wait for one of this image, however slow."""
-        async with self._changed:
-            self._changed.notify_all()
-            await self._changed.wait_for(lambda: self._has_process_for(claimed))
+        self._notify()
+        while not self._has_process_for(claimed):
+            await self._next_change()
         if not await self._find_owners(images):
             self._waiting.clear()
             self._level = max(self._level, min(self._seconds.get(each.owner, 0) for each in self._claimed))
             return True
         own = self._rank_of_claimed(claimed)
-        if own >= min((self._rank(owner) for owner in self._waiting if owner != claimed.owner), default=own):
+        # Those who have all the other processes can't use the spare one.
+        slow = self._slow_owners() if self._has_spare_for(claimed.owner) else set()
+        ranks = (math.inf if owner in slow else self._rank(owner) for owner in self._waiting if owner != claimed.owner)
+        if own >= min(ranks, default=own):
             return False
         self._catching_up.add(claimed)
         return True
 
     def _has_process_for(self, claimed: Image) -> bool:
         first = sorted(self._claimed, key=self._rank_of_claimed)[: self._processes]
-        return claimed in first or all(each.owner == claimed.owner for each in first)
+        return claimed in first or all(each.owner == claimed.owner for each in first) or self._has_spare_for(claimed.owner)
 
     def _rank_of_claimed(self, image: Image) -> float:
         return self._seconds.get(image.owner, self._level) - HEAD_START[image.priority]
@@ -173,11 +220,10 @@ class FairClaims:
             seen.update(found.items())
         return True
 
-    async def _claim_next(self, images: ImageStore, lease: timedelta) -> Image | None:
-        while self._waiting:
-            owner = min(self._waiting, key=self._rank)
+    async def _claim_next(self, images: ImageStore, lease: timedelta, but: Collection[str] = ()) -> Image | None:
+        while (owner := min((each for each in self._waiting if each not in but), key=self._rank, default=None)) is not None:
             queues = self._waiting[owner]
-            queue = min(Priority, key=lambda queue: queues.get(queue, float("inf")))
+            queue = min(Priority, key=lambda queue: queues.get(queue, math.inf))
             image = await images.claim_next(queue, owner, lease)
             if image is not None:
                 self._begin(owner)
@@ -206,23 +252,23 @@ class FairClaims:
     @asynccontextmanager
     async def rendering(self, image: Image) -> AsyncIterator[None]:
         """Waits for a free render process, and counts the time inside the block as time of the image's owner."""
-        async with self._free:
+        while len(self._rendering) >= self._processes and not self._has_spare_for(image.owner):
+            await self._next_change()
+        self._count_time()
+        self._rendering[image] = self._counted_at
+        try:
+            yield
+        finally:
             self._count_time()
-            began = self._counted_at
-            self._rendering.append(image)
-            try:
-                yield
-            finally:
-                self._count_time()
-                self._rendering.remove(image)
-                self._last_seconds = max(self._counted_at - began, self._last_seconds / 2)
+            self._last_seconds = max(self._counted_at - self._rendering.pop(image), self._last_seconds / 2)
+            self._notify()
 
     def _count_time(self) -> None:
         now = self._clock()
         elapsed, self._counted_at = now - self._counted_at, now
         rendered = {image.image_id for image in self._rendering}
         idle = [image for image in self._claimed if image.image_id not in rendered]
-        for image in idle[: self._processes - len(self._rendering)]:
+        for image in idle[: max(0, self._processes - len(self._rendering))]:
             self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + min(elapsed, LONGEST_IDLE_SECONDS)
         for image in self._rendering:
             self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + elapsed

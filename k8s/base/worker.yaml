@@ -61,10 +61,10 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           resources:
-            # RENDER_MEMORY_BYTES (1 GiB) a process, and 512 MiB for the worker itself. Request and limit are one: a picture may want it
-            # all at any moment, and a node that has promised it to others would kill somebody.
-            requests: { cpu: "1", memory: 1536Mi }
-            limits: { memory: 1536Mi }
+            # RENDER_MEMORY_BYTES (1 GiB) for each process and for the spare one, and 512 MiB for the worker itself. Request and
+            # limit are one: a picture may want it all at any moment, and a node that has promised it to others would kill somebody.
+            requests: { cpu: "1", memory: 2560Mi }
+            limits: { memory: 2560Mi }
           startupProbe:
             httpGet: { path: /health, port: http }
             periodSeconds: 2

@@ -163,7 +163,7 @@ def test_memory_and_disk_are_enough_for_what_the_settings_allow(
         assert settings.max_concurrent_uploads * settings.max_upload_bytes < quantity(volume["emptyDir"]["sizeLimit"])
     else:
         assert "WORKER_PROCESSES" in variables_of(name, pods.main)  # else one a core of the node
-        rendering = settings.worker_processes * settings.render_memory_bytes
+        rendering = (settings.worker_processes + 1) * settings.render_memory_bytes  # with the spare one
         assert rendering + quantity("512Mi") <= quantity(pods.main["resources"]["limits"]["memory"])
 
 

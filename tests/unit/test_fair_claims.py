@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Coroutine, Mapping
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from typing import Any, TypeVar
@@ -27,7 +27,7 @@ several_sizes = pytest.mark.parametrize("processes", [1, pytest.param(4, marks=p
 
 
 class Worker:
-    """Renders `processes` pictures at once, and holds one more. A picture of each owner takes so many `seconds`.
+    """Renders `processes` pictures at once. A picture of each owner takes so many `seconds`.
 
     `to_fetch`: how many more it takes to fetch the file."""
 
@@ -39,9 +39,9 @@ class Worker:
         self.done: Counter[Priority] = Counter()
         self._seconds = seconds
         self.to_fetch: defaultdict[str, float] = defaultdict(lambda: 0.01)
-        self._processes = processes
+        self.most_at_once = self.at_once = 0
         self._messages: PriorityBuffer[Job] = PriorityBuffer()
-        self._claims = FairClaims(processes, clock)
+        self.claims = FairClaims(processes, clock)
         self._ended = asyncio.Condition()
 
     async def send(self, owner: str, priority: Priority) -> Image:
@@ -67,7 +67,7 @@ class Worker:
 
     async def work(self) -> None:
         async with asyncio.TaskGroup() as tasks:
-            for _ in range(self._processes + 1):
+            for _ in range(self.claims.capacity):
                 tasks.create_task(self._work())
 
     async def _work(self) -> None:
@@ -76,12 +76,15 @@ class Worker:
             if job is None:
                 await asyncio.sleep(0.01)
                 continue
-            async with self._claims.claimed(self.images, job, HOUR) as claimed:
+            async with self.claims.claimed(self.images, job, HOUR) as claimed:
                 if claimed is None:
                     continue
                 await asyncio.sleep(self.to_fetch[claimed.owner])
-                async with self._claims.rendering(claimed):
+                async with self.claims.rendering(claimed):
+                    self.at_once += 1
+                    self.most_at_once = max(self.most_at_once, self.at_once)
                     await asyncio.sleep(self._seconds[claimed.owner])
+                    self.at_once -= 1
                 self.done[claimed.priority] += 1
                 self.spent[claimed.owner] += self._seconds[claimed.owner]
                 assert await self.images.complete(claimed.id, claimed.fence, RESULT) is not None
@@ -136,9 +139,10 @@ def test_a_single_picture_does_not_wait_for_the_backlogs_of_others(processes: in
 
 
 @several_sizes
-def test_a_single_picture_waits_for_one_slow_picture_at_most(processes: int) -> None:
+def test_a_single_picture_waits_for_one_slow_picture_at_most_if_the_spare_process_is_taken(processes: int) -> None:
     async def seconds_until_done() -> float:
-        async with working(processes, {"alice": 20, "bob": 0.1}, {"alice": NORMAL}, 8) as worker:
+        slow = dict.fromkeys(("alice", "carol", "dave"), NORMAL)
+        async with working(processes, dict.fromkeys(slow, 20) | {"bob": 0.1}, slow, 8) as worker:
             await asyncio.sleep(50)
             return await worker.seconds_until_done(await worker.send("bob", NORMAL))
 
@@ -210,11 +214,18 @@ def test_an_owners_own_images_share_the_time_by_priority(processes: int) -> None
     assert (round(found[HIGH], 1), round(found[NORMAL], 1), round(found[LOW], 1)) == (0.6, 0.3, 0.1)
 
 
-async def seconds_for_renditions(claims: FairClaims, owner: str, seconds: list[float], after: float = 0) -> float:
-    """Returns how long an image takes whose renditions take so many `seconds`, while nothing waits in a queue."""
+async def seconds_for_renditions(
+    claims: FairClaims,
+    owner: str,
+    seconds: list[float],
+    after: float = 0,
+    images: FakeImageStore | None = None,
+    priority: Priority = NORMAL,
+) -> float:
+    """Returns how long an image takes whose renditions take so many `seconds`. Without `images`, nothing waits in a queue."""
     await asyncio.sleep(after)
-    images, now = FakeImageStore(), asyncio.get_running_loop().time
-    new, began = await images.add(image(owner=owner), HOUR), now()
+    images, now = images or FakeImageStore(), asyncio.get_running_loop().time
+    new, began = await images.add(image(owner=owner, priority=priority), HOUR), now()
     async with claims.claimed(images, Job(image_id=new.id, request_id="", queue=NORMAL), HOUR) as claimed:
         assert claimed is not None
         claims.count(claimed, renditions=len(seconds) - 1)
@@ -258,9 +269,15 @@ def test_no_slow_picture_is_claimed_between_quick_renditions() -> None:
 def test_an_owner_who_is_alone_does_not_wait_for_many_searches_for_others() -> None:
     async def searches_per_picture() -> float:
         async with working(1, {"alice": 2}, {"alice": NORMAL}) as worker:
-            with patch.object(worker.images, "next_owners", wraps=worker.images.next_owners) as search:
+            search, while_idle = worker.images.next_owners, []
+
+            async def counted(after: Mapping[Priority, str]) -> dict[Priority, str]:
+                while_idle.append(worker.at_once == 0)
+                return await search(after)
+
+            with patch.object(worker.images, "next_owners", counted):
                 await asyncio.sleep(100)
-            return search.call_count / worker.done.total()
+            return sum(while_idle) / worker.done.total()
 
     assert run(searches_per_picture()) < 3
 
@@ -293,7 +310,7 @@ def test_an_owner_whose_backlog_is_over_saves_up_no_time() -> None:
         async with working(1, {"alice": 0.5, "bob": 0.1}, {}) as worker:
             backlog = [await worker.send("alice", NORMAL) for _ in range(8)]
             await worker.seconds_until_done(backlog[-1])
-            await seconds_for_renditions(worker._claims, "bob", [0.5] * 100)
+            await seconds_for_renditions(worker.claims, "bob", [0.5] * 100)
             for _ in range(100):
                 await worker.send("alice", NORMAL)
             return await worker.seconds_until_done(await worker.send("bob", NORMAL))
@@ -311,3 +328,57 @@ def test_slow_pictures_with_pauses_between_them_get_no_more_than_an_equal_share(
         return worker.spent["bob"] / sum(worker.spent.values())
 
     assert run(share()) > 0.4
+
+
+@pytest.mark.parametrize("processes", [1, 2])
+@pytest.mark.parametrize("after", [0.1, 30, 130], ids=["first", "claimed-ahead", "backlog"])
+def test_a_picture_does_not_wait_for_the_slow_pictures_of_another_owner(processes: int, after: float) -> None:
+    async def seconds_until_done() -> float:
+        async with working(processes, {"alice": 60, "bob": 0.1}, {"alice": HIGH}) as worker:
+            await asyncio.sleep(after)
+            return await worker.seconds_until_done(await worker.send("bob", LOW))
+
+    assert run(seconds_until_done()) < 1
+
+
+def test_a_picture_that_was_claimed_ahead_does_not_wait_for_a_slow_one() -> None:
+    async def seconds_of_bob() -> float:
+        claims = FairClaims(1, asyncio.get_running_loop().time)
+        slow = seconds_for_renditions(claims, "alice", [60])
+        return (await asyncio.gather(seconds_for_renditions(claims, "bob", [0.1], after=0.1), slow))[0]
+
+    assert run(seconds_of_bob()) < 1
+
+
+def test_renditions_go_on_beside_a_slow_picture_whose_owner_has_a_head_start() -> None:
+    async def seconds_of_bob() -> float:
+        worker = Worker(1, {})
+        await worker.send("alice", HIGH)
+        slow = seconds_for_renditions(worker.claims, "alice", [60], priority=HIGH)
+        quick = seconds_for_renditions(worker.claims, "bob", [0.3] * 20, after=1, images=worker.images)
+        return (await asyncio.gather(quick, slow))[0]
+
+    assert run(seconds_of_bob()) < 7
+
+
+def test_a_batch_goes_on_beside_the_slow_pictures_of_another_owner() -> None:
+    async def seconds_of_bob() -> float:
+        async with working(1, {"alice": 60, "bob": 0.1}, {"alice": HIGH}) as worker:
+            await asyncio.sleep(5)
+            return await worker.seconds_until_done([await worker.send("bob", NORMAL) for _ in range(50)][-1])
+
+    assert run(seconds_of_bob()) < 7
+
+
+@pytest.mark.parametrize(
+    ("seconds", "most"),
+    [({"alice": 5}, 2), (dict.fromkeys(ALL, 0.3), 2), (dict.fromkeys(ALL, 5), 3)],
+    ids=["one-owner", "quick", "slow"],
+)
+def test_the_spare_process_is_only_for_those_who_wait_behind_slow_pictures_of_others(seconds: dict[str, float], most: int) -> None:
+    async def most_at_once() -> int:
+        async with working(2, seconds, dict.fromkeys(seconds, NORMAL)) as worker:
+            await asyncio.sleep(20)
+        return worker.most_at_once
+
+    assert run(most_at_once()) == most
