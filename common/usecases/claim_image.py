@@ -44,8 +44,8 @@ LOOK_SECONDS = 0.2
 # An owner who isn't found waits for another whole picture. So the slower pictures are, the more owners are looked for.
 SECONDS_PER_SEARCH = 0.1
 MOST_SEARCHES = 10
-# What a rendition counts beside its rendering, because it also has to be claimed, fetched and stored.
-OTHER_SECONDS = 0.02
+# What a rendition counts beside the time in which it has a process, because it also has to be claimed and announced.
+OTHER_SECONDS = 0.004
 # Large files count more. This goes by their size and not by the clock, so that an outage of the store counts against nobody.
 MOVED_BYTES_PER_SECOND = 100e6
 # A process that has nothing to do while an image waits for the services counts, too. A longer wait than this is an outage.

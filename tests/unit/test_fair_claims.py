@@ -382,3 +382,13 @@ def test_the_spare_process_is_only_for_those_who_wait_behind_slow_pictures_of_ot
         return worker.most_at_once
 
     assert run(most_at_once()) == most
+
+
+def test_very_quick_pictures_take_little_more_than_twice_as_long_beside_a_backlog() -> None:
+    async def seconds_of_bob(floods: dict[str, Priority]) -> float:
+        async with working(1, {"alice": 0.2, "bob": 0.02}, floods) as worker:
+            worker.to_fetch["bob"] = 0.001
+            await asyncio.sleep(5)
+            return await worker.seconds_until_done([await worker.send("bob", NORMAL) for _ in range(200)][-1])
+
+    assert run(seconds_of_bob({"alice": NORMAL})) < 2.4 * run(seconds_of_bob({}))
