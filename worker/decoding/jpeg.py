@@ -49,7 +49,7 @@ def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing) -> Iter
         draw_jpeg(data, header, gray.image, raw_mode, reduction)
         image = gray.resampled(target, (left, top, right, bottom))
     else:
-        image = Image.new(mode, size, None)
+        image = Image.new(mode, size)
         draw_jpeg(data, header, image, raw_mode, reduction)
         image = to_srgb(image, profile)
         if reduction > 1:
