@@ -24,6 +24,7 @@ from common.images import FailureCode, Rendered
 from common.settings import load
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.profiles import swelling_profile
 from worker.child import RenderFunction, memory_bytes
 from worker.decoding.picture import Frame
 from worker.encoding import encode
@@ -355,6 +356,21 @@ async def test_a_child_that_keeps_too_much_memory_gives_it_back(tmp_path: Path) 
 
     # then
     assert await _pid(tmp_path / "weigh") < 1 << 27
+
+
+@pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "mallopt"), reason="it is glibc's")
+async def test_a_child_keeps_nothing_of_a_profile_that_swells(tmp_path: Path) -> None:
+    Image.new("L", (8, 8)).save(tmp_path / "source", "PNG", icc_profile=swelling_profile(200))
+
+    async with RenderPool(load(worker_processes=1, render_resident_bytes=1 << 27)) as pool:
+        await pool.render(tmp_path / "source", tmp_path / "target", STEPS)
+
+        assert _resident_bytes_of_child() < 1 << 27
+
+
+def _resident_bytes_of_child() -> int:
+    (child,) = (each for each in multiprocessing.active_children() if each.name == "pebble_pool_worker")
+    return int(Path(f"/proc/{child.pid}/statm").read_text(encoding="ascii").split()[1]) * resource.getpagesize()
 
 
 async def test_two_processes_render_the_same_as_one_and_leave_no_other_file(tmp_path: Path) -> None:

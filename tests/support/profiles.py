@@ -112,6 +112,18 @@ def cmyk_profile() -> bytes:
     return _profile(b"prtr", b"CMYK", b"Lab ", {b"A2B0": table})
 
 
+def swelling_profile(tables: int) -> bytes:
+    """A gray profile of 750 KiB, which takes as much memory for each of its tables. All of them lie in the same place.
+
+    Source: ICC.1:2022, section 10.16."""
+    first = b"clut" + struct.pack(">IHH16s", 0, 1, 3, bytes([2])) + bytes(12 * 2)
+    large = b"clut" + struct.pack(">IHH16s", 0, 3, 3, bytes([40] * 3)) + bytes(12 * 40**3)
+    at = 16 + 8 * (1 + tables)
+    places = struct.pack(">II", at, len(first)) + struct.pack(">II", at + len(first), len(large)) * tables
+    steps = b"mpet" + struct.pack(">IHHI", 0, 1, 3, 1 + tables) + places + first + large
+    return _profile(b"scnr", b"GRAY", b"XYZ ", {b"D2B0": steps})
+
+
 def _fixed(value: float) -> int:
     """s15Fixed16Number."""
     return round(value * 65536)

@@ -16,18 +16,21 @@ _SAMPLE = bytes(level for gray in range(256) for level in (gray,) * 3) + bytes(
 _SAME = 1
 
 
-@lru_cache(maxsize=4)  # nearly all photos have one of a few profiles
 def profile_in(data: bytes | None) -> ImageCms.ImageCmsProfile | None:
     """Reads an embedded ICC profile. Returns None if there is none, if it is broken, or if it changes nothing, whatever its name
     is."""
-    if not data:
-        return None
+    return ImageCms.ImageCmsProfile(io.BytesIO(data)) if data and _is_needed(data) else None
+
+
+@lru_cache(maxsize=4)  # nearly all photos have one of a few profiles
+def _is_needed(data: bytes) -> bool:
+    """Only this answer is kept. A profile that was used holds on to its tables, which can take a thousand times its size."""
     try:
         profile = ImageCms.ImageCmsProfile(io.BytesIO(data))
         space = profile.profile.xcolor_space.strip()
     except (OSError, ValueError, ImportError):  # no profile, or a Pillow built without LittleCMS
-        return None
-    return None if space not in _MODES or (space == "RGB" and _changes_nothing(profile)) else profile
+        return False
+    return space in _MODES and not (space == "RGB" and _changes_nothing(profile))
 
 
 def _changes_nothing(profile: ImageCms.ImageCmsProfile) -> bool:
