@@ -46,7 +46,10 @@ def write_gif(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: in
         indexed, transparent = _indexed_gray(image.crop(box)) if image.mode in ("L", "LA") else _indexed(image.crop(box))
         if transparent is not None:
             options["transparency"] = transparent
-        output.write(b"".join(getdata(indexed, box[:2], include_color_table=image.mode not in ("L", "LA"), **options)))
+        pieces = getdata(indexed, box[:2], include_color_table=image.mode not in ("L", "LA"), **options)
+        output.writelines(pieces)
+        # The list belongs to a class that Pillow makes in each call. Only the garbage collector frees it, dozens of pictures later.
+        pieces.clear()
         before = image
     output.write(b";")
 

@@ -1,7 +1,9 @@
 """Every output format: its pixels, its transparency, and nothing in it that anybody did not ask for."""
 
+import gc
 import io
 import tempfile
+import tracemalloc
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -170,3 +172,21 @@ def test_a_full_disk_is_told_as_such(monkeypatch: pytest.MonkeyPatch) -> None:
 
     with pytest.raises(OSError, match="No space left"):
         write_tiff(io.BytesIO(), photo(400, 300))
+
+
+@pytest.mark.parametrize("kind", OUTPUTS)
+def test_nothing_of_a_result_waits_for_the_garbage_collector(tmp_path: Path, kind: str) -> None:
+    """It runs only once in dozens of pictures, however large they are."""
+    content = png(Image.effect_noise((500, 500), 90))
+    rendered, _ = render(tmp_path, content, f"format:{kind}")  # also imports what is needed
+
+    gc.disable()
+    tracemalloc.start()
+    try:
+        render(tmp_path, content, f"format:{kind}")
+        kept_bytes, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+        gc.enable()
+
+    assert kept_bytes < rendered.size_bytes / 2
