@@ -227,6 +227,16 @@ async def test_the_avif_encoder_meets_the_memory_limit_without_a_crash(tmp_path:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only there memory is limited")
+async def test_a_webp_whose_transparency_meets_the_memory_limit_is_refused(tmp_path: Path) -> None:
+    source = tmp_path / "source"
+    Image.merge("LA", [Image.effect_noise((48, 36), 90)] * 2).convert("RGBA").save(source, "PNG")
+
+    async with RenderPool(load(worker_processes=1, render_memory_bytes=1 << 28)) as pool:
+        with pytest.raises(PictureRefused, match="memory"):
+            await pool.render(source, tmp_path / "target", processing.parse("pad:4500x3375|format:webp"))
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only there memory is limited")
 async def test_what_earlier_pictures_keep_is_not_taken_from_the_next_one(tmp_path: Path) -> None:
     async with _open() as render:
         await render(tmp_path / "grow")

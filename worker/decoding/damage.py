@@ -5,10 +5,10 @@ import zlib
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-# How libraries report that they ran out of memory: Pillow, libheif, libwebp (encoding errors 1 and 2), and libavif, which gives no
-# other reason.
+# How libraries report that they ran out of memory: Pillow, libheif, libwebp (encoding errors 1 and 2, and 0 if it happens while it
+# compresses transparency), and libavif, which gives no other reason.
 _OUT_OF_MEMORY = re.compile(
-    r"out of memory|decoder error -9\b|Allocating \d+ bytes failed|^encoding error [12]\b|WebPEncodingError: [12]\b"
+    r"out of memory|decoder error -9\b|Allocating \d+ bytes failed|^encoding error [012]\b|WebPEncodingError: [12]\b"
     r"|^could not create encoder|Encoding of \w+ planes failed",
     re.IGNORECASE,
 )
