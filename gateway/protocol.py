@@ -7,6 +7,7 @@ The limits for complete headers are in middleware.py.
 import asyncio
 from functools import partial
 from typing import Any, ClassVar, NoReturn
+from weakref import WeakSet
 
 from starlette.types import Message, Send
 from uvicorn.protocols.http.flow_control import FlowControl
@@ -42,6 +43,9 @@ STREAM_BYTES = 128 * 1024
 SHORT_CHUNK_BYTES = 64
 MAX_SHORT_CHUNKS = 4096
 MAX_REQUESTS_AHEAD = 10
+# On all connections together. Otherwise a flood has its requests parsed much faster than they are answered, and the garbage
+# collector stops everybody to search them again and again.
+MOST_PIPELINED = 100
 # A connection pauses for this time for every so many chunks in one read, and after each read of a body that nobody needs.
 PAUSE_SECONDS = 0.001
 CHUNKS_PER_PAUSE = 200
@@ -85,6 +89,8 @@ class LimitedProtocol(HttpToolsProtocol):
     max_memory_bytes: ClassVar[int] = Settings.model_fields["max_connections_bytes"].default
     # All connections take at most this much: what was last counted, and all that was added since.
     _memory_bound: ClassVar[int] = 0
+    # The requests that wait for an earlier one of their connection. Those of a lost connection are freed, and so leave the set.
+    _pipelined: ClassVar[WeakSet[RequestResponseCycle]] = WeakSet()
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
@@ -193,6 +199,7 @@ class LimitedProtocol(HttpToolsProtocol):
             if not cycle.disconnected:
                 await app(scope, receive, partial(self._send_counted, send))
 
+        self._pipelined.discard(cycle)
         self._answering = cycle
         # It counts as a stranger's until its token or link is checked, and must not be the oldest of them.
         self._used_at = self.loop.time()
@@ -254,6 +261,9 @@ class LimitedProtocol(HttpToolsProtocol):
     def on_message_begin(self) -> None:
         if len(self.pipeline) >= MAX_REQUESTS_AHEAD:
             self._stop(f"There may be {MAX_REQUESTS_AHEAD} requests on a connection before the first is answered.")
+        # A client that doesn't pipeline may have read a whole answer before the gateway has finished with it.
+        if self.cycle and not self.cycle.response_started and len(self._pipelined) >= MOST_PIPELINED:
+            self._stop("Too many pipelined requests are waiting.")
         super().on_message_begin()
         self.scope["state"]["head_bytes"] = 0
         self._headers_left = MAX_HEADERS - sum(len([*each.scope["headers"]]) for each, _ in self.pipeline)
@@ -275,6 +285,8 @@ class LimitedProtocol(HttpToolsProtocol):
         # The address is kept as it came, and decoded.
         self.scope["state"]["head_bytes"] += 3 * len(self.url)
         super().on_headers_complete()
+        if self.pipeline:
+            self._pipelined.add(self.cycle)
         # uvicorn would close the connection at the end of the answer, and a client that is still sending its body would lose it.
         self._is_last, self.cycle.keep_alive = not self.cycle.keep_alive, True
 
