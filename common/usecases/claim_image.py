@@ -7,8 +7,8 @@ and slow pictures get their owner no more than an equal share. An owner who is a
 Priority decides which of an owner's images are next. Between owners it is a head start of two seconds, so nobody can use it to keep
 others waiting.
 
-A render can't be interrupted, and may take a minute. So a worker has a spare process. While slow pictures occupy all the other
-processes, it renders for the owners who have none.
+A render can't be interrupted, and may take a minute. So a worker has a spare process. While all the others are busy, it
+renders for an owner who has none of them. So one owner can never keep another waiting.
 
 A worker that claims another image than its message names leaves no image without a message: the claimed image's own message is
 still in a queue, and whoever receives that one claims another image that waits.
@@ -37,9 +37,7 @@ HEAD_START = {Priority.HIGH: 2.0, Priority.NORMAL: 0.0, Priority.LOW: -2.0}
 CLAIMED_SECONDS = 0.01
 # To claim the next image while all processes are busy saves nothing worth mentioning if pictures take longer than this.
 SLOW_SECONDS = 1.0
-# Other owners get the spare process once every running render has taken this long.
-SPARE_AFTER_SECONDS = 0.5
-# How often a worker then looks for their images. Their messages may be behind a whole backlog.
+# How often a busy worker looks for an image for its spare process. That image's message may be behind a whole backlog.
 LOOK_SECONDS = 0.2
 # An owner who isn't found waits for another whole picture. So the slower pictures are, the more owners are looked for.
 SECONDS_PER_SEARCH = 0.1
@@ -67,11 +65,9 @@ class FairClaims:
         self._at_work = 0
         self._changed = asyncio.Event()
         self._claimed: list[Image] = []
-        # Those of them whose further renditions go before all that waits.
-        self._catching_up: set[Image | None] = set()
+        self._next_look = -math.inf
         self._clock = clock
-        # What is being rendered, and since when.
-        self._rendering: dict[Image, float] = {}
+        self._rendering: list[Image] = []
         self._counted_at = clock()
         # How long the latest pictures took.
         self._last_seconds = 0.0
@@ -93,7 +89,7 @@ class FairClaims:
         async with self._entrance:
             while not self._has_room() and (image := await self._claim_for_spare(images, job, lease)) is None:
                 if not self._has_room():
-                    await self._next_change()
+                    await self._next_change(LOOK_SECONDS)
         self._at_work += 1
         try:
             if image is None:
@@ -102,75 +98,60 @@ class FairClaims:
             if image is not None:
                 self._count_time()
                 self._claimed.append(image)
+                self._notify()
             yield image
         finally:
             self._count_time()
             self._at_work -= 1
-            self._catching_up.discard(image)
+            if image is not None and not self._waiting:
+                self._raise_level()
             self._claimed = [each for each in self._claimed if each is not image]
             self._notify()
 
     def _has_room(self) -> bool:
         """While pictures are slow, there is room only if a process has nothing to do. Nobody can overtake a claimed image."""
-        may_claim_ahead = self._last_seconds <= SLOW_SECONDS and not self._catching_up
-        return self._at_work < self._processes + may_claim_ahead
-
-    def _slow_owners(self) -> set[str]:
-        """Returns the owners whose slow pictures occupy all processes but the spare one, if that is free."""
-        if len(self._rendering) != self._processes or self._clock() - max(self._rendering.values()) < SPARE_AFTER_SECONDS:
-            return set()
-        return {image.owner for image in self._rendering}
-
-    def _has_spare_for(self, owner: str) -> bool:
-        return bool(slow := self._slow_owners()) and owner not in slow
+        return self._at_work < self._processes + (self._last_seconds <= SLOW_SECONDS)
 
     async def _claim_for_spare(self, images: ImageStore, job: Job, lease: timedelta) -> Image | None:
-        slow = self._slow_owners()
-        if not slow or job.alone or any(each.owner not in slow for each in self._claimed):
+        """Claims an image of an owner who has none here, if the spare process could begin with it at once."""
+        owners = {each.owner for each in self._claimed}
+        is_free = self._at_work == len(self._claimed) and (self._at_work <= self._processes or len(owners) == 1)
+        if job.alone or not is_free or self._clock() < self._next_look:
             return None
         # As in `claim`, this claims nothing, and makes sure that the named image is found.
         await images.claim(job.image_id, lease, timedelta(0))
         self._count_time()
-        return await self._claim_next(images, lease, but=slow) if await self._find_owners(images) else None
+        image = await self._claim_next(images, lease, but=owners) if await self._find_owners(images) else None
+        if image is None:
+            self._next_look = self._clock() + LOOK_SECONDS
+        return image
+
+    def _raise_level(self) -> None:
+        """Call this while nothing waits: time that nobody else wanted is no debt."""
+        self._level = max(self._level, min(self._seconds.get(each.owner, 0) for each in self._claimed))
 
     def _notify(self) -> None:
         self._changed.set()
         self._changed.clear()
 
-    async def _next_change(self) -> None:
-        """Waits for `_notify`, but not for long, because renders become slow and images arrive without it."""
+    async def _next_change(self, seconds: float | None = None) -> None:
         with suppress(TimeoutError):
-            async with asyncio.timeout(LOOK_SECONDS):
+            async with asyncio.timeout(seconds):
                 await self._changed.wait()
 
     async def may_go_on(self, images: ImageStore, claimed: Image) -> bool:
         """Returns whether another rendition of a claimed image may be made: if nothing waits, or if its owner has had less time
-        than the other owners who wait. To give the renditions back would cost the owner that time.
-
-        First waits while the processes are needed for claimed images whose owners have had less time. Otherwise each of their
-        renditions would wait for one of this image, however slow."""
-        self._notify()
-        while not self._has_process_for(claimed):
-            await self._next_change()
+        than the other owners who wait. To give the renditions back would cost the owner that time."""
         if not await self._find_owners(images):
             self._waiting.clear()
-            self._level = max(self._level, min(self._seconds.get(each.owner, 0) for each in self._claimed))
+            self._raise_level()
             return True
-        own = self._rank_of_claimed(claimed)
-        # Those who have all the other processes can't use the spare one.
-        slow = self._slow_owners() if self._has_spare_for(claimed.owner) else set()
-        ranks = (math.inf if owner in slow else self._rank(owner) for owner in self._waiting if owner != claimed.owner)
-        if own >= min(ranks, default=own):
-            return False
-        self._catching_up.add(claimed)
-        return True
-
-    def _has_process_for(self, claimed: Image) -> bool:
-        first = sorted(self._claimed, key=self._rank_of_claimed)[: self._processes]
-        return claimed in first or all(each.owner == claimed.owner for each in first) or self._has_spare_for(claimed.owner)
-
-    def _rank_of_claimed(self, image: Image) -> float:
-        return self._seconds.get(image.owner, self._level) - HEAD_START[image.priority]
+        owners = [each.owner for each in self._claimed]
+        # An owner's only image doesn't make room for those who have a process already.
+        served = owners if owners.count(claimed.owner) == 1 else []
+        ranks = (math.inf if owner in served else self._rank(owner) for owner in self._waiting if owner != claimed.owner)
+        own = self._seconds.get(claimed.owner, self._level) - HEAD_START[claimed.priority]
+        return own < min(ranks, default=own)
 
     def _rank(self, owner: str) -> float:
         """The waiting owner with the lowest is next."""
@@ -245,22 +226,22 @@ class FairClaims:
         back, and bytes that are fetched or stored."""
         seconds = renditions * OTHER_SECONDS + moved_bytes / MOVED_BYTES_PER_SECOND
         self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + seconds
-        if renditions and self._last_seconds > SLOW_SECONDS:
-            # Otherwise a few quick renditions would make room for a slow picture, and the rest would wait for it.
-            self._catching_up.add(image)
 
     @asynccontextmanager
     async def rendering(self, image: Image) -> AsyncIterator[None]:
-        """Waits for a free render process, and counts the time inside the block as time of the image's owner."""
-        while len(self._rendering) >= self._processes and not self._has_spare_for(image.owner):
+        """Waits for a render process, and counts the time inside the block as time of the image's owner. Only an owner who has no
+        other process gets the spare one."""
+        while len(self._rendering) >= self._processes + all(each.owner != image.owner for each in self._rendering):
             await self._next_change()
         self._count_time()
-        self._rendering[image] = self._counted_at
+        began = self._counted_at
+        self._rendering.append(image)
         try:
             yield
         finally:
             self._count_time()
-            self._last_seconds = max(self._counted_at - self._rendering.pop(image), self._last_seconds / 2)
+            self._rendering.remove(image)
+            self._last_seconds = max(self._counted_at - began, self._last_seconds / 2)
             self._notify()
 
     def _count_time(self) -> None:

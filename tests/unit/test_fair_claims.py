@@ -370,18 +370,52 @@ def test_a_batch_goes_on_beside_the_slow_pictures_of_another_owner() -> None:
     assert run(seconds_of_bob()) < 7
 
 
-@pytest.mark.parametrize(
-    ("seconds", "most"),
-    [({"alice": 5}, 2), (dict.fromkeys(ALL, 0.3), 2), (dict.fromkeys(ALL, 5), 3)],
-    ids=["one-owner", "quick", "slow"],
-)
-def test_the_spare_process_is_only_for_those_who_wait_behind_slow_pictures_of_others(seconds: dict[str, float], most: int) -> None:
+@pytest.mark.parametrize("seconds", [0.3, 5])
+@pytest.mark.parametrize(("owners", "most"), [(["alice"], 2), (ALL, 3)], ids=["alone", "together"])
+def test_the_spare_process_is_only_for_other_owners(owners: list[str], most: int, seconds: float) -> None:
     async def most_at_once() -> int:
-        async with working(2, seconds, dict.fromkeys(seconds, NORMAL)) as worker:
+        async with working(2, dict.fromkeys(owners, seconds), dict.fromkeys(owners, NORMAL)) as worker:
             await asyncio.sleep(20)
         return worker.most_at_once
 
     assert run(most_at_once()) == most
+
+
+@pytest.mark.parametrize("seconds", [0.02, 0.4])
+def test_a_head_start_does_not_delay_each_of_the_pictures_that_another_sends_one_by_one(seconds: float) -> None:
+    async def longest_wait() -> float:
+        async with working(1, {"alice": seconds, "bob": 0.05}, {"alice": HIGH}, 60) as worker:
+            await asyncio.sleep(5)
+            return max([await worker.seconds_until_done(await worker.send("bob", LOW)) for _ in range(5)])
+
+    assert run(longest_wait()) < 0.6
+
+
+def test_renditions_do_not_each_wait_for_a_picture_of_an_owner_without_a_backlog() -> None:
+    async def seconds_of_bob() -> float:
+        claims = FairClaims(1, asyncio.get_running_loop().time)
+
+        async def one_by_one() -> None:
+            for _ in range(20):
+                await seconds_for_renditions(claims, "alice", [0.3], after=0.01)
+
+        return (await asyncio.gather(seconds_for_renditions(claims, "bob", [0.02] * 20), one_by_one()))[0]
+
+    assert run(seconds_of_bob()) < 1
+
+
+def test_time_on_an_idle_worker_is_no_debt() -> None:
+    async def seconds_until_done() -> float:
+        seconds = {"alice": 0.4, "bob": 25.0, "carol": 0.4}
+        async with working(1, seconds, {}) as worker:
+            await worker.seconds_until_done(await worker.send("bob", NORMAL))
+            seconds["bob"] = 0.1
+            for owner in ("alice", "carol") * 100:
+                await worker.send(owner, NORMAL)
+            await asyncio.sleep(2)
+            return await worker.seconds_until_done(await worker.send("bob", NORMAL))
+
+    assert run(seconds_until_done()) < 2
 
 
 def test_very_quick_pictures_take_little_more_than_twice_as_long_beside_a_backlog() -> None:

@@ -28,6 +28,7 @@ from common.images import AskedBy, ImageStatus, Priority, RetryPolicy
 from common.messages import Job
 from common.ports import Ports
 from common.usecases.add_rendition import RenditionPolicy, add_rendition
+from common.usecases.claim_image import FairClaims
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.dispatch_due import DispatchPolicy, dispatch_due
 from common.usecases.get_image import get_image
@@ -104,6 +105,7 @@ class Lives(RuleBasedStateMachine):
         self.promises = Promises(self.world, RETRY)
         self.away: dict[str, Outage] = {}
         self.actors: dict[str, Stepped] = {}
+        self.claims = {name: FairClaims(1) for name in ("worker", "another worker")}
         self.uploaded_with: dict[tuple[str, str], tuple[bytes, UUID]] = {}
         self.answers: list[Answer] = []
         self.deleted_at: dict[UUID, int] = {}
@@ -205,7 +207,7 @@ class Lives(RuleBasedStateMachine):
         async def do(ports: Ports) -> None:
             is_done = False
             try:
-                await process_image(ports, self.world.renderer, PROCESS, job, self.world.claims)
+                await process_image(ports, self.world.renderer, PROCESS, job, self.claims[name])
                 is_done = True
             finally:
                 if not is_done:

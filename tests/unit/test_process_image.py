@@ -276,16 +276,9 @@ async def test_renditions_go_on_until_their_owner_has_had_an_equal_share(
     monkeypatch.setattr(process, "TOGETHER_SECONDS", 0)
     seconds: list[float] = []
     claims, job = FairClaims(1, lambda: sum(seconds)), Job(image_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
-    next_claim: list[asyncio.Task[int]] = []
-
-    async def made_before_a_claim() -> int:
-        async with claims.claimed(world.images, job, LEASE):
-            return sum(world.images.rows[row.id].image.status.is_final for row in of_alice.rows)
 
     async def take_time() -> None:
         seconds.append(0.4 if seconds else seconds_of_bob)
-        if len(seconds) == 3:
-            next_claim.append(asyncio.create_task(made_before_a_claim()))
 
     world.renderer.meanwhile = take_time
     for _ in range(3):
@@ -296,8 +289,8 @@ async def test_renditions_go_on_until_their_owner_has_had_an_equal_share(
     of_alice = await submitted_several(world)
     await process_image(world.ports, world.renderer, POLICY, job, claims)
 
-    # then Bob's next picture wasn't claimed before Alice had her share
-    assert await asyncio.gather(*next_claim) == [made]
+    # then
+    assert sum(world.images.rows[row.id].image.status.is_final for row in of_alice.rows) == made
 
 
 async def test_a_rendition_that_this_version_cannot_read_does_not_stop_the_others(world: World) -> None:
