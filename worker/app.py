@@ -16,7 +16,7 @@ from common.telemetry import log
 from common.usecases.claim_image import FairClaims
 from common.usecases.delete_image import finish_due_deletions
 from common.usecases.deliver_webhooks import Deliveries, DeliveryPolicy
-from common.usecases.dispatch_due import DispatchPolicy, dispatch_due
+from common.usecases.dispatch_due import DispatchPolicy, dispatch_due, notice_lost_messages
 from common.usecases.do_chores import UpkeepPolicy, do_chores
 from common.usecases.measure import measure
 from common.usecases.process_image import ProcessPolicy, process_image
@@ -62,7 +62,11 @@ async def run_worker(
 async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyncio.Event) -> None:
     async with asyncio.TaskGroup() as tasks:
         policy = DispatchPolicy(stale_after=timedelta(seconds=settings.stale_seconds), retry=retry_policy(settings))
-        dispatch = partial(dispatch_due, ports, policy)
+
+        async def dispatch() -> None:
+            await notice_lost_messages(ports)
+            await dispatch_due(ports, policy)
+
         tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, dispatch))
         # In a task of its own, so that an object store that is away delays deletions only.
         tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, lambda: finish_due_deletions(ports)))

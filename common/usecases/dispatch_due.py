@@ -5,7 +5,7 @@ Every worker does this in a loop, and no two get the same image.
 
 An image that nobody has claimed for `stale_after` may wait behind others, or the broker may have lost its message. So its message
 is sent again, and then whenever the image has waited for twice as long, up to a limit. So a long backlog gets few superfluous
-messages.
+messages. If the queues are empty, there is no backlog to wait behind, and messages are sent again after a second.
 """
 
 from collections.abc import AsyncIterator
@@ -14,11 +14,12 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from common.errors import Unavailable
-from common.images import Failure, FailureCode, Image, RetryPolicy
+from common.images import Failure, FailureCode, Image, Priority, RetryPolicy
 from common.ports import Ports
 from common.telemetry import DISPATCHED, about, log
 from common.tracing import span
 from common.usecases.announce import announce
+from common.usecases.claim_image import BACKLOG_AFTER
 from common.usecases.end_attempt import fail_image, send_dead_letter
 from common.usecases.send_job import send_job
 
@@ -46,6 +47,20 @@ async def dispatch_due(ports: Ports, policy: DispatchPolicy) -> None:
     except Unavailable as error:
         DISPATCHED.labels("unavailable").inc()
         log.warning("dispatching postponed", service=error.service, reason=error.reason)
+
+
+async def notice_lost_messages(ports: Ports) -> None:
+    """Makes images due that wait although the queues are empty.
+
+    The broker may have lost their messages, or a busy worker may hold them. Or a worker has used such a message for another image,
+    and that image's own message for its retry."""
+    try:
+        if await ports.images.next_owners(dict.fromkeys(Priority, "")):
+            depths = await ports.queue.depths()
+            if not any(depths[queue] for queue in Priority):
+                await ports.images.make_waiting_due(BACKLOG_AFTER, BATCH)
+    except Unavailable as error:
+        log.warning("search for lost messages postponed", service=error.service, reason=error.reason)
 
 
 async def _due_batches(ports: Ports) -> AsyncIterator[list[Image]]:

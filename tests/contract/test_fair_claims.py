@@ -198,6 +198,18 @@ async def test_an_owners_oldest_image_is_next(images: ImageStore) -> None:
     assert await due(images) == []
 
 
+async def test_only_what_has_waited_for_long_is_made_due(images: ImageStore) -> None:
+    claimed, *waiting = [await sent(images, "alice") for _ in range(4)]
+    await age_messages(images)
+    await sent(images, "bob")
+    assert await images.claim(claimed.id, HOUR) is not None
+
+    await images.make_waiting_due(timedelta(minutes=1), 2)
+    assert len(await due(images)) == 2
+    await images.make_waiting_due(timedelta(minutes=1), 10)
+    assert [row.id for row in await due(images)] == [row.id for row in waiting]
+
+
 async def test_owners_are_found_in_turn(images: ImageStore) -> None:
     nobody = dict.fromkeys(Priority, "")
     assert await images.next_owners(nobody) == {}

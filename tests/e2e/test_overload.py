@@ -141,6 +141,16 @@ def test_a_full_queue_keeps_nobody_from_uploading_and_nothing_else_from_going_on
     overload.wait_until_done(60)
 
 
+def test_images_without_a_message_do_not_wait_beside_an_idle_worker(overload: Overload) -> None:
+    overload.upload(10)
+    for queue in ("images.normal", "images.low"):
+        management(overload.settings, "DELETE", f"queues/{overload.vhost}/{queue}/contents")
+
+    overload.stack.start_worker()
+
+    overload.wait_until_done(30)
+
+
 def test_hundreds_of_waiting_images(overload: Overload) -> None:
     # when
     answers = overload.upload(300)

@@ -321,6 +321,12 @@ class FakeImageStore:
             row.due, row.queued_at = due_again, row.queued_at or due_again
         return sorted((row.image for row in taken), key=lambda image: image.id)
 
+    async def make_waiting_due(self, waited: timedelta, limit: int) -> None:
+        now = self._clock()
+        waiting = [row for queue in Priority for row in self._waiting(queue) if row.queued_at and row.queued_at < now - waited]
+        for row in waiting[:limit]:
+            row.due = now
+
     async def make_all_due(self) -> int:
         unfinished = [row for row in self.rows.values() if row.due]
         for row in unfinished:

@@ -501,8 +501,9 @@ ONLY_LOOK = {
     *("images.check", "blobs.check", "queue.check", "queue.depths", "cache.check", "cache.version", "images.owners"),
     *("upkeep.backlog", "images.usage", "images.page", "images.rendition", "blobs.open", "blobs.link", "notifier.subscribe"),
 }
-# The job goes on whatever becomes of the first, see test_process_image.py; the other is done at a start, before anything else.
-APART = {"images.renew", "images.make_all_due"}
+# The job goes on whatever becomes of the first, see test_process_image.py; the second is done at a start, before anything else.
+# The last only brings forward what is due later anyway, see test_dispatch_backlog.py.
+APART = {"images.renew", "images.make_all_due", "images.make_waiting_due"}
 
 
 def test_no_call_is_forgotten() -> None:

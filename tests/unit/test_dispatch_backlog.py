@@ -11,7 +11,7 @@ from common.errors import Unavailable
 from common.images import Image, ImageStatus, Priority
 from common.messages import decode
 from common.usecases.claim_image import BACKLOG_AFTER, FairClaims
-from common.usecases.dispatch_due import BATCH, HOLD, dispatch_due
+from common.usecases.dispatch_due import BATCH, HOLD, dispatch_due, notice_lost_messages
 from common.usecases.process_image import ProcessPolicy, process_image
 from tests.support.world import BOB, DISPATCH, LEASE, RETRY, STALE, World
 
@@ -49,6 +49,21 @@ async def test_a_backlog_gets_few_second_messages(world: World) -> None:
     assert [(await dispatched(world))["high"] // MANY for _ in range(27)] == [2, *[3] * 2, *[4] * 4, *[5] * 8, *[6] * 10, 7, 7]
     # and none of it is forgotten
     assert all(row.due for row in world.images.rows.values())
+
+
+@pytest.mark.parametrize(("is_lost", "seconds", "messages"), [(True, 2, 3), (True, 0.5, 0), (False, 2, 3)])
+async def test_messages_are_sent_again_soon_if_the_queues_are_empty(
+    world: World, *, is_lost: bool, seconds: float, messages: int
+) -> None:
+    await submitted(world, 3)
+    if is_lost:
+        lose(world, Priority.HIGH)
+    world.let_pass(timedelta(seconds=seconds))
+
+    await notice_lost_messages(world.ports)
+    await dispatch_due(world.ports, DISPATCH)
+
+    assert (await world.queue.depths())["high"] == messages
 
 
 async def test_a_due_image_does_not_wait_for_all_that_is_due_of_another_owner(world: World) -> None:
