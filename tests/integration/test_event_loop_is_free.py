@@ -15,6 +15,7 @@ import pytest
 from common.settings import Settings
 from tests.e2e.conftest import migrate, own_services
 from tests.support.pictures import photo_jpeg
+from tests.support.polling import wait_until
 from tests.support.stack import Stack
 from tests.support.watched import ROOT
 
@@ -67,6 +68,7 @@ def stack(settings: Settings, tmp_path: Path, findings: Path) -> Iterator[Stack]
 def test_a_gateway_and_a_worker_in_use(stack: Stack, findings: Path) -> None:
     # given programs that have started, which may take its time
     user, picture = stack.as_user(), photo_jpeg(4000, 3000)
+    wait_until(lambda: "worker started" in stack.log(), "the worker to start", 60)
     findings.write_text("")
 
     for _ in range(ROUNDS):
