@@ -39,6 +39,8 @@ CLAIMED_SECONDS = 0.01
 SLOW_SECONDS = 1.0
 # How often a busy worker looks for an image for its spare process. That image's message may be behind a whole backlog.
 LOOK_SECONDS = 0.2
+# After it has found one, the pauses begin with this, and grow. Clients often send their next picture as soon as one is done.
+FIRST_LOOK_SECONDS = 0.01
 # An owner who isn't found waits for another whole picture. So the slower pictures are, the more owners are looked for.
 SECONDS_PER_SEARCH = 0.1
 MOST_SEARCHES = 10
@@ -66,6 +68,7 @@ class FairClaims:
         self._changed = asyncio.Event()
         self._claimed: list[Image] = []
         self._next_look = -math.inf
+        self._look_seconds = LOOK_SECONDS
         self._clock = clock
         self._rendering: list[Image] = []
         self._counted_at = clock()
@@ -89,7 +92,8 @@ class FairClaims:
         async with self._entrance:
             while not self._has_room() and (image := await self._claim_for_spare(images, job, lease)) is None:
                 if not self._has_room():
-                    await self._next_change(LOOK_SECONDS)
+                    left = self._next_look - self._clock()
+                    await self._next_change(left if left > 0 else self._look_seconds)
         self._at_work += 1
         try:
             if image is None:
@@ -121,10 +125,13 @@ class FairClaims:
         # As in `claim`, this claims nothing, and makes sure that the named image is found.
         await images.claim(job.image_id, lease, timedelta(0))
         self._count_time()
-        image = await self._claim_next(images, lease, but=owners) if await self._find_owners(images) else None
-        if image is None:
-            self._next_look = self._clock() + LOOK_SECONDS
-        return image
+        # One search may find the owner who has the other processes.
+        if await self._find_owners(images, searches=2) and (image := await self._claim_next(images, lease, but=owners)):
+            self._look_seconds = FIRST_LOOK_SECONDS
+            return image
+        self._look_seconds = min(1.25 * self._look_seconds, LOOK_SECONDS)
+        self._next_look = self._clock() + self._look_seconds
+        return None
 
     def _raise_level(self) -> None:
         """Call this while nothing waits: time that nobody else wanted is no debt."""
@@ -183,10 +190,10 @@ class FairClaims:
         """The backlog lasts until the others have caught up. Otherwise this owner's next image would be claimed at once."""
         return max(self._seconds.values(), default=0) > self._level + SLOW_SECONDS
 
-    async def _find_owners(self, images: ImageStore) -> bool:
-        """Looks for further owners in each queue. Returns whether any image waits."""
+    async def _find_owners(self, images: ImageStore, searches: int = 1) -> bool:
+        """Looks for further owners in each queue, at least so many times. Returns whether any image waits."""
         seen: set[tuple[Priority, str]] = set()
-        for _ in range(min(MOST_SEARCHES, 1 + int(self._last_seconds / SECONDS_PER_SEARCH))):
+        for _ in range(min(MOST_SEARCHES, searches + int(self._last_seconds / SECONDS_PER_SEARCH))):
             found = await images.next_owners(self._found)
             if not found:
                 return False

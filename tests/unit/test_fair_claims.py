@@ -391,6 +391,19 @@ def test_a_head_start_does_not_delay_each_of_the_pictures_that_another_sends_one
     assert run(longest_wait()) < 0.6
 
 
+@pytest.mark.parametrize("priority", [HIGH, NORMAL])
+def test_pictures_that_are_sent_one_by_one_do_not_each_wait_for_the_next_look(priority: Priority) -> None:
+    async def seconds_of_bob() -> float:
+        async with working(1, {"alice": 60, "bob": 0.02}, {"alice": priority}) as worker:
+            seconds = 0.0
+            for _ in range(30):
+                await asyncio.sleep(0.025)
+                seconds += await worker.seconds_until_done(await worker.send("bob", NORMAL))
+            return seconds
+
+    assert run(seconds_of_bob()) < 2
+
+
 def test_renditions_do_not_each_wait_for_a_picture_of_an_owner_without_a_backlog() -> None:
     async def seconds_of_bob() -> float:
         claims = FairClaims(1, asyncio.get_running_loop().time)
