@@ -41,6 +41,10 @@ from common.usecases.submit_upload import publish
 
 # After this time, an image's other renditions are made only while it is no other image's turn.
 TOGETHER_SECONDS = 1.0
+# To give them back throws the decoded picture away. So they go on for so many times as long as decoding took, but at most
+# for so many times TOGETHER_SECONDS.
+DECODING_FACTOR = 3
+LONGEST_FACTOR = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,7 +91,7 @@ async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, 
                 await _process(ports, renderer, policy, image, claims, folder)
                 if not are_claimed and await _claim_others(ports, policy, image, others):
                     await _announce_all(ports, others)
-                while others and (now() < leave_at or await claims.may_go_on(ports.images, image)):
+                while others and (now() < max(leave_at, folder.kept_until) or await claims.may_go_on(ports.images, image)):
                     await _process(ports, renderer, policy, others.popleft(), claims, folder)
         finally:
             if others:
@@ -136,6 +140,8 @@ class _Folder:
         self._source: Path | None = None
         self.unshared: list[Processing] = []
         """What is made from the file, until the renderer has been asked to decode it once for all."""
+        self.kept_until = 0.0
+        """Until then, by the event loop's clock, the decoded picture is worth keeping."""
 
     def __enter__(self) -> Self:
         return self
@@ -155,6 +161,14 @@ class _Folder:
                 await asyncio.to_thread(_check_intact, image, source)
             self._source = source
         return self._source
+
+    async def share(self, renderer: Renderer, image: Image) -> None:
+        """Has a still picture decoded once for all renditions, unless that was done. Raises PictureRefused."""
+        if self.unshared and image.frames == 1:
+            now = asyncio.get_running_loop().time
+            began, wanted, self.unshared = now(), self.unshared, []
+            await renderer.share(await self.source(image), (image.width, image.height), wanted)
+            self.kept_until = now() + min(DECODING_FACTOR * (now() - began), LONGEST_FACTOR * TOGETHER_SECONDS)
 
 
 async def _process(
@@ -197,9 +211,7 @@ async def _attempt(ports: Ports, renderer: Renderer, image: Image, claims: FairC
         try:
             with _stage("render"):
                 async with claims.rendering(image):
-                    if folder.unshared and image.frames == 1:
-                        wanted, folder.unshared = folder.unshared, []
-                        await renderer.share(source, (image.width, image.height), wanted)
+                    await folder.share(renderer, image)
                     rendered = await renderer.render(source, target, processing.parse(image.processing))
             claims.count(image, moved_bytes=rendered.size_bytes)
             with _stage("put"):

@@ -293,6 +293,24 @@ async def test_renditions_go_on_until_their_owner_has_had_an_equal_share(
     assert sum(world.images.rows[row.id].image.status.is_final for row in of_alice.rows) == made
 
 
+async def test_a_picture_that_was_slow_to_decode_is_not_decoded_again_for_its_other_renditions(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # given that it is Bob's turn once the picture is decoded
+    async def decode_slowly(*_: object) -> None:
+        await asyncio.sleep(0.3)
+
+    monkeypatch.setattr(process, "TOGETHER_SECONDS", 0.2)
+    monkeypatch.setattr(world.renderer, "share", decode_slowly)
+    image = await submitted_several(world)
+    await world.submit(principal=BOB)
+
+    done = await world.process(image)
+
+    assert done is not None
+    assert done.status is ImageStatus.COMPLETED
+
+
 async def test_a_rendition_that_this_version_cannot_read_does_not_stop_the_others(world: World) -> None:
     image = await world.submit(world.upload_of(b"good", further=("resize:1",)))
     await world.images.add_rendition(rendition_of(image, "step-of-the-future"), "new", STALE, 10)
