@@ -12,12 +12,13 @@ import fcntl
 import os
 import shutil
 from collections.abc import AsyncGenerator, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path, PurePosixPath
 from typing import BinaryIO, TypeVar
 from uuid import uuid4
 
-from common.adapters.threads import ObjectReader, run_to_end
+from common.adapters.threads import THREADS, ObjectReader, run_to_end
 from common.errors import DISK_FULL, BlobNotFound, Full, Unavailable
 from common.ports import CHUNK_BYTES, Bucket
 
@@ -34,6 +35,7 @@ class FileBlobStore(ObjectReader):
     def __init__(self, root: Path) -> None:
         self._root = root.absolute()
         self._incoming = self._root / ".incoming"
+        self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="files")
         # If the folder can't be used, `check` says so. The program starts all the same.
         with suppress(OSError):
             _remove_leftovers(self._incoming)
@@ -139,7 +141,7 @@ class FileBlobStore(ObjectReader):
     async def _call(self, call: Callable[[], T]) -> T:
         """Runs the call in a thread, and translates the system's errors."""
         try:
-            return await run_to_end(None, call)
+            return await run_to_end(self._threads, call)
         except OSError as error:
             kind = Full if error.errno in DISK_FULL else Unavailable
             raise kind("object store", f"{type(error).__name__}: {error}") from error

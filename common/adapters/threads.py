@@ -15,6 +15,9 @@ from common.ports import CHUNK_BYTES, Blob, Bucket
 
 T = TypeVar("T")
 
+# Of an object store. More than the gateway lets one caller use. A thread starts when it is first needed.
+THREADS = 64
+
 
 async def run_to_end(threads: Executor | None, call: Callable[[], T]) -> T:
     """Runs the call in one of the `threads` (None: the event loop's own), and returns its result.

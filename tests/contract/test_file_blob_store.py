@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import threading
 from collections import namedtuple
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -223,3 +224,14 @@ async def test_putting_and_deleting_in_one_folder_do_not_get_in_each_others_way(
             await store.delete(Bucket.RAW, f"folder/{name}")
 
     await asyncio.gather(*(come_and_go(name) for name in "abcdef"))
+
+
+async def test_the_transfers_of_two_callers_do_not_wait_for_each_other_on_a_slow_disk(
+    root: Path, source: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store, all_there = FileBlobStore(root), threading.Barrier(40, timeout=20)
+    monkeypatch.setattr("shutil.copyfileobj", lambda *_: all_there.wait())
+
+    await asyncio.gather(*(store.put(Bucket.RAW, str(number), source, "image/png") for number in range(all_there.parties)))
+
+    assert len([key async for key in store.keys(Bucket.RAW)]) == all_there.parties

@@ -26,15 +26,13 @@ from minio.error import MinioException, S3Error
 from urllib3 import BaseHTTPResponse, PoolManager, Timeout
 from urllib3.exceptions import HTTPError
 
-from common.adapters.threads import ObjectReader, run_to_end
+from common.adapters.threads import THREADS, ObjectReader, run_to_end
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports import LINK_SECONDS, Bucket
 from common.tls import trusting
 
 T = TypeVar("T")
 
-# More than the gateway lets one caller use. A thread starts when it is first needed.
-THREADS = 64
 # How much of a file is read and sent at a time.
 SENT_BYTES = 256 * 1024
 # How many keys the store lists in one answer.
