@@ -22,7 +22,7 @@ from common.usecases.add_rendition import expected_bytes, further_rendition
 from common.usecases.submit_upload import submit_upload
 from gateway.dependencies import Caller, Gateway, InGateway
 from gateway.filenames import kept_name
-from gateway.inspection import inspect
+from gateway.inspection import inspect_in_thread
 from gateway.multipart import IMAGE_FIELDS, REPEATED, Form, receive_form
 from gateway.reading import image_resource
 from gateway.renditions import PROCESSING, check_name, checked_priority, resolved
@@ -88,7 +88,7 @@ async def _submit(gateway: Gateway, caller: Principal, form: Form, key: str | No
     # thread and no time for other callers.
     async with gateway.inspections.of(caller):
         names = await _names(form, settings)
-        header = await asyncio.to_thread(inspect, form.path, settings.limits)
+        header = await inspect_in_thread(form.path, settings.limits)
         size = header.upright_size
         now = datetime.now(UTC)
         # Two names for the same processing share a rendition.

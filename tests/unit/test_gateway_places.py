@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 import weakref
 from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
@@ -16,7 +17,7 @@ import httpx
 import pytest
 
 from common.adapters.files import FileBlobStore
-from common.adapters.minio.store import THREADS
+from common.adapters.threads import THREADS
 from common.errors import Unavailable
 from common.formats import Limits
 from common.formats.header import Header
@@ -107,7 +108,7 @@ async def test_pictures_that_take_long_to_inspect_hold_up_their_own_sender_alone
             going_on.wait(10)
         return inspect(path, limits)
 
-    monkeypatch.setattr("gateway.routes.uploads.inspect", slow)
+    monkeypatch.setattr("gateway.inspection.inspect", slow)
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(2))
 
     # when
@@ -119,6 +120,24 @@ async def test_pictures_that_take_long_to_inspect_hold_up_their_own_sender_alone
     assert not any(upload.done() for upload in hostile)
     going_on.set()
     assert [(await upload).status_code for upload in hostile] == [202, 202]
+
+
+async def test_a_caller_cannot_have_files_inspected_all_the_time(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    began = []
+
+    def busy(path: Path, limits: Limits) -> Header:
+        began.append(time.monotonic())
+        until = time.thread_time() + 0.05
+        while time.thread_time() < until:
+            pass
+        return inspect(path, limits)
+
+    monkeypatch.setattr("gateway.inspection.inspect", busy)
+
+    refused = await asyncio.gather(*(world.upload(b"no picture") for _ in range(2)))
+
+    assert [each.status_code for each in refused] == [415, 415]
+    assert began[1] - began[0] > 0.19
 
 
 async def test_downloads_of_one_caller_leave_room_for_others(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
