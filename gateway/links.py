@@ -6,8 +6,9 @@ picture is made even if its first client leaves, and a client that has left cost
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, nullcontext, suppress
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import ExitStack, asynccontextmanager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache, partial
@@ -86,6 +87,8 @@ class LinkedPictures:
         self._kept_bytes = 0
         self._owners = Owners(gateway.ports.images)
         self._looks: dict[Key, asyncio.Task[Picture]] = {}
+        self._watches: dict[Key, asyncio.Task[Picture]] = {}
+        self._clients: Counter[asyncio.Task[Picture]] = Counter()
         # Apart from those of callers with a token, from whom strangers can take nothing.
         self._waits = Places(gateway.settings.max_concurrent_waits, "linked pictures")
         self._downloads = Places(MAX_DOWNLOADS, "linked pictures")
@@ -117,39 +120,61 @@ class LinkedPictures:
         return picture if is_current else None
 
     async def _wait(self, request: Request, key: Key) -> Picture:
-        """Looks again whenever the image has changed, until the picture is final."""
+        """Waits until the picture is final, the client has left, or the time is over."""
         now = asyncio.get_running_loop().time
         deadline = now() + LONGEST_WAIT_SECONDS
-        async with AsyncExitStack() as place:
-            has_place = False
-            ended = [asyncio.create_task(disconnected(request.receive)), asyncio.create_task(self._gateway.stopping.wait())]
-            try:
-                while not any(task.done() for task in ended) and now() < deadline:
-                    picture = self._current(key)
-                    if picture is None:
-                        looking = self._look(key)
-                        await asyncio.wait([looking, *ended], timeout=deadline - now(), return_when=asyncio.FIRST_COMPLETED)
-                        picture = looking.result() if looking.done() else None
-                    if picture is not None and (key[1] is None or picture.row.status.is_final):
-                        return picture
-                    if picture is not None:
-                        if not has_place:
-                            await place.enter_async_context(self._waits.taken_by(visitors_of(picture.row.owner)))
-                            has_place = True
-                        changing = asyncio.create_task(picture.changed.wait())
-                        seconds = max(0.0, min(deadline, picture.until) - now())
-                        try:
-                            await asyncio.wait([changing, *ended], timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
-                        finally:
-                            changing.cancel()
-                is_gone = ended[0].done()
-            finally:
-                for task in ended:
-                    task.cancel()
-                await asyncio.wait(ended)
-            if is_gone:
+        ended = [asyncio.create_task(disconnected(request.receive)), asyncio.create_task(self._gateway.stopping.wait())]
+
+        async def result_of(shared: asyncio.Task[Picture]) -> Picture:
+            await asyncio.wait([shared, *ended], timeout=deadline - now(), return_when=asyncio.FIRST_COMPLETED)
+            if shared.done():
+                return shared.result()
+            if ended[0].done():
                 raise ClientDisconnect
-        raise Unavailable("workers", "a linked picture isn't ready", "The picture is still being made; try again in a few seconds.")
+            advice = "The picture is still being made; try again in a few seconds."
+            raise Unavailable("workers", "a linked picture isn't ready", advice)
+
+        try:
+            picture = self._current(key) or await result_of(self._look(key))
+            if key[1] is None or picture.row.status.is_final:
+                return picture
+            async with self._waits.taken_by(visitors_of(picture.row.owner)):
+                with self._watched(key) as watching:
+                    return await result_of(watching)
+        finally:
+            for task in ended:
+                task.cancel()
+            await asyncio.wait(ended)
+
+    @contextmanager
+    def _watched(self, key: Key) -> Iterator[asyncio.Task[Picture]]:
+        """Yields a task that ends when the picture is final. All its clients share it, so other changes wake none of them."""
+        watching = self._watches.get(key)
+        if watching is None or watching.done():
+            watching = self._watches[key] = asyncio.create_task(self._final(key))
+        self._clients[watching] += 1
+        try:
+            yield watching
+        finally:
+            self._clients[watching] -= 1
+            if not self._clients[watching]:
+                del self._clients[watching]
+                if self._watches.get(key) is watching:
+                    del self._watches[key]
+                watching.cancel()
+
+    async def _final(self, key: Key) -> Picture:
+        """Looks again whenever the image has changed."""
+        while True:
+            if (picture := self._current(key)) is None:
+                # Unlike `await`, this doesn't cancel the look, and gives way even if it has just ended.
+                (looked,), _ = await asyncio.wait([self._look(key)])
+                picture = looked.result()
+            if picture.row.status.is_final:
+                return picture
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(picture.until):
+                    await picture.changed.wait()
 
     @asynccontextmanager
     async def opened(self, content: Content, part: range | None) -> AsyncIterator[Blob]:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from io import BytesIO
 from typing import Any
+from unittest.mock import patch
 from uuid import UUID
 
 import httpx
@@ -258,6 +259,24 @@ async def test_many_first_requests_are_one_rendering_and_few_statements(world: W
     assert {(answer.status_code, answer.content) for answer in answers} == {(200, SMALL)}
     assert [row for row in world.images.rows if row != image_id] == [row_id]
     assert statements < 10
+
+
+async def test_a_change_of_the_image_does_not_wake_all_who_wait_for_its_picture(world: World) -> None:
+    image_id, pictures = await world.completed(), world.app.state.gateway.links
+    free = pictures._waits._free
+    asking = [asyncio.create_task(world.http.get(signed(image_id, "flip"))) for _ in range(100)]
+
+    async def all_wait() -> bool:
+        return bool(pictures._waits._free == free - len(asking))
+
+    await eventually(all_wait, "the requests to wait", 20)
+    with patch.object(pictures, "_current", wraps=pictures._current) as wakings:
+        await render(world, image_id, "flip")
+        answers = await asyncio.gather(*asking)
+
+    assert {answer.content for answer in answers} == {SMALL}
+    assert wakings.call_count < 10
+    assert not pictures._watches
 
 
 async def test_however_a_link_is_written_its_picture_is_looked_for_once(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
