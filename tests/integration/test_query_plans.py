@@ -295,6 +295,17 @@ async def test_the_next_image_of_a_large_owner_is_found_without_reading_the_comp
     assert found.rows_read <= 10, found.plan
 
 
+@pytest.mark.parametrize("status", [None, ImageStatus.COMPLETED])
+@pytest.mark.parametrize("before", [None, id_of(1000)], ids=["first", "later"])
+async def test_a_page_of_a_large_owner_is_found_without_reading_newer_images(
+    empty: str, status: ImageStatus | None, before: UUID | None
+) -> None:
+    await execute(empty, _MANY_ROWS.replace("100000", "20000").replace("n % 200", "(n > 8000)::int"))
+    await execute(empty, "VACUUM ANALYZE images")
+    found = await explained(empty, lambda store: store.page(owner="owner-0", status=status, before=before, limit=21))
+    assert sum(each.rows_read for each in found) <= 30, [each.plan for each in found]
+
+
 async def test_owners_are_found_without_reading_renditions_that_have_no_message(empty: str) -> None:
     await execute(empty, _MANY_ROWS)
     async with opened(empty, 1) as store:

@@ -23,6 +23,7 @@ from sqlalchemy import (
     or_,
     select,
     text,
+    tuple_,
     update,
 )
 from sqlalchemy.ext.asyncio import AsyncConnection
@@ -156,11 +157,17 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
     async def page(
         self, *, owner: str | None, status: ImageStatus | None, before: UUID | None, limit: int, name: str | None = None
     ) -> Sequence[Image]:
-        uploads = select(IMAGES).where(~_C.deleted, _C.upload_id.is_(None)).order_by(_C.id.desc()).limit(limit)
-        if owner is not None:
-            uploads = uploads.where(_C.owner == owner)
-        if before is not None:
-            uploads = uploads.where(_C.id < before)
+        uploads = select(IMAGES).where(~_C.deleted, _C.upload_id.is_(None)).limit(limit)
+        if owner is not None and status in (None, ImageStatus.COMPLETED) and self._is_postgres:
+            # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all newer images of others.
+            until = _C.owner <= owner if before is None else tuple_(_C.owner, _C.id) < (owner, before)
+            uploads = uploads.where(_C.owner >= owner, until).order_by(_C.owner.desc(), _C.id.desc())
+        else:
+            uploads = uploads.order_by(_C.id.desc())
+            if owner is not None:
+                uploads = uploads.where(_C.owner == owner)
+            if before is not None:
+                uploads = uploads.where(_C.id < before)
         if name is not None:
             # PostgreSQL's database may have a locale that only knows the letters of ASCII.
             filename = _C.filename.collate("und-x-icu") if self._is_postgres else _C.filename
