@@ -16,11 +16,11 @@ from fastapi import Depends, Path, Request
 
 from common.errors import ImageNotFound, Unauthorized, Unavailable
 from common.images import Image, Principal
-from common.ports import CHUNK_BYTES, Blob, Ports
+from common.ports import Blob, Ports
 from common.settings import Settings
 from common.telemetry import RATE_UNKNOWN, log
 from common.usecases.add_rendition import RenditionPolicy
-from common.usecases.fetch_content import Content, first_of, opened
+from common.usecases.fetch_content import Content, first_of, opened, opened_in_parts
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent, read_events
 from gateway.events import MAX_STREAMS, EventFeed
@@ -94,12 +94,13 @@ class Gateway:
     async def opened(self, caller: Principal, content: Content, part: range | None) -> AsyncIterator[Blob]:
         """Opens a file for a download. Raises ImageNotFound and Unavailable."""
         async with AsyncExitStack() as opening:
-            read_bytes = CHUNK_BYTES
             if self._reading_ahead.has_one_for(caller):
                 await opening.enter_async_context(self._reading_ahead.taken_by(caller))
-                read_bytes = AHEAD_BYTES
+                reading = opened(self.ports, content, part, AHEAD_BYTES)
+            else:
+                reading = opened_in_parts(self.ports, content, part)
             async with self.transfer(caller):
-                blob = await opening.enter_async_context(opened(self.ports, content, part, read_bytes))
+                blob = await opening.enter_async_context(reading)
             yield blob
 
     async def read_events(self, caller: Principal, position: UUID) -> list[ToldEvent]:

@@ -1,7 +1,7 @@
 """Find the processed picture or the original upload, and open it for streaming."""
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass
 from uuid import UUID
 
@@ -9,6 +9,8 @@ from common.errors import BlobNotFound, ImageNotFound, ProcessingFailed, ResultN
 from common.images import Image, Principal
 from common.ports import CHUNK_BYTES, Blob, Bucket, Ports
 from common.usecases.get_image import get_image
+
+PART_BYTES = 256 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,3 +91,25 @@ async def opened(ports: Ports, content: Content, part: range | None = None, read
             yield blob
     except BlobNotFound:
         raise ImageNotFound from None
+
+
+@asynccontextmanager
+async def opened_in_parts(ports: Ports, content: Content, part: range | None) -> AsyncIterator[Blob]:
+    """Does what `opened` does, but asks the store for PART_BYTES at a time. All that it is asked for waits in the system's buffers
+    while the client doesn't read. Reading raises ImageNotFound if the image is deleted meanwhile."""
+    whole = part or range(content.size_bytes)
+    async with AsyncExitStack() as current:
+        is_small = len(whole) <= PART_BYTES
+        first = await current.enter_async_context(opened(ports, content, part if is_small else whole[:PART_BYTES]))
+
+        async def chunks() -> AsyncGenerator[bytes, None]:
+            blob = first
+            for start in range(0, len(whole), PART_BYTES):
+                if start:
+                    await current.aclose()
+                    blob = await current.enter_async_context(opened(ports, content, whole[start : start + PART_BYTES]))
+                async for chunk in blob.chunks:
+                    yield chunk
+
+        async with aclosing(chunks()) as all_chunks:
+            yield first if is_small else Blob(size_bytes=len(whole), chunks=all_chunks)

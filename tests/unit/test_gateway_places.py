@@ -220,6 +220,26 @@ async def test_stalled_downloads_take_little_memory_and_let_others_read_ahead(
         assert whole.read.call_count < 10
 
 
+@pytest.mark.parametrize("part", [None, range(7, 900_001)])
+async def test_stalled_downloads_leave_little_in_the_buffers_of_the_object_store(
+    world: World, monkeypatch: pytest.MonkeyPatch, part: range | None
+) -> None:
+    alice, gateway, data = Principal(subject="alice"), world.app.state.gateway, bytes(range(251)) * 12_000
+    content = replace(await find_original(world.ports, alice, await world.uploaded()), size_bytes=len(data))
+    world.blobs.objects[content.bucket, content.key] = data
+    monkeypatch.setattr(world.blobs, "open", opening := Mock(wraps=world.blobs.open))
+
+    async with AsyncExitStack() as downloads:
+        for _ in range(100):
+            blob = await downloads.enter_async_context(gateway.opened(alice, content, part))
+        asked_bytes = sum(len(call.args[2] or data) for call in opening.call_args_list)
+        last = b"".join([chunk async for chunk in blob.chunks])
+
+    assert asked_bytes < 80 << 20
+    assert last == (data[7:900_001] if part else data)
+    assert blob.size_bytes == len(last)
+
+
 async def test_waiting_readers_of_one_caller_leave_room_for_others(world: World) -> None:
     image_id, path = await world.uploaded(), "/api/v1/images/{}/status"
     other = (await world.http.post("/upload", headers=BOB, files={"image": ("a.jpg", PICTURE)})).json()["id"]
