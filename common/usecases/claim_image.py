@@ -8,10 +8,10 @@ Priority decides which of an owner's images are next. Between owners it is a hea
 others waiting.
 
 A render can't be interrupted, and may take a minute. So a worker has a spare process. While all the others are busy, it
-renders for an owner who has none of them. So one owner can never keep another waiting.
+renders for an owner who has none of them. So one owner's pictures never hold up another's first one.
 
-A worker that claims another image than its message names leaves no image without a message: the claimed image's own message is
-still in a queue, and whoever receives that one claims another image that waits.
+A worker that claims another image than its message names leaves the claimed image's own message in a queue. Whoever receives that
+one claims another image that waits. If a retry uses it up instead, `notice_lost_messages` makes up for it.
 """
 
 import asyncio
