@@ -41,9 +41,9 @@ from common.usecases.submit_upload import publish
 
 # After this time, an image's other renditions are made only while it is no other image's turn.
 TOGETHER_SECONDS = 1.0
-# To give them back throws the decoded picture away. So they go on for so many times as long as decoding took, but at most
-# for so many times TOGETHER_SECONDS.
+# Giving them back throws the decoded picture away. So they keep their turn for this multiple of the time that decoding took.
 DECODING_FACTOR = 3
+# The limit of that, as a multiple of TOGETHER_SECONDS.
 LONGEST_FACTOR = 10
 
 
