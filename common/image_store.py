@@ -145,8 +145,9 @@ class ImageStore(Protocol):
         `claim` can claim the images from now on, because a worker may receive the message before `mark_queued`. `claim_next`
         leaves out those without a message."""
 
-    async def make_waiting_due(self, waited: timedelta, limit: int) -> None:
-        """Makes up to `limit` images due now that have waited for longer than `waited` (see `next_owners`)."""
+    async def make_waiting_due(self, waited: timedelta, due_in: timedelta, limit: int) -> None:
+        """Makes up to `limit` images due in `due_in` that have waited for longer than `waited` (see `next_owners`), unless they
+        are due sooner."""
 
     async def make_all_due(self) -> int:
         """Makes every unfinished image due now, as if none had a message, and returns how many there are. For a process that is

@@ -5,7 +5,7 @@ Every worker does this in a loop, and no two get the same image.
 
 An image that nobody has claimed for `stale_after` may wait behind others, or the broker may have lost its message. So its message
 is sent again, and then whenever the image has waited for twice as long, up to a limit. So a long backlog gets few superfluous
-messages. If the queues are empty, there is no backlog to wait behind, and messages are sent again after a second.
+messages. If the queues are empty, there is no backlog to wait behind, and messages are sent again after two seconds.
 """
 
 from collections.abc import AsyncIterator
@@ -50,7 +50,7 @@ async def dispatch_due(ports: Ports, policy: DispatchPolicy) -> None:
 
 
 async def notice_lost_messages(ports: Ports) -> None:
-    """Makes images due that wait although the queues are empty.
+    """Makes images due that wait although the queues are empty. A worker who has just received a message has a second to claim.
 
     The broker may have lost their messages, or a busy worker may hold them. Or a worker has used such a message for another image,
     and that image's own message for its retry."""
@@ -58,7 +58,7 @@ async def notice_lost_messages(ports: Ports) -> None:
         if await ports.images.next_owners(dict.fromkeys(Priority, "")):
             depths = await ports.queue.depths()
             if not any(depths[queue] for queue in Priority):
-                await ports.images.make_waiting_due(BACKLOG_AFTER, BATCH)
+                await ports.images.make_waiting_due(BACKLOG_AFTER, BACKLOG_AFTER, BATCH)
     except Unavailable as error:
         log.warning("search for lost messages postponed", service=error.service, reason=error.reason)
 

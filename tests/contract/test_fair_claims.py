@@ -204,9 +204,14 @@ async def test_only_what_has_waited_for_long_is_made_due(images: ImageStore) -> 
     await sent(images, "bob")
     assert await images.claim(claimed.id, HOUR) is not None
 
-    await images.make_waiting_due(timedelta(minutes=1), 2)
+    minute = timedelta(minutes=1)
+    await images.make_waiting_due(minute, minute, 10)
+    assert await due(images) == []
+    await images.make_waiting_due(minute, timedelta(0), 2)
+    # What is due sooner isn't put off.
+    await images.make_waiting_due(minute, minute, 10)
     assert len(await due(images)) == 2
-    await images.make_waiting_due(timedelta(minutes=1), 10)
+    await images.make_waiting_due(minute, timedelta(0), 10)
     assert [row.id for row in await due(images)] == [row.id for row in waiting]
 
 

@@ -100,9 +100,10 @@ def traced(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) -
 
 
 def test_programs_send_one_tree_to_a_collector(traced: Stack, collector: Collector) -> None:
-    # given
-    traced.environment |= {"OTEL_EXPORTER_OTLP_ENDPOINT": collector.url}
+    # given a worker that is ready, and sends no second message if this machine is slow
+    traced.environment |= {"OTEL_EXPORTER_OTLP_ENDPOINT": collector.url, "DISPATCH_INTERVAL_SECONDS": "600"}
     traced.start()
+    wait_until(lambda: "worker started" in traced.log(), "the worker to start", 60)
     user = traced.as_user()
 
     # when

@@ -338,7 +338,7 @@ OTHERS: dict[str, Call] = {
     "take_due": lambda store: store.take_due(10, HOUR),
     "take_due, deleted": lambda store: store.take_due(10, HOUR, deleted=True),
     "take_due, of an owner": lambda store: store.take_due(10, HOUR, after_owner="alice"),
-    "make_waiting_due": lambda store: store.make_waiting_due(HOUR, 10),
+    "make_waiting_due": lambda store: store.make_waiting_due(HOUR, HOUR, 10),
     "make_all_due": lambda store: store.make_all_due(),
     "add with a key": lambda store: store.add(image(), HOUR, IdempotencyKey(text="a key", fingerprint="1")),
     "mark_deleted": lambda store: store.mark_deleted(WAITING, None, HOUR),

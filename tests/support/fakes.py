@@ -321,11 +321,11 @@ class FakeImageStore:
             row.due, row.queued_at = due_again, row.queued_at or due_again
         return sorted((row.image for row in taken), key=lambda image: image.id)
 
-    async def make_waiting_due(self, waited: timedelta, limit: int) -> None:
+    async def make_waiting_due(self, waited: timedelta, due_in: timedelta, limit: int) -> None:
         now = self._clock()
         waiting = [row for queue in Priority for row in self._waiting(queue) if row.queued_at and row.queued_at < now - waited]
-        for row in waiting[:limit]:
-            row.due = now
+        for row in [row for row in waiting if row.due and row.due > now + due_in][:limit]:
+            row.due = now + due_in
 
     async def make_all_due(self) -> int:
         unfinished = [row for row in self.rows.values() if row.due]

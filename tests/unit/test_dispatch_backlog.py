@@ -51,7 +51,7 @@ async def test_a_backlog_gets_few_second_messages(world: World) -> None:
     assert all(row.due for row in world.images.rows.values())
 
 
-@pytest.mark.parametrize(("is_lost", "seconds", "messages"), [(True, 2, 3), (True, 0.5, 0), (False, 2, 3)])
+@pytest.mark.parametrize(("is_lost", "seconds", "messages"), [(True, 2, 3), (True, 0.25, 0), (False, 2, 3)])
 async def test_messages_are_sent_again_soon_if_the_queues_are_empty(
     world: World, *, is_lost: bool, seconds: float, messages: int
 ) -> None:
@@ -60,10 +60,26 @@ async def test_messages_are_sent_again_soon_if_the_queues_are_empty(
         lose(world, Priority.HIGH)
     world.let_pass(timedelta(seconds=seconds))
 
-    await notice_lost_messages(world.ports)
+    for _ in range(2):
+        await notice_lost_messages(world.ports)
+        world.let_pass(0.6 * BACKLOG_AFTER)
     await dispatch_due(world.ports, DISPATCH)
 
     assert (await world.queue.depths())["high"] == messages
+
+
+async def test_a_message_that_a_worker_has_just_received_is_not_sent_again(world: World) -> None:
+    # given a worker that starts late, and has taken the only message from the queue
+    await submitted(world, 1)
+    world.let_pass(2 * BACKLOG_AFTER)
+    lose(world, Priority.HIGH)
+
+    # when its dispatcher is quicker than its claim
+    await notice_lost_messages(world.ports)
+    await dispatch_due(world.ports, DISPATCH)
+
+    # then
+    assert (await world.queue.depths())["high"] == 0
 
 
 async def test_a_due_image_does_not_wait_for_all_that_is_due_of_another_owner(world: World) -> None:

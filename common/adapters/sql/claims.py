@@ -129,11 +129,12 @@ class SqlClaims(Database):
             taken = await self.execute(self._taking_of_next_owner, wanted | {"after_owner": after_owner})
         return sorted((to_image(row) for row in taken.mappings()), key=lambda image: image.id)
 
-    async def make_waiting_due(self, waited: timedelta, limit: int) -> None:
-        waiting = select(_C.id).where(self._waits(), _C.queued_at < self.after(-waited)).order_by(_C.priority, _C.owner, _C.id)
+    async def make_waiting_due(self, waited: timedelta, due_in: timedelta, limit: int) -> None:
+        is_late = (_C.queued_at < self.after(-waited)) & (_C.due_at > self.after(due_in))
+        waiting = select(_C.id).where(self._waits(), is_late).order_by(_C.priority, _C.owner, _C.id)
         # A CTE, as in _taking_due.
         late = waiting.limit(limit).with_for_update(skip_locked=True).cte("late")
-        await self.execute(update(IMAGES).where(_C.id.in_(select(late.c.id))).values(due_at=self.current_time()))
+        await self.execute(update(IMAGES).where(_C.id.in_(select(late.c.id))).values(due_at=self.after(due_in)))
 
     async def make_all_due(self) -> int:
         unfinished = update(IMAGES).where(_C.due_at.is_not(None))
