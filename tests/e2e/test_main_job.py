@@ -2,10 +2,12 @@
 
 import hashlib
 import io
+from contextlib import ExitStack
 
 import pytest
 from PIL import Image
 
+from gateway.dependencies import AHEAD_AT_ONCE
 from tests.support.pictures import photo_jpeg, photo_png
 from tests.support.stack import Stack
 
@@ -97,3 +99,21 @@ def test_many_at_once_are_all_right(stack: Stack) -> None:
         assert done["status"] == "completed"
         assert done["result"]["height"] == round(800 * (size // 2) / size)
         assert stack.http.get(f"/api/v1/images/{image_id}/original", headers=user).content == pictures[size]
+
+
+def test_many_large_downloads_at_once_are_all_right(stack: Stack) -> None:
+    # given
+    user = stack.as_user()
+    done = stack.final(user, stack.upload(user, photo_jpeg(2000, 1500), processing="format:bmp").json()["id"])
+    address = done["links"]["content"]
+
+    # when so many are open that the gateway reads further ones in parts
+    with ExitStack() as unread:
+        for _ in range(AHEAD_AT_ONCE):
+            unread.enter_context(stack.http.stream("GET", address, headers=user))
+        whole = stack.http.get(address, headers=user).content
+        part = stack.http.get(address, headers=user | {"Range": "bytes=1000-999999"}).content
+
+    # then
+    assert hashlib.sha256(whole).hexdigest() == done["result"]["sha256"]
+    assert part == whole[1000:1000000]
