@@ -7,7 +7,7 @@ from common.cost import check_cost, result_bytes
 from common.errors import ImageNotFound
 from common.formats import Format, Limits
 from common.ids import uuid7
-from common.images import AskedBy, Image, Priority
+from common.images import AskedBy, Image, ImageStatus, Priority
 from common.ports import Ports
 from common.processing import Processing
 from common.usecases.announce import announce
@@ -67,10 +67,13 @@ async def add_rendition(ports: Ports, wanted: Image, name: str | None, policy: R
     Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has failed, and is
     asked for by name, it is tried again.
     Raises ImageNotFound if the upload is gone, TooManyRenditions, QuotaExceeded, and Unavailable if the database is away."""
+    before = None if name is None else await ports.images.rendition(wanted.image_id, wanted.processing)
     row = await ports.images.add_rendition(wanted, name, FIRST_DISPATCH, policy.most, policy.max_stored_bytes)
     if row is None:
         raise ImageNotFound
-    if row.id == wanted.id:
+    # Until the dispatcher sends a retry's message, the retry could use up one that another image needs (see claim_image.py).
+    is_retried = before is not None and row.status is ImageStatus.QUEUED and row.fence > before.fence
+    if row.id == wanted.id or is_retried:
         await publish(ports, row, policy.stale_after)
     if name is not None:
         # The first time, the upload's row doesn't know yet that it has more.

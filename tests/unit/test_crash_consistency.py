@@ -361,7 +361,7 @@ DEEDS = {
         f"images.claim images.claim_others {SHOWN} blobs.fetch images.requeue {SHOWN} images.give_back {SHOWN}",
     ),
     "add a rendition": Deed(
-        one_that_nobody_has_read, add_another, f"images.add_rendition queue.publish images.mark_queued {SHOWN}"
+        one_that_nobody_has_read, add_another, f"images.rendition images.add_rendition queue.publish images.mark_queued {SHOWN}"
     ),
     "upload again": Deed(Life.given, upload, "blobs.put images.add blobs.delete"),
     "upload of another with its key": Deed(Life.given, upload_of_another_with_its_key, "blobs.put images.add blobs.delete"),
@@ -499,7 +499,7 @@ PORTS: dict[str, type] = {
 }
 ONLY_LOOK = {
     *("images.check", "blobs.check", "queue.check", "queue.depths", "cache.check", "cache.version", "images.owners"),
-    *("upkeep.backlog", "images.usage", "images.page", "images.rendition", "blobs.open", "blobs.link", "notifier.subscribe"),
+    *("upkeep.backlog", "images.usage", "images.page", "blobs.open", "blobs.link", "notifier.subscribe"),
 }
 # The job goes on whatever becomes of the first, see test_process_image.py; the second is done at a start, before anything else.
 # The last only brings forward what is due later anyway, see test_dispatch_backlog.py.

@@ -173,6 +173,16 @@ async def test_one_that_failed_is_tried_again(world: World) -> None:
     assert (row.status, row.attempts) == (ImageStatus.QUEUED, 0)
 
 
+async def test_a_retry_gets_one_message_and_does_not_use_that_of_another_image(world: World) -> None:
+    image_id = await world.failed()
+    before = sum((await world.queue.depths()).values())
+
+    for _ in range(3):
+        await put(world, image_id, "default", {"processing": DEFAULT})
+
+    assert sum((await world.queue.depths()).values()) == before + 1
+
+
 async def test_one_that_always_fails_is_tried_once_a_minute(world: World) -> None:
     image_id = await world.failed()
     row = world.images.rows[image_id]
