@@ -37,9 +37,11 @@ CHUNKS_AT_ONCE = 4
 TRANSFERS_AT_ONCE = 16
 # The same for the threads that parse and write uploads.
 FORMS_AT_ONCE = 2
-# Each read of a file waits for a busy event loop several times. So a few downloads read this much at a time.
+# Each read of a file waits for a busy event loop several times. So a few downloads of each caller read this much at a time.
 AHEAD_BYTES = 512 * 1024
-AHEAD_AT_ONCE = 32
+AHEAD_AT_ONCE = 16
+# Two accounts and the visitors of their links are four callers. They get all of theirs.
+AHEAD_PLACES = 5 * AHEAD_AT_ONCE
 # How many renditions of an image a request may keep in memory while it waits.
 KEPT_RENDITIONS = 8
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
@@ -55,7 +57,7 @@ class Gateway:
         self.stopping = stopping or asyncio.Event()
         self.uploads = Places(settings.max_concurrent_uploads, "uploads")
         self.downloads = Places(MAX_DOWNLOADS, "downloads")
-        self._reading_ahead = Places(AHEAD_AT_ONCE, "downloads")
+        self._reading_ahead = Places(AHEAD_PLACES, "downloads", each=AHEAD_AT_ONCE)
         self.lists = Places(MAX_LISTS, "lists")
         self.waits = Places(settings.max_concurrent_waits, "waits")
         self.admissions = Turns(ADMITTED_AT_ONCE)

@@ -23,14 +23,15 @@ class Places:
 
     So one busy caller gets half of the places, two get a third each, and there is always one left for somebody else."""
 
-    def __init__(self, count: int, what: str) -> None:
-        """`what`: what takes the places, in the plural, for messages."""
+    def __init__(self, count: int, what: str, each: int | None = None) -> None:
+        """`what`: what takes the places, in the plural, for messages. `each`: how many a caller gets at most."""
         self._free = count
+        self._each = each or count
         self._what = what
         self._held: Counter[str] = Counter()
 
     def has_one_for(self, caller: Principal) -> bool:
-        return self._held[caller.subject] < self._free
+        return self._held[caller.subject] < min(self._free, self._each)
 
     @asynccontextmanager
     async def taken_by(self, caller: Principal) -> AsyncIterator[None]:

@@ -220,6 +220,21 @@ async def test_stalled_downloads_take_little_memory_and_let_others_read_ahead(
         assert whole.read.call_count < 10
 
 
+async def test_stalled_downloads_of_one_account_change_nothing_for_another(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    gateway = world.app.state.gateway
+    content = replace(await find_original(world.ports, Principal(subject="alice"), await world.uploaded()), size_bytes=1 << 20)
+    world.blobs.objects[content.bucket, content.key] = bytes(1 << 20)
+    monkeypatch.setattr(world.blobs, "open", opening := Mock(wraps=world.blobs.open))
+
+    async with AsyncExitStack() as downloads:
+        for caller in ("alice", "visitors of alice", "bob", "visitors of bob"):
+            opening.reset_mock()
+            for _ in range(50):
+                await downloads.enter_async_context(gateway.opened(Principal(subject=caller), content, None))
+
+            assert sum(call.args[2] is None for call in opening.call_args_list) == 16
+
+
 @pytest.mark.parametrize("part", [None, range(7, 900_001)])
 async def test_stalled_downloads_leave_little_in_the_buffers_of_the_object_store(
     world: World, monkeypatch: pytest.MonkeyPatch, part: range | None
