@@ -32,6 +32,9 @@ from worker.shared import share_file, shared_beside, shared_processing
 
 # `render_seconds` limits CPU time. A render takes longer on a busy machine, but if it takes this many times as long, it hangs.
 HANG_FACTOR = 10
+# A crash is reported after this time, in which a new child starts. Otherwise that owner's next picture would end the other child,
+# too, and everybody's pictures would wait for starts.
+RESTART_SECONDS = 1.0
 
 
 class RenderPool:
@@ -112,7 +115,9 @@ class RenderPool:
                 FailureCode.ATTEMPTS_EXHAUSTED, "The renderer hung on this picture. Try it in another format."
             ) from None
         except ProcessExpired as error:
-            raise self._lost(error) from None
+            lost = self._lost(error)
+            await asyncio.sleep(RESTART_SECONDS)
+            raise lost from None
 
     def _lost(self, error: ProcessExpired) -> RenderFailed:
         """Returns what the end of its child means for the picture."""

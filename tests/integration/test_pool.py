@@ -28,7 +28,7 @@ from tests.support.profiles import swelling_profile
 from worker.child import RenderFunction, memory_bytes
 from worker.decoding.picture import Frame
 from worker.encoding import encode
-from worker.pool import RenderPool
+from worker.pool import RESTART_SECONDS, RenderPool
 from worker.shared import shared_beside
 
 pytestmark = pytest.mark.slow
@@ -299,6 +299,17 @@ async def test_a_crash_costs_only_this_picture(tmp_path: Path) -> None:
         await render(tmp_path / "next")
 
 
+async def test_a_picture_that_crashes_keeps_its_place_while_a_new_child_starts(tmp_path: Path) -> None:
+    async with _open() as render:
+        await render(tmp_path / "first")
+        began = time.monotonic()
+
+        with pytest.raises(RenderInterrupted, match="crashed"):
+            await render(tmp_path / "exit")
+
+        assert time.monotonic() - began >= RESTART_SECONDS
+
+
 async def test_killing_a_child_leaves_its_neighbour_alone(tmp_path: Path) -> None:
     async with _open(worker_processes=2) as render:
         # given two children at work
@@ -424,7 +435,7 @@ from pathlib import Path
 import uvloop
 from tests.integration.test_pool import STEPS, _obey
 from common.settings import load
-from worker.pool import RenderPool
+from worker.pool import RESTART_SECONDS, RenderPool
 
 async def main(folder):
     stop = asyncio.Event()
