@@ -64,8 +64,14 @@ async def run_standalone(
         if pictures:
             token_url = token_url_of(settings.issuer)
             async with connect(settings, address_of(settings), "user", "password", token_url=token_url) as client:
-                # Made even if they are there already, to show that the service works.
-                are_sent = await push(client, pictures, out, {DEFAULT_NAME: processing or ""}, report, stop, again=True)
+                try:
+                    # Made even if they are there already, to show that the service works.
+                    are_sent = await push(client, pictures, out, {DEFAULT_NAME: processing or ""}, report, stop, again=True)
+                except RequestFailed as error:
+                    if once:
+                        raise
+                    # If the quota is used up, the service is needed to delete images.
+                    typer.echo(str(error), err=True)
         if not once:
             _say_how_to_use(settings)
             await stop.wait()

@@ -11,7 +11,7 @@ from PIL import Image
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM, Stack, free_port
+from tests.support.stack import PROGRAM, Process, Stack, free_port
 
 ROOT = Path(__file__).parents[2]
 
@@ -154,6 +154,18 @@ def test_the_embedded_mode_listens_on_loopback_only_and_refuses_production(embed
     assert refused.stderr.startswith("image-processor: ENVIRONMENT: ")
     listening = run("ss", "-Hltn", f"sport = :{embedded_stack.port}", cwd=tmp_path).stdout
     assert listening.split()[3] == f"127.0.0.1:{embedded_stack.port}"
+
+
+def test_it_serves_although_there_is_no_room_for_the_sample(tmp_path: Path) -> None:
+    arguments = ["standalone", "--port", str(free_port()), str(ROOT / "samples" / "sample.jpg")]
+    service = Process(arguments, {"MAX_STORED_BYTES": "1000"}, tmp_path / "log")
+    try:
+        wait_until(lambda: "Ctrl-C" in service.log.read_text() or not service.is_running(), "the service", 60)
+
+        assert "Delete images" in service.log.read_text()
+        assert "The service is running." in service.log.read_text()
+    finally:
+        service.kill()
 
 
 def test_the_lines_that_it_prints_work_as_they_stand(tmp_path: Path) -> None:
