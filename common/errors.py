@@ -121,11 +121,11 @@ class QuotaExceeded(ImageProcessorError):
     """The caller would have more stored than allowed."""
 
     def __init__(self, stored_bytes: int, size_bytes: int, max_stored_bytes: int) -> None:
-        """`stored_bytes`: what the caller has stored without this upload, which has `size_bytes`."""
+        """`stored_bytes`: what the caller has stored without this picture. `size_bytes`: what it adds, with its results."""
         super().__init__(
             f"You have stored {readable_size(stored_bytes)} of {readable_size(max_stored_bytes)}, "
-            f"and this picture has {readable_size(size_bytes)}. "
-            "Delete images that you no longer need."
+            f"and this picture needs up to {readable_size(size_bytes)} with its results. "
+            "Delete images that you no longer need, or ask for smaller results."
         )
 
 

@@ -83,7 +83,7 @@ class Processing:
             if width > MAX_SIDE or height > MAX_SIDE or width * height > limits.pixels:
                 raise InvalidProcessing(
                     f"{step.canonical}: would make a picture of {width} × {height} pixels; "
-                    f"a side may have {MAX_SIDE} and the whole {limits.pixels}. Ask for a smaller one."
+                    f"a side may have {MAX_SIDE} and the whole {limits.pixels / 1e6:g} megapixels. Ask for a smaller one."
                 )
             if width * height * kept > limits.total_pixels:
                 raise InvalidProcessing(

@@ -42,7 +42,7 @@ def test_what_people_ask_for_is_taken(given: Format, size: Size, frames: int, te
 @pytest.mark.parametrize(
     ("given", "size", "frames", "text", "said"),
     [
-        (Format.PNG, ALL_FRAMES, 300, "|".join(["blur:100"] * 19), r"^blur:100: takes about 58 seconds, .* may take 30\..* frames"),
+        (Format.PNG, ALL_FRAMES, 300, "|".join(["blur:100"] * 19), r"^blur:100: takes about 58 seconds .* limit is 30\..* frames"),
         (Format.GIF, ALL_FRAMES, 300, "resize:800|" + "|".join(["sharpen"] * 5), r"^sharpen:1: takes about 24 seconds"),
     ],
 )
@@ -78,5 +78,5 @@ def test_what_takes_too_long_with_stock_pillow_is_refused_there(monkeypatch: pyt
 def test_the_operators_limit_counts() -> None:
     many = parse("|".join(["blur:100"] * 19))
     check_cost(many, Format.PNG, ALL_FRAMES, 300, 120)
-    with pytest.raises(InvalidProcessing, match=r"^format:png: .* may take 2\. .* smaller first\.$"):
+    with pytest.raises(InvalidProcessing, match=r"^format:png: .* the limit is 2\. .* smaller first\.$"):
         check_cost(parse("format:png"), Format.JPEG, ALL_PIXELS, 1, 2)

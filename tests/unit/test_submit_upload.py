@@ -56,7 +56,7 @@ async def test_an_upload_over_the_quota_leaves_nothing_and_can_be_sent_again(wor
     first = await submitted(world.ports, ALICE, upload, STALE, quota)
     another = dataclasses.replace(upload, idempotency_key="another key")
 
-    with pytest.raises(QuotaExceeded, match=r"You have stored 9 bytes of 13 bytes, and this picture has 9 bytes\."):
+    with pytest.raises(QuotaExceeded, match=r"You have stored 9 bytes of 13 bytes, and this picture needs up to 9 bytes"):
         await submitted(world.ports, ALICE, another, STALE, quota)
 
     assert len(world.blobs.objects) == len(world.images.rows) == len(world.images.keys) == await world.waiting() == 1
