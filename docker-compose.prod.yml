@@ -98,7 +98,7 @@ services:
       rabbitmq: { condition: service_healthy }
       minio-setup: { condition: service_completed_successfully }
       keycloak: { condition: service_healthy }
-    # For several processes, 256 MiB more for each.
+    # 1 GiB for each of GATEWAY_PROCESSES.
     mem_limit: ${GATEWAY_MEMORY:-1g}
     cpus: ${GATEWAY_CPUS:-1}
     pids_limit: 1024
