@@ -39,8 +39,8 @@ SMALL_BYTES = 256 * 1024
 KEPT_BYTES = 64 * 1024 * 1024
 # What a picture takes beside its bytes, at most.
 OVERHEAD_BYTES = 8192
-# Large pictures of one owner that are sent at the same time. Other clients wait.
-READ_AT_ONCE = 400
+# Large pictures of one owner that are sent at the same time. Other clients wait. Three owners get as many places as that.
+READ_AT_ONCE = MAX_DOWNLOADS // 4
 LONGEST_TURN_SECONDS = 60.0
 # Looks at the rows and small pictures for all links together, so that strangers leave the services to callers with a token.
 LOOKS_AT_ONCE = 4

@@ -3,6 +3,7 @@
 import asyncio
 import tracemalloc
 from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from io import BytesIO
@@ -14,11 +15,12 @@ import httpx
 import pytest
 
 from common.ids import uuid7
-from common.images import AskedBy, Failure, FailureCode, ImageStatus, Priority, Result
+from common.images import AskedBy, Failure, FailureCode, ImageStatus, Principal, Priority, Result
 from common.links import link_path
 from common.ports import Bucket
 from common.processing import parse
 from common.settings import DEVELOPMENT_LINK_KEY
+from common.usecases.fetch_content import find_original
 from gateway import links
 from tests.support.gateway import ALICE, BOB, MOMENT, PICTURE, RESULT, World, running, slug
 from tests.support.pictures import photo
@@ -371,6 +373,19 @@ async def test_a_crowd_gets_a_large_picture_one_after_another(monkeypatch: pytes
         await render(world, image_id, "flip", content)
 
         assert {(answer.status_code, answer.content) for answer in await asyncio.gather(*asking)} == {(200, content)}
+
+
+async def test_a_crowd_waits_and_is_not_refused_while_links_of_other_owners_are_not_read(world: World) -> None:
+    content = await find_original(world.ports, Principal(subject="alice"), await world.uploaded())
+    opened = world.app.state.gateway.links.opened
+
+    async with AsyncExitStack() as unread:
+        for owner in ("bob", "carol", "alice"):
+            for _ in range(links.READ_AT_ONCE):
+                await unread.enter_async_context(opened(replace(content, owner=owner), None))
+
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(unread.enter_async_context(opened(content, None)), 0.05)
 
 
 async def test_the_picture_is_made_even_if_nobody_waits_for_it(world: World) -> None:
