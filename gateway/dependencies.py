@@ -139,7 +139,13 @@ async def caller_of(request: Request, gateway: Annotated[Gateway, Depends(gatewa
     token = token.strip(" ")
     if scheme.lower() != "bearer" or not token:
         raise Unauthorized("Send an access token in the header Authorization: Bearer …", token_given=False)
-    principal = await gateway.ports.tokens.verify(token)
+    try:
+        principal = await gateway.ports.tokens.verify(token)
+    except Unauthorized as error:
+        if error.subject:
+            # Many clients send their whole body before they read the answer. That body must not wait for those of strangers.
+            request.state.former_caller = Principal(subject=f"expired tokens of {error.subject}")
+        raise
     # protocol.py counts connections by this.
     request.state.caller = principal
     await _admit(gateway, principal)

@@ -173,8 +173,9 @@ class LimitedProtocol(HttpToolsProtocol):
 
     @property
     def caller(self) -> str | None:
-        """The subject of the token whose request waits for its answer, if any."""
-        caller = None if self.is_idle else self.cycle.scope["state"].get("caller")
+        """The subject of the token whose request waits for its answer, or still sends its body."""
+        state = self.cycle.scope["state"] if self.cycle and (self.cycle.more_body or not self.is_idle) else {}
+        caller = state.get("caller") or state.get("former_caller")
         return caller.subject if caller else None
 
     @property

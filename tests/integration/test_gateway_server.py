@@ -10,13 +10,14 @@ from contextlib import ExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import uvloop
 from fastapi import Response
 from uvicorn.server import ServerState
 
+from common.errors import Unauthorized
 from common.images import Principal
 from common.ports import Blob
 from common.serving import server_config
@@ -301,6 +302,22 @@ async def test_pieces_that_come_with_the_token_do_not_wait_for_strangers(server:
         http.writer.write(b"".join(b"%x\r\n%s\r\n" % (len(piece), piece) for piece in pieces))
 
         assert (await http.answer())[0] == 202
+
+
+@pytest.mark.parametrize("expected", [413, 401], ids=["too large", "expired token"])
+async def test_a_refused_body_of_a_caller_does_not_wait_for_strangers(
+    server: Server, expected: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if expected == 401:
+        monkeypatch.setattr(server.world.ports.tokens, "verify", AsyncMock(side_effect=Unauthorized("Expired.", subject="alice")))
+    async with client(server) as http, protocol._Flow._turns.of(Principal(subject="")):
+        http.head("POST", "/upload", FORM, TOKEN, f"Content-Length: {2 * LIMIT}")
+        assert (await http.answer())[0] == expected
+
+        http.writer.write(bytes(2 * LIMIT))
+        http.head("GET", "/health")
+
+        assert (await http.answer())[0] == 200
 
 
 async def test_nonsense_after_an_upload_is_not_answered_in_its_place(server: Server) -> None:
