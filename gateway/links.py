@@ -41,6 +41,8 @@ KEPT_BYTES = 64 * 1024 * 1024
 OVERHEAD_BYTES = 8192
 # Large pictures of one owner that are sent at the same time. Other clients wait. Three owners get as many places as that.
 READ_AT_ONCE = MAX_DOWNLOADS // 4
+# So many of them may be the same picture.
+SAME_AT_ONCE = READ_AT_ONCE * 4 // 5
 LONGEST_TURN_SECONDS = 60.0
 # Looks at the rows and small pictures for all links together, so that strangers leave the services to callers with a token.
 LOOKS_AT_ONCE = 4
@@ -93,6 +95,7 @@ class LinkedPictures:
         self._waits = Places(gateway.settings.max_concurrent_waits, "linked pictures")
         self._downloads = Places(MAX_DOWNLOADS, "linked pictures")
         self._turns = Turns(READ_AT_ONCE)
+        self._picture_turns = Turns(SAME_AT_ONCE)
         # Looks outlast their clients, so each owner's queue needs a limit.
         self._additions = GroupTurns(ADDED_AT_ONCE, max(1, gateway.settings.max_concurrent_waits // 2))
         self._reading = GroupTurns(LOOKS_AT_ONCE, gateway.settings.max_concurrent_waits)
@@ -183,6 +186,7 @@ class LinkedPictures:
         Raises ImageNotFound, and Unavailable if it takes too long."""
         visitors = visitors_of(content.owner)
         async with (
+            self._picture_turns.within(LONGEST_TURN_SECONDS, visitors_of(content.key)),
             self._turns.within(LONGEST_TURN_SECONDS, visitors),
             self._downloads.taken_by(visitors),
             self._gateway.opened(visitors, content, part) as blob,

@@ -381,11 +381,30 @@ async def test_a_crowd_waits_and_is_not_refused_while_links_of_other_owners_are_
 
     async with AsyncExitStack() as unread:
         for owner in ("bob", "carol", "alice"):
-            for _ in range(links.READ_AT_ONCE):
-                await unread.enter_async_context(opened(replace(content, owner=owner), None))
+            for number in range(links.READ_AT_ONCE):
+                key = f"{owner}/{number}"
+                world.blobs.objects[content.bucket, key] = PICTURE
+                await unread.enter_async_context(opened(replace(content, owner=owner, key=key), None))
 
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(unread.enter_async_context(opened(content, None)), 0.05)
+
+
+async def test_unread_downloads_of_one_picture_leave_room_for_others_of_its_owner(world: World) -> None:
+    one, other = [await find_original(world.ports, Principal(subject="alice"), await world.uploaded()) for _ in range(2)]
+    opened = world.app.state.gateway.links.opened
+
+    async def never_read() -> None:
+        async with opened(one, None):
+            await asyncio.Event().wait()
+
+    async with asyncio.TaskGroup() as tasks:
+        crowd = [tasks.create_task(never_read()) for _ in range(2 * links.READ_AT_ONCE)]
+        await asyncio.sleep(0)
+        async with asyncio.timeout(10), opened(other, None) as blob:
+            assert b"".join([chunk async for chunk in blob.chunks]) == PICTURE
+        for task in crowd:
+            task.cancel()
 
 
 async def test_the_picture_is_made_even_if_nobody_waits_for_it(world: World) -> None:
