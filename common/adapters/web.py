@@ -24,6 +24,8 @@ from common.errors import AddressRefused, NoAnswer
 from common.tls import trusting_also
 
 LONGEST_URL = 2000
+# To encode a host takes time that grows with the square of its length.
+MOST_NON_ASCII = 63
 CONNECT_SECONDS = 5.0
 # All that is read of an answer. Its status and headers take less.
 MOST_BYTES = 8 * 1024
@@ -119,6 +121,8 @@ class HttpWebClient:
     def _parsed(self, url: str) -> httpx.URL:
         if len(url) > LONGEST_URL:
             raise AddressRefused(f"may have {LONGEST_URL} characters")
+        if len(url) - len(url.encode("ascii", "ignore")) > MOST_NON_ASCII:
+            raise AddressRefused(f"may have {MOST_NON_ASCII} characters that aren't ASCII; percent-encode the others")
         try:
             parsed = httpx.URL(url)
         except httpx.InvalidURL as error:

@@ -133,6 +133,7 @@ def test_addresses_of_the_internet_are_public(address: str) -> None:
         ("https://[::ffff:127.0.0.1]/", "public"),
         ("https://169.254.169.254/latest/meta-data/", "public"),
         ("https://example.com/" + "a" * 2000, "characters"),
+        ("https://" + "例" * 250, "aren't ASCII"),
     ],
 )
 async def test_an_address_is_refused_as_it_is_written(url: str, reason: str) -> None:
