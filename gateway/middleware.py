@@ -42,6 +42,9 @@ _PARSED = frozenset(name.lower().encode() for name in PARSED)
 STRANGERS_AT_ONCE = 4
 # How many may wait for that. If there are more, those that have waited for longest are answered at once, within about a second.
 MOST_STRANGERS = 1000
+# After so much time of answering them, callers get as much. Answers that are much further apart than that aren't a crowd's.
+SLICE_SECONDS = 0.01
+LONGEST_SLICE_SECONDS = 0.1
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
 _LONG_SEGMENT = re.compile(r"[^/]{43,}")
@@ -149,24 +152,52 @@ class Strangers:
     """Answers a few clients without a token at a time, and callers in between.
 
     A caller's request takes many turns of the event loop, because it waits for the services. Otherwise hundreds of clients that
-    only ask for /health could have an answer each in every turn."""
+    only ask for /health could have an answer each in every turn.
+
+    Even a few in every turn keep the process busy, and its threads then wait for the interpreter. So while a caller waits for an
+    answer, clients without a token get only half of the time."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
         self._turns = GroupTurns(STRANGERS_AT_ONCE, MOST_STRANGERS)
+        # The requests with a token whose answers haven't begun.
+        self._unanswered: set[int] = set()
+        self._slice = time.monotonic(), time.process_time()
+        self._pausing = asyncio.Lock()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":
+            await self._app(scope, receive, send)
+            return
+
         async def send_in_turn(message: Message) -> None:
+            self._unanswered.discard(id(scope))
             if message["type"] == "http.response.start" and "caller" not in scope["state"]:
                 try:
                     async with self._turns.turn_in(scope["state"].get("visitors"), object()):
                         await asyncio.sleep(0)
+                        await self._give_way()
                 except Unavailable:
                     # Otherwise the client could ask again at once, and push the next one out of the queue.
                     MutableHeaders(scope=message)["Connection"] = "close"
             await send(message)
 
-        await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)
+        if any(name == b"authorization" for name, _ in scope["headers"]):
+            self._unanswered.add(id(scope))
+        try:
+            await self._app(scope, receive, send_in_turn)
+        finally:
+            self._unanswered.discard(id(scope))
+
+    async def _give_way(self) -> None:
+        """At the end of a slice in which this process was mostly busy, pauses for as long."""
+        async with self._pausing:
+            began, cpu_seconds = self._slice
+            elapsed = time.monotonic() - began
+            if elapsed >= SLICE_SECONDS:
+                if self._unanswered and elapsed < min(LONGEST_SLICE_SECONDS, 2 * (time.process_time() - cpu_seconds)):
+                    await asyncio.sleep(elapsed)
+                self._slice = time.monotonic(), time.process_time()
 
 
 class Guard:

@@ -11,10 +11,11 @@ from dataclasses import replace
 from io import BytesIO
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import httpx
 import pytest
+from starlette.types import Receive, Scope, Send
 
 from common.adapters.files import FileBlobStore
 from common.adapters.threads import THREADS
@@ -31,7 +32,7 @@ from common.usecases.get_image import get_image
 from gateway.dependencies import ADMITTED_AT_ONCE, CHUNKS_AT_ONCE, READS_AT_ONCE
 from gateway.events import MAX_STREAMS
 from gateway.inspection import inspect
-from gateway.middleware import STRANGERS_AT_ONCE
+from gateway.middleware import STRANGERS_AT_ONCE, Strangers
 from gateway.multipart import BATCH_BYTES, _FormReader
 from gateway.places import MAX_DOWNLOADS, MAX_LISTS, AlternateTurns
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running, slug
@@ -357,6 +358,41 @@ async def test_a_crowd_gets_few_answers_in_a_turn_of_the_event_loop(
 
     # then
     assert 0 < meanwhile <= 20 * at_once
+
+
+@pytest.mark.parametrize(("is_busy", "is_caller_waiting"), [(True, True), (True, False), (False, True)])
+async def test_a_busy_gateway_stops_answering_a_crowd_for_moments_while_a_caller_waits(
+    monkeypatch: pytest.MonkeyPatch, *, is_busy: bool, is_caller_waiting: bool
+) -> None:
+    # given answers that take 3 ms each
+    clock, done = Mock(return_value=0.0), asyncio.Event()
+    monkeypatch.setattr("gateway.middleware.time", Mock(monotonic=clock, process_time=clock if is_busy else lambda: 0.0))
+    monkeypatch.setattr(asyncio, "sleep", sleep := AsyncMock(wraps=asyncio.sleep))
+
+    async def answer(scope: Scope, _: Receive, send: Send) -> None:
+        if scope["headers"]:
+            await done.wait()
+        clock.return_value += 0.003
+        await send({"type": "http.response.start"})
+
+    strangers = Strangers(answer)
+
+    async def ask(*headers: tuple[bytes, bytes]) -> None:
+        await strangers({"type": "http", "headers": headers, "state": {}}, AsyncMock(), AsyncMock())
+
+    # when
+    caller = asyncio.create_task(ask((b"authorization", b"Bearer token")))
+    await asyncio.sleep(0)
+    if not is_caller_waiting:
+        done.set()
+        await caller
+    for _ in range(20):
+        await ask()
+    done.set()
+    await caller
+
+    # then
+    assert any(call.args[0] > 0 for call in sleep.call_args_list) == (is_busy and is_caller_waiting)
 
 
 async def test_clients_who_leave_before_their_answer_keep_nobody_waiting(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
