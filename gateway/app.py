@@ -15,7 +15,7 @@ from common.probes import METRICS, PROBES, metrics
 from common.settings import Settings
 from common.usecases.check_dependencies import Dependencies
 from gateway.dependencies import Gateway
-from gateway.documentation import OPENAPI, add_docs, security_schemes
+from gateway.documentation import add_docs, security_schemes
 from gateway.middleware import middleware
 from gateway.page import add_page
 from gateway.parameters import only_known_parameters
@@ -47,7 +47,7 @@ def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None
         title="Image processor",
         version=version("image-processor"),
         description=DESCRIPTION,
-        openapi_url=OPENAPI,
+        openapi_url=None,
         docs_url=None,
         redoc_url=None,
         responses=DOCUMENTED,

@@ -3,6 +3,9 @@
 The page works without the internet, because its script and style sheet come from the package fastapi-offline.
 """
 
+import json
+from functools import cache
+
 from fastapi import FastAPI, Response
 from fastapi.openapi.docs import get_swagger_ui_html, get_swagger_ui_oauth2_redirect_html
 from fastapi.openapi.models import OAuthFlowAuthorizationCode, OAuthFlowPassword, OAuthFlows
@@ -32,6 +35,14 @@ def security_schemes(settings: Settings) -> list[OAuth2 | HTTPBearer]:
 
 
 def add_docs(app: FastAPI, settings: Settings) -> None:
+    @cache
+    def encoded() -> bytes:
+        """FastAPI's own route would take milliseconds for this in each request."""
+        return json.dumps(app.openapi()).encode()
+
+    async def description() -> Response:
+        return Response(encoded(), media_type="application/json")
+
     async def docs() -> Response:
         return get_swagger_ui_html(
             openapi_url=OPENAPI,
@@ -46,6 +57,7 @@ def add_docs(app: FastAPI, settings: Settings) -> None:
     async def redirect() -> Response:
         return get_swagger_ui_oauth2_redirect_html()
 
+    add_read(app.router, OPENAPI, description, include_in_schema=False)
     add_read(app.router, DOCS, docs, include_in_schema=False)
     add_read(app.router, REDIRECT, redirect, include_in_schema=False)
     app.mount(ASSETS, StaticFiles(packages=[("fastapi_offline", "static")]))

@@ -42,9 +42,10 @@ _PARSED = frozenset(name.lower().encode() for name in PARSED)
 STRANGERS_AT_ONCE = 4
 # How many may wait for that. If there are more, those that have waited for longest are answered at once, within about a second.
 MOST_STRANGERS = 1000
-# After so much time of answering them, callers get as much. Answers that are much further apart than that aren't a crowd's.
+# Clients with neither token nor link are answered for so long, and then others have as much time.
 SLICE_SECONDS = 0.01
-LONGEST_SLICE_SECONDS = 0.1
+# Answers that are further apart than this aren't those of a crowd.
+CROWD_SECONDS = 0.1
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
 _LONG_SEGMENT = re.compile(r"[^/]{43,}")
@@ -154,49 +155,40 @@ class Strangers:
     A caller's request takes many turns of the event loop, because it waits for the services. Otherwise hundreds of clients that
     only ask for /health could have an answer each in every turn.
 
-    Even a few in every turn keep the process busy, and its threads then wait for the interpreter. So while a caller waits for an
-    answer, clients without a token get only half of the time."""
+    Even a few in every turn keep the process busy, and its threads then wait for the interpreter. So clients that have no link
+    either get only about half of the time."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
         self._turns = GroupTurns(STRANGERS_AT_ONCE, MOST_STRANGERS)
-        # The requests with a token whose answers haven't begun.
-        self._unanswered: set[int] = set()
         self._slice = time.monotonic(), time.process_time()
         self._pausing = asyncio.Lock()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http":
-            await self._app(scope, receive, send)
-            return
-
         async def send_in_turn(message: Message) -> None:
-            self._unanswered.discard(id(scope))
             if message["type"] == "http.response.start" and "caller" not in scope["state"]:
+                visitors, key = scope["state"].get("visitors"), object()
                 try:
-                    async with self._turns.turn_in(scope["state"].get("visitors"), object()):
-                        await asyncio.sleep(0)
-                        await self._give_way()
+                    async with self._turns.of(visitors).turn(key):
+                        if visitors is None:
+                            await self._give_way()
+                        async with self._turns.turn(key):
+                            await asyncio.sleep(0)
                 except Unavailable:
                     # Otherwise the client could ask again at once, and push the next one out of the queue.
                     MutableHeaders(scope=message)["Connection"] = "close"
             await send(message)
 
-        if any(name == b"authorization" for name, _ in scope["headers"]):
-            self._unanswered.add(id(scope))
-        try:
-            await self._app(scope, receive, send_in_turn)
-        finally:
-            self._unanswered.discard(id(scope))
+        await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)
 
     async def _give_way(self) -> None:
-        """At the end of a slice in which this process was mostly busy, pauses for as long."""
+        """Pauses at the end of a slice in which this process was mostly busy."""
         async with self._pausing:
             began, cpu_seconds = self._slice
             elapsed = time.monotonic() - began
             if elapsed >= SLICE_SECONDS:
-                if self._unanswered and elapsed < min(LONGEST_SLICE_SECONDS, 2 * (time.process_time() - cpu_seconds)):
-                    await asyncio.sleep(elapsed)
+                if elapsed < min(CROWD_SECONDS, 2 * (time.process_time() - cpu_seconds)):
+                    await asyncio.sleep(SLICE_SECONDS)
                 self._slice = time.monotonic(), time.process_time()
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncIterator
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -56,3 +57,11 @@ async def test_the_headers_that_a_read_goes_by_are_named(world: World, path: str
 
     assert {name for name, parameter in asked.items() if parameter["in"] == "header"} == headers
     assert asked["id"]["schema"] == {"type": "string", "format": "uuid", "title": "Id"}
+
+
+async def test_the_description_is_encoded_once(world: World) -> None:
+    with patch.object(world.app, "openapi", wraps=world.app.openapi) as describing:
+        first, second = [await world.http.get("/openapi.json") for _ in range(2)]
+
+    assert first.json() == second.json() == world.app.openapi()
+    assert describing.call_count <= 1

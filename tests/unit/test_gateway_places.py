@@ -360,39 +360,26 @@ async def test_a_crowd_gets_few_answers_in_a_turn_of_the_event_loop(
     assert 0 < meanwhile <= 20 * at_once
 
 
-@pytest.mark.parametrize(("is_busy", "is_caller_waiting"), [(True, True), (True, False), (False, True)])
-async def test_a_busy_gateway_stops_answering_a_crowd_for_moments_while_a_caller_waits(
-    monkeypatch: pytest.MonkeyPatch, *, is_busy: bool, is_caller_waiting: bool
+@pytest.mark.parametrize(("is_busy", "who"), [(True, ""), (False, ""), (True, "caller"), (True, "visitors")])
+async def test_a_busy_gateway_pauses_only_for_a_crowd_without_token_or_link(
+    monkeypatch: pytest.MonkeyPatch, who: str, *, is_busy: bool
 ) -> None:
     # given answers that take 3 ms each
-    clock, done = Mock(return_value=0.0), asyncio.Event()
+    clock = Mock(return_value=0.0)
     monkeypatch.setattr("gateway.middleware.time", Mock(monotonic=clock, process_time=clock if is_busy else lambda: 0.0))
-    monkeypatch.setattr(asyncio, "sleep", sleep := AsyncMock(wraps=asyncio.sleep))
+    monkeypatch.setattr(asyncio, "sleep", sleep := AsyncMock())
 
-    async def answer(scope: Scope, _: Receive, send: Send) -> None:
-        if scope["headers"]:
-            await done.wait()
+    async def answer(_scope: Scope, _receive: Receive, send: Send) -> None:
         clock.return_value += 0.003
         await send({"type": "http.response.start"})
 
-    strangers = Strangers(answer)
-
-    async def ask(*headers: tuple[bytes, bytes]) -> None:
-        await strangers({"type": "http", "headers": headers, "state": {}}, AsyncMock(), AsyncMock())
-
     # when
-    caller = asyncio.create_task(ask((b"authorization", b"Bearer token")))
-    await asyncio.sleep(0)
-    if not is_caller_waiting:
-        done.set()
-        await caller
+    strangers = Strangers(answer)
     for _ in range(20):
-        await ask()
-    done.set()
-    await caller
+        await strangers({"type": "http", "state": {who: Principal(subject="alice")}}, AsyncMock(), AsyncMock())
 
     # then
-    assert any(call.args[0] > 0 for call in sleep.call_args_list) == (is_busy and is_caller_waiting)
+    assert any(call.args[0] > 0 for call in sleep.call_args_list) == (is_busy and not who)
 
 
 async def test_clients_who_leave_before_their_answer_keep_nobody_waiting(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
