@@ -177,6 +177,8 @@ class Strangers:
                 except Unavailable:
                     # Otherwise the client could ask again at once, and push the next one out of the queue.
                     MutableHeaders(scope=message)["Connection"] = "close"
+            elif message.get("more_body") and scope["state"].keys().isdisjoint(("caller", "visitors")):
+                await self._give_way()
             await send(message)
 
         await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)

@@ -5,6 +5,7 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
+from fastapi import FastAPI
 
 from tests.support.gateway import CONTENTS, ORIGINAL, RESOURCES, World, running
 
@@ -60,7 +61,7 @@ async def test_the_headers_that_a_read_goes_by_are_named(world: World, path: str
 
 
 async def test_the_description_is_encoded_once(world: World) -> None:
-    with patch.object(world.app, "openapi", wraps=world.app.openapi) as describing:
+    with patch.object(FastAPI, "openapi", autospec=True, side_effect=FastAPI.openapi) as describing:
         first, second = [await world.http.get("/openapi.json") for _ in range(2)]
 
     assert first.json() == second.json() == world.app.openapi()

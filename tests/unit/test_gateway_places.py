@@ -15,7 +15,7 @@ from unittest.mock import AsyncMock, Mock
 
 import httpx
 import pytest
-from starlette.types import Receive, Scope, Send
+from starlette.types import Message, Receive, Scope, Send
 
 from common.adapters.files import FileBlobStore
 from common.adapters.threads import THREADS
@@ -360,9 +360,10 @@ async def test_a_crowd_gets_few_answers_in_a_turn_of_the_event_loop(
     assert 0 < meanwhile <= 20 * at_once
 
 
+@pytest.mark.parametrize("message", [{"type": "http.response.start"}, {"type": "http.response.body", "more_body": True}])
 @pytest.mark.parametrize(("is_busy", "who"), [(True, ""), (False, ""), (True, "caller"), (True, "visitors")])
 async def test_a_busy_gateway_pauses_only_for_a_crowd_without_token_or_link(
-    monkeypatch: pytest.MonkeyPatch, who: str, *, is_busy: bool
+    monkeypatch: pytest.MonkeyPatch, message: Message, who: str, *, is_busy: bool
 ) -> None:
     # given answers that take 3 ms each
     clock = Mock(return_value=0.0)
@@ -371,7 +372,7 @@ async def test_a_busy_gateway_pauses_only_for_a_crowd_without_token_or_link(
 
     async def answer(_scope: Scope, _receive: Receive, send: Send) -> None:
         clock.return_value += 0.003
-        await send({"type": "http.response.start"})
+        await send(message)
 
     # when
     strangers = Strangers(answer)
