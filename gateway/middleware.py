@@ -156,7 +156,7 @@ class Strangers:
     only ask for /health could have an answer each in every turn.
 
     Even a few in every turn keep the process busy, and its threads then wait for the interpreter. So clients that have no link
-    either get only about half of the time."""
+    either get only about half of the time, together with callers who go on beyond their rate limit."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
@@ -166,8 +166,9 @@ class Strangers:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def send_in_turn(message: Message) -> None:
-            if message["type"] == "http.response.start" and "caller" not in scope["state"]:
-                visitors, key = scope["state"].get("visitors"), object()
+            caller, visitors = scope["state"].get("caller"), scope["state"].get("visitors")
+            if message["type"] == "http.response.start" and not caller:
+                key = object()
                 try:
                     async with self._turns.of(visitors).turn(key):
                         if visitors is None:
@@ -177,7 +178,7 @@ class Strangers:
                 except Unavailable:
                     # Otherwise the client could ask again at once, and push the next one out of the queue.
                     MutableHeaders(scope=message)["Connection"] = "close"
-            elif message.get("more_body") and scope["state"].keys().isdisjoint(("caller", "visitors")):
+            elif message.get("status") == HTTPStatus.TOO_MANY_REQUESTS or (message.get("more_body") and not (caller or visitors)):
                 await self._give_way()
             await send(message)
 

@@ -360,10 +360,19 @@ async def test_a_crowd_gets_few_answers_in_a_turn_of_the_event_loop(
     assert 0 < meanwhile <= 20 * at_once
 
 
-@pytest.mark.parametrize("message", [{"type": "http.response.start"}, {"type": "http.response.body", "more_body": True}])
-@pytest.mark.parametrize(("is_busy", "who"), [(True, ""), (False, ""), (True, "caller"), (True, "visitors")])
-async def test_a_busy_gateway_pauses_only_for_a_crowd_without_token_or_link(
-    monkeypatch: pytest.MonkeyPatch, message: Message, who: str, *, is_busy: bool
+HEAD, BODY = {"type": "http.response.start", "status": 200}, {"type": "http.response.body", "more_body": True}
+
+
+@pytest.mark.parametrize("is_busy", [True, False])
+@pytest.mark.parametrize(
+    ("who", "message", "gives_way"),
+    [
+        *[(who, message, who == "nobody") for who in ("nobody", "caller", "visitors") for message in (HEAD, BODY)],
+        ("caller", HEAD | {"status": 429}, True),
+    ],
+)
+async def test_a_busy_gateway_pauses_for_strangers_and_for_callers_over_their_rate(
+    monkeypatch: pytest.MonkeyPatch, message: Message, who: str, *, gives_way: bool, is_busy: bool
 ) -> None:
     # given answers that take 3 ms each
     clock = Mock(return_value=0.0)
@@ -380,7 +389,7 @@ async def test_a_busy_gateway_pauses_only_for_a_crowd_without_token_or_link(
         await strangers({"type": "http", "state": {who: Principal(subject="alice")}}, AsyncMock(), AsyncMock())
 
     # then
-    assert any(call.args[0] > 0 for call in sleep.call_args_list) == (is_busy and not who)
+    assert any(call.args[0] > 0 for call in sleep.call_args_list) == (is_busy and gives_way)
 
 
 async def test_clients_who_leave_before_their_answer_keep_nobody_waiting(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
