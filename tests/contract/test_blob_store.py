@@ -295,11 +295,15 @@ async def test_keys_are_all_of_more_than_a_store_tells_at_a_time(
     beginning = new_key().removesuffix("1")
     source = file(b"content")
     wanted = [f"{beginning}{number:04}/{number % 3}" for number in range(1_200)]
-    await asyncio.gather(*(blobs.put(Bucket.PROCESSED, key, source, "image/png") for key in wanted))
+    # A store refuses calls that have waited for too long, so they come a few at a time.
+    batches = [wanted[start : start + 50] for start in range(0, len(wanted), 50)]
+    for batch in batches:
+        await asyncio.gather(*(blobs.put(Bucket.PROCESSED, key, source, "image/png") for key in batch))
     try:
         assert await keys_of(blobs, Bucket.PROCESSED, beginning) == wanted
     finally:
-        await asyncio.gather(*(blobs.delete(Bucket.PROCESSED, key) for key in wanted))
+        for batch in batches:
+            await asyncio.gather(*(blobs.delete(Bucket.PROCESSED, key) for key in batch))
 
 
 async def test_keys_that_come_and_go_meanwhile_hide_no_other(
