@@ -5,14 +5,16 @@ The page works without the internet, because its script and style sheet come fro
 
 import json
 from functools import cache
+from importlib.resources import files
+from pathlib import Path
 
 from fastapi import FastAPI, Response
 from fastapi.openapi.docs import get_swagger_ui_html, get_swagger_ui_oauth2_redirect_html
 from fastapi.openapi.models import OAuthFlowAuthorizationCode, OAuthFlowPassword, OAuthFlows
 from fastapi.security import HTTPBearer, OAuth2
-from starlette.staticfiles import StaticFiles
 
 from common.settings import Settings
+from gateway.page import KnownFiles
 from gateway.reading import add_read
 
 DOCS = "/docs"
@@ -60,4 +62,4 @@ def add_docs(app: FastAPI, settings: Settings) -> None:
     add_read(app.router, OPENAPI, description, include_in_schema=False)
     add_read(app.router, DOCS, docs, include_in_schema=False)
     add_read(app.router, REDIRECT, redirect, include_in_schema=False)
-    app.mount(ASSETS, StaticFiles(packages=[("fastapi_offline", "static")]))
+    app.mount(ASSETS, KnownFiles(Path(str(files("fastapi_offline")), "static")))

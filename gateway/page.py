@@ -2,13 +2,16 @@
 
 import html
 import json
+from http import HTTPStatus
 from pathlib import Path
 from string import Template
 from typing import Any
 from urllib.parse import urlsplit
 
 from fastapi import FastAPI, Response
+from starlette.exceptions import HTTPException
 from starlette.staticfiles import StaticFiles
+from starlette.types import Scope
 
 from common.settings import Settings
 from gateway.reading import add_read
@@ -27,7 +30,7 @@ def add_page(app: FastAPI, settings: Settings) -> None:
         return Response(text, headers=headers, media_type="text/html")
 
     add_read(app.router, "/", page, include_in_schema=False)
-    app.mount(STATIC, _PageFiles(directory=FILES))
+    app.mount(STATIC, KnownFiles(FILES, NOT_REUSED))
 
 
 def _known_before_login(settings: Settings) -> dict[str, Any]:
@@ -56,8 +59,23 @@ def _security_policy(settings: Settings) -> str:
     return "; ".join(f"{name} {sources}" for name, sources in rules.items())
 
 
-class _PageFiles(StaticFiles):
-    def file_response(self, *arguments: Any, **options: Any) -> Response:
-        response = super().file_response(*arguments, **options)
-        response.headers.update(NOT_REUSED)
+class KnownFiles(StaticFiles):
+    """Serves the files that a folder had at the start. Starlette would look for any path on the disk, in a thread, and a path with
+    thousands of parts takes 70 ms."""
+
+    def __init__(self, folder: Path, headers: dict[str, str] | None = None) -> None:
+        super().__init__(directory=folder)
+        self._files = {f"/{file.name}": file for file in folder.iterdir() if file.is_file()}
+        self._headers = headers or {}
+
+    def get_path(self, scope: Scope) -> str:
+        return str(scope["path"].removeprefix(scope["root_path"]))
+
+    async def get_response(self, path: str, scope: Scope) -> Response:
+        if scope["method"] not in ("GET", "HEAD"):
+            raise HTTPException(HTTPStatus.METHOD_NOT_ALLOWED, headers={"Allow": "GET, HEAD"})
+        if (file := self._files.get(path)) is None:
+            raise HTTPException(HTTPStatus.NOT_FOUND)
+        response = self.file_response(file, file.stat(), scope)
+        response.headers.update(self._headers)
         return response

@@ -2,9 +2,11 @@
 
 import html
 import json
+import os
 import re
 from collections.abc import AsyncIterator
 from typing import Any
+from unittest.mock import patch
 
 import httpx
 import pytest
@@ -88,3 +90,12 @@ def test_the_page_is_small() -> None:
     sizes = {file.name: file.stat().st_size for file in FILES.iterdir()}
 
     assert sum(sizes.values()) < MOST_BYTES, sizes
+
+
+@pytest.mark.parametrize("folder", ["/static", "/docs/assets"])
+async def test_an_unknown_file_is_not_looked_for_on_the_disk(folder: str) -> None:
+    async with running() as world:
+        with patch("os.lstat", wraps=os.lstat) as looking:
+            answer = await world.http.get(folder + "/a" * 4000)
+
+    assert (answer.status_code, looking.call_count) == (404, 0)
