@@ -26,6 +26,7 @@ from common.usecases.read_events import ToldEvent, read_events
 from gateway.events import MAX_STREAMS, EventFeed
 from gateway.links import LinkedPictures
 from gateway.places import MAX_DOWNLOADS, MAX_LISTS, Places, Turns
+from gateway.slow_steps import Pauses
 
 # If a caller sends thousands of requests at once, those of others are answered in between.
 ADMITTED_AT_ONCE = 4
@@ -61,6 +62,7 @@ class Gateway:
         self.lists = Places(MAX_LISTS, "lists")
         self.waits = Places(settings.max_concurrent_waits, "waits")
         self.admissions = Turns(ADMITTED_AT_ONCE)
+        self.pauses = Pauses()
         self.bodies = Turns()
         self.inspections = Turns()
         self.queries = Turns()
@@ -143,8 +145,9 @@ async def caller_of(request: Request, gateway: Annotated[Gateway, Depends(gatewa
         principal = await gateway.ports.tokens.verify(token)
     except Unauthorized as error:
         if error.subject:
-            # Many clients send their whole body before they read the answer. That body must not wait for those of strangers.
-            request.state.former_caller = Principal(subject=f"expired tokens of {error.subject}")
+            # Many clients send their whole body before they read the answer. Like the visitors of one owner, those with
+            # expired tokens of one account are a group, which doesn't wait for strangers.
+            request.state.visitors = Principal(subject=f"expired tokens of {error.subject}")
         raise
     # protocol.py counts connections by this.
     request.state.caller = principal
@@ -155,6 +158,7 @@ async def caller_of(request: Request, gateway: Annotated[Gateway, Depends(gatewa
 async def _admit(gateway: Gateway, principal: Principal) -> None:
     """Raises RateLimited. Admits everybody while the rates can't be looked up."""
     async with gateway.admissions.of(principal):
+        await gateway.pauses.wait(principal)
         if gateway.ports.limiter is None:
             # Some requests wait for nothing else, and would all be answered before others.
             await asyncio.sleep(0)

@@ -29,13 +29,14 @@ from common.tracing import NO_SPAN, Span, mark_failed, span
 from gateway.loopback import LOOPBACK_ORIGIN, wrong_host
 from gateway.places import GroupTurns
 from gateway.problems import METHODS, internal_problem, problem_of
+from gateway.slow_steps import SlowSteps
 
 MAX_HEADERS = 100
 MAX_HEADER_BYTES = 32 * 1024
 # Of path and query.
 MAX_ADDRESS_BYTES = 8 * 1024
 # These headers are parsed, and a kilobyte can take some milliseconds in which nobody else is served. The limit is for all of them.
-PARSED = ("Accept", "Content-Type", "If-None-Match", "If-Range", "Prefer", "Range")
+PARSED = ("Accept", "Content-Type", "If-Modified-Since", "If-None-Match", "If-Range", "Prefer", "Range")
 MAX_PARSED_BYTES = 2 * 1024
 _PARSED = frozenset(name.lower().encode() for name in PARSED)
 # Of clients without a token, how many may be answered in the same turn of the event loop.
@@ -55,7 +56,13 @@ def middleware(settings: Settings) -> list[Middleware]:
     """The outermost comes first. CORS is outside everything that answers with an error, so that pages can read the errors too."""
     is_embedded = settings.mode == "embedded"
     cors = [Middleware(Cors, **_cors(settings.cors_origins, is_embedded))] if settings.cors_origins else []
-    return [Middleware(RequestRecord), Middleware(Strangers), *cors, Middleware(Guard, loopback_only=is_embedded)]
+    return [
+        Middleware(RequestRecord),
+        Middleware(SlowSteps),
+        Middleware(Strangers),
+        *cors,
+        Middleware(Guard, loopback_only=is_embedded),
+    ]
 
 
 def _cors(origins: list[str], is_embedded: bool) -> dict[str, Any]:
@@ -133,7 +140,7 @@ def _record(scope: Scope, traced: Span, status: int | None, seconds: float) -> N
     HTTP_REQUESTS.labels(method, route, str(status or "none")).inc()
     HTTP_SECONDS.labels(method, route).observe(seconds - scope["state"].get("waited_seconds", 0.0))
     level = log.debug if route in PROBES and status == 200 else log.info
-    path = quote(_LONG_SEGMENT.sub("...", scope["path"])[:500])
+    path = quote(_LONG_SEGMENT.sub("...", scope["path"][:2000])[:500])
     if traced.is_recording():
         _describe(traced, method, route, path, status)
     level("request", method=method, route=route, path=path, status=status, milliseconds=round(seconds * 1000, 1))
@@ -163,6 +170,8 @@ class Strangers:
         self._turns = GroupTurns(STRANGERS_AT_ONCE, MOST_STRANGERS)
         self._slice = time.monotonic(), time.process_time()
         self._pausing = asyncio.Lock()
+        # So that an answer waits for only one of many downloads.
+        self._going_on = asyncio.Lock()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def send_in_turn(message: Message) -> None:
@@ -179,7 +188,8 @@ class Strangers:
                     # Otherwise the client could ask again at once, and push the next one out of the queue.
                     MutableHeaders(scope=message)["Connection"] = "close"
             elif message.get("status") == HTTPStatus.TOO_MANY_REQUESTS or (message.get("more_body") and not (caller or visitors)):
-                await self._give_way()
+                async with self._going_on:
+                    await self._give_way()
             await send(message)
 
         await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)

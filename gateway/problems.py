@@ -60,6 +60,8 @@ MEDIA_TYPE = "application/problem+json"
 ANY_ORIGIN = {"Access-Control-Allow-Origin": "*"}
 UNAVAILABLE_SECONDS = "5"
 METHODS = ("DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE")
+# A path that is refused for its length would take milliseconds to quote.
+QUOTED_CHARACTERS = 10_000
 # Characters that an error_description must not contain (RFC 6750, section 3).
 _NOT_QUOTED = re.compile(r"[^\x20-\x21\x23-\x5b\x5d-\x7e]")
 
@@ -162,7 +164,7 @@ def problem(
         title=kind.title,
         status=kind.status,
         detail=detail,
-        instance=quote(scope["path"], safe="/:@!$&'()*+,;=~"),
+        instance=quote(scope["path"][:QUOTED_CHARACTERS], safe="/:@!$&'()*+,;=~"),
         request_id=scope["state"]["request_id"],
         errors=list(errors) if errors else None,
     )
@@ -260,8 +262,5 @@ def _field(location: Sequence[Any]) -> str:
 
 def _allowed_methods(app: FastAPI, scope: Scope) -> list[str]:
     """Returns the methods of all routes at this address. The framework would only name those of the first one."""
-    return [
-        method
-        for method in METHODS
-        if any(route.matches({**scope, "method": method})[0] is Match.FULL for route in app.router.routes)
-    ]
+    routes = [route for route in app.router.routes if route.matches({**scope})[0] is not Match.NONE]
+    return [method for method in METHODS if any(route.matches({**scope, "method": method})[0] is Match.FULL for route in routes)]

@@ -175,7 +175,7 @@ class LimitedProtocol(HttpToolsProtocol):
     def caller(self) -> str | None:
         """The subject of the token whose request waits for its answer, or still sends its body."""
         state = self.cycle.scope["state"] if self.cycle and (self.cycle.more_body or not self.is_idle) else {}
-        caller = state.get("caller") or state.get("former_caller")
+        caller = state.get("caller") or state.get("visitors")
         return caller.subject if caller else None
 
     @property
@@ -255,6 +255,10 @@ class LimitedProtocol(HttpToolsProtocol):
         if pauses and not self.transport.is_closing():
             self.flow.pause_for(pauses * PAUSE_SECONDS, self)
         self._grown(max(0, self.memory_bytes - before))
+
+    def _should_upgrade(self) -> bool:
+        """There are no WebSockets here. uvicorn would take milliseconds to find that out from a long header."""
+        return False
 
     def send_400_response(self, msg: str) -> None:
         self._refuse(BAD_REQUEST, "This is not a valid HTTP/1.1 request (RFC 9112).")

@@ -1,5 +1,6 @@
 """The gateway over fakes, asked as a client would ask it."""
 
+import math
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from copy import copy
@@ -19,6 +20,7 @@ from common.settings import Settings
 from common.usecases.check_dependencies import Dependencies
 from gateway.app import create_app
 from gateway.dependencies import Gateway
+from gateway.slow_steps import Pauses
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeImageStore, FakeTokenVerifier
 from tests.support.pictures import photo_jpeg
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS
@@ -52,6 +54,8 @@ def _app(settings: Settings, ports: Ports) -> FastAPI:
         _apps.append((settings, made))
     app = copy(made)
     app.state = State({"gateway": Gateway(settings, ports), "dependencies": Dependencies(ports, judges_tokens=True)})
+    # Otherwise it would depend on this machine's speed what a turn of the event loop does.
+    app.state.gateway.pauses = Pauses(math.inf)
     return app
 
 

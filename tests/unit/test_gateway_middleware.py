@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncIterator
 from typing import Any
+from unittest.mock import patch
 from uuid import UUID
 
 import pytest
@@ -12,6 +13,7 @@ from structlog.testing import capture_logs
 from common.errors import PictureRefused, Unavailable
 from common.images import FailureCode
 from common.ports import Blob
+from gateway.problems import QUOTED_CHARACTERS
 from tests.support.gateway import ALICE, World, running, slug
 
 
@@ -83,9 +85,10 @@ async def test_a_method_that_an_address_does_not_take(world: World, method: str,
         {"X-Long": "x" * 33_000},
         {"Authorization": f"Bearer {'x' * 33_000}"},
         {"Accept": "a/b," * 513},
+        {"If-Modified-Since": "a " * 1100},
         {"Prefer": "a," * 600, "If-None-Match": '"a",' * 300},
     ],
-    ids=["too many", "too long", "too long a token", "too many types", "too much to read"],
+    ids=["too many", "too long", "too long a token", "too many types", "too long a date", "too much to read"],
 )
 async def test_too_many_header_bytes(world: World, headers: dict[str, str]) -> None:
     answer = await world.http.post("/upload", headers=headers)
@@ -102,6 +105,21 @@ async def test_what_a_browser_or_a_proxy_adds_may_be_long(world: World) -> None:
 @pytest.mark.parametrize("address", ["/api/v1/images?" + "a=b&" * 2050, "/" + "a" * 8200])
 async def test_too_long_an_address(world: World, address: str) -> None:
     assert slug(await world.http.get(address, headers=ALICE)) == (431, "headers-too-large")
+
+
+async def test_only_the_beginning_of_a_huge_path_is_repeated(world: World) -> None:
+    answer = await world.http.get("/a" * 30_000)
+
+    assert (answer.status_code, len(answer.json()["instance"])) == (431, QUOTED_CHARACTERS)
+
+
+async def test_a_wrong_method_does_not_try_all_routes_again_for_each_method(world: World) -> None:
+    route = world.app.router.routes[-1]
+
+    with patch.object(route, "matches", wraps=route.matches) as matching:
+        assert (await world.http.request("TRACE", "/api/v1/images/seven")).status_code == 405
+
+    assert matching.call_count == 2
 
 
 async def test_a_bug_is_answered_and_logged_with_the_request_id(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,7 +19,7 @@ from starlette.types import Message, Receive, Scope, Send
 
 from common.adapters.files import FileBlobStore
 from common.adapters.threads import THREADS
-from common.errors import Unavailable
+from common.errors import Unauthorized, Unavailable
 from common.formats import Limits
 from common.formats.header import Header
 from common.ids import uuid7
@@ -332,9 +332,10 @@ async def test_a_burst_of_one_caller_takes_few_connections_to_the_database(
     ("path", "crowd", "at_once"), [("/health", {}, STRANGERS_AT_ONCE), ("/api/v1/processing", BOB, ADMITTED_AT_ONCE)]
 )
 async def test_a_crowd_gets_few_answers_in_a_turn_of_the_event_loop(
-    world: World, path: str, crowd: dict[str, str], at_once: int
+    world: World, path: str, crowd: dict[str, str], at_once: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # given
+    # given no pauses, which go by the clock
+    monkeypatch.setattr("gateway.middleware.CROWD_SECONDS", 0)
     answers, is_over = 0, False
 
     async def ask_again() -> None:
@@ -390,6 +391,31 @@ async def test_a_busy_gateway_pauses_for_strangers_and_for_callers_over_their_ra
 
     # then
     assert any(call.args[0] > 0 for call in sleep.call_args_list) == (is_busy and gives_way)
+
+
+async def test_an_answer_without_a_token_does_not_wait_for_all_downloads_of_strangers() -> None:
+    sent: list[Message] = []
+
+    async def note(message: Message) -> None:
+        sent.append(message)
+
+    async def answer(scope: Scope, _receive: Receive, send: Send) -> None:
+        await send(scope["message"])
+
+    strangers = Strangers(answer)
+    async with asyncio.TaskGroup() as tasks, strangers._pausing:
+        for message in [*[BODY] * 100, HEAD]:
+            tasks.create_task(strangers({"type": "http", "state": {}, "message": message}, AsyncMock(), note))
+        await asyncio.sleep(0)
+
+    assert sent.index(HEAD) < 10
+
+
+async def test_an_expired_token_is_answered_while_strangers_wait(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Strangers, "_give_way", lambda _: asyncio.Event().wait())
+    monkeypatch.setattr(world.tokens, "verify", AsyncMock(side_effect=Unauthorized("Expired.", subject="alice")))
+
+    assert (await asyncio.wait_for(world.upload(), 5)).status_code == 401
 
 
 async def test_clients_who_leave_before_their_answer_keep_nobody_waiting(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
