@@ -55,6 +55,10 @@ OTHER_BYTES_PER_PAUSE = 32 * 1024
 TOKEN_SECONDS = (0.01, 0.05, 0.2, 1.0)
 
 
+def _has_body(headers: list[tuple[bytes, bytes]]) -> bool:
+    return any(name == b"transfer-encoding" or (name == b"content-length" and value != b"0") for name, value in headers)
+
+
 class _Flow(FlowControl):
     """uvicorn's flow control, with pauses that uvicorn can't end."""
 
@@ -285,6 +289,9 @@ class LimitedProtocol(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         if self.url.count(b"%") > MAX_ESCAPES or self.url.count(b"&") >= MAX_PARAMETERS:
             self._stop(f"An address may have {MAX_PARAMETERS} parameters and {MAX_ESCAPES} percent signs.", HEADERS_TOO_LARGE)
+        # The parser would skip this body, and take it for the next request. Behind a proxy, clients would get each other's answers.
+        if self.parser.should_upgrade() and _has_body(self.headers):
+            self._stop("A request with a body can't ask for another protocol. Leave out the header Upgrade, and use HTTP/1.1.")
         self._head_timer.cancel()
         self._unparsed_bytes = 0
         # The address is kept as it came, and decoded.

@@ -330,6 +330,35 @@ async def test_nonsense_after_an_upload_is_not_answered_in_its_place(server: Ser
         assert await _is_cut_off(http)
 
 
+UPGRADE = ["Connection: Upgrade", "Upgrade: h2c"]
+HIDDEN = b"GET /health HTTP/1.1\r\nHost: gateway\r\n\r\n"
+
+
+@pytest.mark.parametrize("length", [f"Content-Length: {len(HIDDEN)}", "Transfer-Encoding: chunked"])
+@pytest.mark.parametrize(("method", "target", "headers"), [("POST", "/health", UPGRADE), ("CONNECT", "/health", [])])
+async def test_a_body_is_never_taken_for_a_request(
+    server: Server, method: str, target: str, headers: list[str], length: str
+) -> None:
+    """A proxy would give its answer to the next client on this connection, and that one's answer to somebody else."""
+    async with client(server) as http:
+        http.head(method, target, *headers, length)
+        status, answer_headers, _ = await http.answer()
+
+        http.writer.write(HIDDEN)
+
+        assert await _is_cut_off(http)
+    assert (status, answer_headers["connection"]) == (400, "close")
+
+
+@pytest.mark.parametrize("length", [[], ["Content-Length: 0"]])
+async def test_an_upgrade_without_a_body_is_ignored(server: Server, length: list[str]) -> None:
+    async with client(server) as http:
+        for _ in range(2):
+            http.head("GET", "/health", *UPGRADE, *length)
+
+            assert (await http.answer())[0] == 200
+
+
 async def test_requests_may_be_sent_ahead_but_not_without_end(server: Server) -> None:
     request = b"GET /health HTTP/1.1\r\nHost: gateway\r\n\r\n"
     async with client(server) as http:
