@@ -262,5 +262,7 @@ def _field(location: Sequence[Any]) -> str:
 
 def _allowed_methods(app: FastAPI, scope: Scope) -> list[str]:
     """Returns the methods of all routes at this address. The framework would only name those of the first one."""
+    # Only a parameter can be that long, and each route would read all of it.
+    scope = {**scope, "path": re.sub(r"[^/]{100,}", "long", scope["path"])}
     routes = [route for route in app.router.routes if route.matches({**scope})[0] is not Match.NONE]
     return [method for method in METHODS if any(route.matches({**scope, "method": method})[0] is Match.FULL for route in routes)]

@@ -117,9 +117,9 @@ async def test_a_wrong_method_does_not_try_all_routes_again_for_each_method(worl
     route = world.app.router.routes[-1]
 
     with patch.object(route, "matches", wraps=route.matches) as matching:
-        assert (await world.http.request("TRACE", "/api/v1/images/seven")).status_code == 405
+        assert (await world.http.request("TRACE", "/api/v1/images/" + "a" * 8000)).status_code == 405
 
-    assert matching.call_count == 2
+    assert [len(call.args[0]["path"]) < 100 for call in matching.call_args_list] == [False, True]
 
 
 async def test_a_bug_is_answered_and_logged_with_the_request_id(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
