@@ -87,6 +87,7 @@ async def _submit(gateway: Gateway, caller: Principal, form: Form, key: str | No
     # A hostile file can take a tenth of a second, and many renditions some milliseconds each. Many of them at once would leave no
     # thread and no time for other callers.
     async with gateway.inspections.of(caller):
+        await gateway.pauses.wait(caller)
         names = await _names(form, settings)
         header = await inspect_in_thread(form.path, settings.limits)
         size = header.upright_size

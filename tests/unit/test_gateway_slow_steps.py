@@ -2,12 +2,13 @@
 
 import asyncio
 import time
+from typing import Any
 from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
 from gateway.slow_steps import PAUSE_FACTOR, Pauses, SlowSteps
-from tests.support.gateway import ALICE, BOB, running
+from tests.support.gateway import ALICE, BOB, PICTURE, running
 
 
 @pytest.mark.parametrize(("who", "waits"), [(ALICE, True), (BOB, False)], ids=["the same caller", "another"])
@@ -50,3 +51,14 @@ async def test_a_request_can_be_cancelled() -> None:
 
     assert request.cancelled()
     assert cleaned_up.is_set()
+
+
+@pytest.mark.parametrize(
+    ("path", "body"), [("/api/v1/webhooks", {"json": {}}), ("/upload", {"files": {"image": ("a.jpg", PICTURE)}})]
+)
+async def test_a_caller_also_waits_after_the_body_which_may_come_long_after_the_head(path: str, body: dict[str, Any]) -> None:
+    async with running() as world:
+        with patch.object(world.app.state.gateway.pauses, "wait") as waiting:
+            await world.http.post(path, headers=ALICE, **body)
+
+    assert waiting.await_count == 2
