@@ -177,7 +177,7 @@ class LimitedProtocol(HttpToolsProtocol):
 
     @property
     def caller(self) -> str | None:
-        """The subject of the token whose request waits for its answer, or still sends its body."""
+        """The caller, or the group of visitors, whose request waits for its answer or still sends its body."""
         state = self.cycle.scope["state"] if self.cycle and (self.cycle.more_body or not self.is_idle) else {}
         caller = state.get("caller") or state.get("visitors")
         return caller.subject if caller else None

@@ -1,7 +1,7 @@
 """Makes callers wait whose requests keep the event loop to themselves.
 
 Turns count requests, and one caller may send a hundred a second. If each takes ten milliseconds in one piece, that is all the time
-there is. So whatever makes a request slow, its caller's next ones wait for three times as long.
+there is. So whatever makes a request slow, its caller's next ones make up for that time by waiting.
 """
 
 import asyncio
@@ -14,14 +14,16 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from common.images import Principal
 
-# A step is what a request does between two waits. So much CPU time of each is free.
+# A step here is what a request does between two waits, not a step of a processing. So much CPU time of each is free.
 QUICK_SECONDS = 0.003
 PAUSE_FACTOR = 3
-# A longer step has collected the garbage or imported a module, which isn't its caller's fault.
+# No step counts for more. A longer one has probably collected the garbage or imported a module.
 LONGEST_STEP_SECONDS = 0.05
 
 
 class Pauses:
+    """Until when each caller has to wait. `count` takes the CPU seconds of one step."""
+
     def __init__(self, quick_seconds: float = QUICK_SECONDS) -> None:
         self._quick_seconds = quick_seconds
         self._until: dict[str, float] = {}

@@ -11,8 +11,7 @@ A render can't be interrupted, and may take a minute. So a worker has a spare pr
 renders for an owner who has none of them. So one owner's pictures never hold up another's first one.
 
 A worker that claims another image than its message names leaves the claimed image's own message in a queue. Whoever receives that
-one claims another image that waits. If an automatic retry uses it up instead,
-`notice_lost_messages` makes up for it.
+one claims another image that waits. If an automatic retry uses it up instead, `notice_lost_messages` makes up for it.
 """
 
 import asyncio

@@ -96,6 +96,6 @@ def test_the_page_is_small() -> None:
 async def test_an_unknown_file_is_not_looked_for_on_the_disk(folder: str) -> None:
     async with running() as world:
         with patch("os.lstat", wraps=os.lstat) as looking:
-            answer = await world.http.get(folder + "/a" * 1000)
+            answer = await world.http.get(folder + "/a" * 4000)
 
     assert (answer.status_code, looking.call_count) == (404, 0)
