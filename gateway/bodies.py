@@ -27,9 +27,7 @@ async def json_body(request: Request, model: type[M]) -> M:
         if len(body) > MAX_JSON_BYTES:
             raise TooLarge(f"The body may have {MAX_JSON_BYTES} bytes.")
     # A caller can end thousands of bodies at the same moment, long after their requests were admitted.
-    gateway, caller = request.app.state.gateway, request.state.caller
-    async with gateway.bodies.of(caller):
-        await gateway.pauses.wait(caller)
+    async with request.app.state.gateway.bodies.of(request.state.caller):
         await asyncio.sleep(0)
     try:
         return model.model_validate_json(bytes(body))

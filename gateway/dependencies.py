@@ -5,7 +5,7 @@ The token is checked first, and then the caller's rate, before anything else in 
 
 import asyncio
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
@@ -25,8 +25,8 @@ from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent, read_events
 from gateway.events import MAX_STREAMS, EventFeed
 from gateway.links import LinkedPictures
+from gateway.pauses import Pauses, PausingTurns
 from gateway.places import MAX_DOWNLOADS, MAX_LISTS, Places, Turns
-from gateway.slow_steps import Pauses
 
 # If a caller sends thousands of requests at once, those of others are answered in between.
 ADMITTED_AT_ONCE = 4
@@ -61,20 +61,20 @@ class Gateway:
         self._reading_ahead = Places(AHEAD_PLACES, "downloads", each=AHEAD_AT_ONCE)
         self.lists = Places(MAX_LISTS, "lists")
         self.waits = Places(settings.max_concurrent_waits, "waits")
-        self.admissions = Turns(ADMITTED_AT_ONCE)
         self.pauses = Pauses()
-        self.bodies = Turns()
-        self.inspections = Turns()
-        self.queries = Turns()
+        self.admissions = PausingTurns(self.pauses, ADMITTED_AT_ONCE)
+        self.bodies = PausingTurns(self.pauses)
+        self.inspections = PausingTurns(self.pauses)
+        self.queries = PausingTurns(self.pauses)
         self.reads = Turns(READS_AT_ONCE)
-        self.large_resources = Turns(READS_AT_ONCE)
+        self.large_resources = PausingTurns(self.pauses, READS_AT_ONCE)
         self.renditions = rendition_policy(settings)
         self.chunks = Turns(CHUNKS_AT_ONCE)
         self._transfers = Turns(TRANSFERS_AT_ONCE)
-        self.forms = Turns(FORMS_AT_ONCE)
+        self._forms = PausingTurns(self.pauses, FORMS_AT_ONCE)
         self.links = LinkedPictures(self)
         self.streams = Places(MAX_STREAMS, "event streams")
-        self.events = EventFeed(ports, self.read_events, timedelta(days=settings.event_days), self.stopping)
+        self.events = EventFeed(ports, self.read_events, timedelta(days=settings.event_days), self.pauses, self.stopping)
 
     async def image(self, caller: Principal, image_id: UUID) -> Image:
         """Returns the image. Raises ImageNotFound, also if the caller may not see it.
@@ -89,6 +89,11 @@ class Gateway:
         """The same, with all renditions."""
         async with self.reads.of(caller):
             return await get_image(self.ports, caller, image_id)
+
+    async def form_thread(self, caller: Principal, work: Callable[[], None]) -> None:
+        """Works on a part of an upload's form in a thread, when it is the caller's turn."""
+        async with self._forms.of(caller):
+            await self.pauses.in_thread(caller, work)
 
     def transfer(self, caller: Principal) -> AbstractAsyncContextManager[None]:
         """Returns the caller's turn to store or open a file. Entering it raises Unavailable if the wait is too long."""
@@ -145,12 +150,10 @@ async def caller_of(request: Request, gateway: Annotated[Gateway, Depends(gatewa
         principal = await gateway.ports.tokens.verify(token)
     except Unauthorized as error:
         if error.subject:
-            # Many clients send their whole body before they read the answer. Like the visitors of one owner, those with
-            # expired tokens of one account are a group, which doesn't wait for strangers.
-            request.state.visitors = Principal(subject=f"expired tokens of {error.subject}")
+            # Many clients send their whole body before they read the answer. As a group, they don't wait for strangers.
+            request.state.group = Principal(subject=f"expired tokens of {error.subject}")
         raise
-    # protocol.py counts connections by this.
-    request.state.caller = principal
+    request.state.caller = request.state.group = principal
     await _admit(gateway, principal)
     return principal
 
@@ -158,7 +161,6 @@ async def caller_of(request: Request, gateway: Annotated[Gateway, Depends(gatewa
 async def _admit(gateway: Gateway, principal: Principal) -> None:
     """Raises RateLimited. Admits everybody while the rates can't be looked up."""
     async with gateway.admissions.of(principal):
-        await gateway.pauses.wait(principal)
         if gateway.ports.limiter is None:
             # Some requests wait for nothing else, and would all be answered before others.
             await asyncio.sleep(0)

@@ -23,7 +23,7 @@ from common.ports import Ports
 from common.telemetry import EVENT_STREAMS, EVENTS_SENT, log
 from common.usecases.read_events import PAGE_EVENTS, ToldEvent, visible_owner
 from gateway.negotiation import EVENT_STREAM
-from gateway.places import Turns
+from gateway.pauses import Pauses, PausingTurns
 from gateway.streaming import disconnected
 
 MAX_STREAMS = 2000
@@ -55,7 +55,7 @@ class Page:
 class EventFeed:
     """The new events of all streams in this process."""
 
-    def __init__(self, ports: Ports, read: ReadEvents, keep_for: timedelta, stopping: asyncio.Event) -> None:
+    def __init__(self, ports: Ports, read: ReadEvents, keep_for: timedelta, pauses: Pauses, stopping: asyncio.Event) -> None:
         self.stopping = stopping
         self._ports = ports
         self._read = read
@@ -64,7 +64,7 @@ class EventFeed:
         self._streams: defaultdict[str | None, set[asyncio.Event]] = defaultdict(set)
         self._tasks: list[asyncio.Task[None]] = []
         self._shared: dict[tuple[str | None, UUID], Page | None] = {}
-        self._turns = Turns()
+        self._turns = PausingTurns(pauses)
         self._reads = asyncio.Semaphore(READS_AT_ONCE)
 
     @contextmanager

@@ -100,17 +100,21 @@ class LinkedPictures:
         self._additions = GroupTurns(ADDED_AT_ONCE, max(1, gateway.settings.max_concurrent_waits // 2))
         self._reading = GroupTurns(LOOKS_AT_ONCE, gateway.settings.max_concurrent_waits)
 
+    async def admit(self, request: Request, image_id: UUID) -> None:
+        """Puts the request into the group of its owner's visitors, and waits for their pause. Raises Unavailable."""
+        if owner := await self._owners.find(image_id):
+            request.state.group = visitors = visitors_of(owner)
+            await self._gateway.pauses.wait(visitors)
+
     async def find(self, request: Request, link: Link) -> Picture:
         """Returns what the link shows: a row that is final. If the picture is still to be made, this waits for it.
 
         Raises ImageNotFound, InvalidProcessing, TooManyRenditions, QuotaExceeded, and Unavailable if it takes too long."""
-        if owner := await self._owners.find(link.image_id):
-            # Answers take turns by this (middleware.py), and connections are counted by it (protocol.py).
-            request.state.visitors = visitors_of(owner)
         steps = link.steps
         if link.picks_format:
             upload = self._current((link.image_id, None)) or await self._wait(request, (link.image_id, None))
-            steps = with_format(steps, upload.row, link.accept, self._gateway.renditions)
+            formats = picture_formats(link.accept, steps.output_format(Format(upload.row.content_type)))
+            steps = with_format(steps, upload.row, tuple(formats), self._gateway.renditions)
         picture = self._current((link.image_id, steps))
         if picture is None or not picture.row.status.is_final:
             picture = await self._wait(request, (link.image_id, steps))
@@ -186,7 +190,7 @@ class LinkedPictures:
         Raises ImageNotFound, and Unavailable if it takes too long."""
         visitors = visitors_of(content.owner)
         async with (
-            self._picture_turns.within(LONGEST_TURN_SECONDS, visitors_of(content.key)),
+            self._picture_turns.within(LONGEST_TURN_SECONDS, Principal(subject=content.key)),
             self._turns.within(LONGEST_TURN_SECONDS, visitors),
             self._downloads.taken_by(visitors),
             self._gateway.opened(visitors, content, part) as blob,
@@ -285,13 +289,13 @@ def visitors_of(owner: str) -> Principal:
 
 
 @lru_cache(maxsize=512)
-def with_format(steps: Processing, upload: Image, accept: str, policy: RenditionPolicy) -> Processing:
-    """Returns the processing with the format that the client likes best, of those that this picture can have.
+def with_format(steps: Processing, upload: Image, formats: tuple[Format, ...], policy: RenditionPolicy) -> Processing:
+    """Returns the processing with the first of the formats that this picture can have.
 
     Cached, because to check twenty steps takes milliseconds."""
     kind = Format(upload.content_type)
     own = steps.output_format(kind)
-    for output in picture_formats(accept, own):
+    for output in formats:
         if output is own:
             break
         # A picture that moves needs a format that does.

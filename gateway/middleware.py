@@ -27,9 +27,9 @@ from common.settings import Settings
 from common.telemetry import HTTP_REQUESTS, HTTP_SECONDS, log
 from common.tracing import NO_SPAN, Span, mark_failed, span
 from gateway.loopback import LOOPBACK_ORIGIN, wrong_host
+from gateway.pauses import CountTime
 from gateway.places import GroupTurns
 from gateway.problems import METHODS, internal_problem, problem_of
-from gateway.slow_steps import SlowSteps
 
 MAX_HEADERS = 100
 MAX_HEADER_BYTES = 32 * 1024
@@ -58,7 +58,7 @@ def middleware(settings: Settings) -> list[Middleware]:
     cors = [Middleware(Cors, **_cors(settings.cors_origins, is_embedded))] if settings.cors_origins else []
     return [
         Middleware(RequestRecord),
-        Middleware(SlowSteps),
+        Middleware(CountTime),
         Middleware(Strangers),
         *cors,
         Middleware(Guard, loopback_only=is_embedded),
@@ -175,19 +175,19 @@ class Strangers:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def send_in_turn(message: Message) -> None:
-            caller, visitors = scope["state"].get("caller"), scope["state"].get("visitors")
-            if message["type"] == "http.response.start" and not caller:
+            group, status = scope["state"].get("group"), message.get("status")
+            if status and "caller" not in scope["state"]:
                 key = object()
                 try:
-                    async with self._turns.of(visitors).turn(key):
-                        if visitors is None:
+                    async with self._turns.of(group).turn(key):
+                        if group is None or status == HTTPStatus.UNAUTHORIZED:
                             await self._give_way()
                         async with self._turns.turn(key):
                             await asyncio.sleep(0)
                 except Unavailable:
                     # Otherwise the client could ask again at once, and push the next one out of the queue.
                     MutableHeaders(scope=message)["Connection"] = "close"
-            elif message.get("status") == HTTPStatus.TOO_MANY_REQUESTS or (message.get("more_body") and not (caller or visitors)):
+            elif status == HTTPStatus.TOO_MANY_REQUESTS or (message.get("more_body") and group is None):
                 async with self._going_on:
                     await self._give_way()
             await send(message)

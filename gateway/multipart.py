@@ -7,9 +7,10 @@ import asyncio
 import hashlib
 import tempfile
 from collections import defaultdict
-from collections.abc import AsyncIterable, AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import IO
 
@@ -57,11 +58,11 @@ async def receive_form(
     content_type: str,
     content_length: int | None,
     max_image_bytes: int,
-    turn: asyncio.Semaphore | None = None,
+    in_thread: Callable[[Callable[[], None]], Awaitable[None]] = asyncio.to_thread,
 ) -> AsyncIterator[Form]:
     """Reads the form. The picture is in a temporary file, which is removed on exit.
 
-    `content_type` and `content_length`: the request's headers. `turn` is held while a thread works on the form.
+    `content_type` and `content_length`: the request's headers. `in_thread` runs a function that blocks.
     Raises UnsupportedMedia, TooLarge, BadMultipart, BadRequest and InvalidParameter, and Unavailable if the disk is full."""
     boundary = _boundary(content_type)
     limit = max_image_bytes + FORM_ALLOWANCE_BYTES
@@ -78,12 +79,10 @@ async def receive_form(
                 raise _too_large(max_image_bytes)
             batch += chunk
             if len(batch) >= BATCH_BYTES:
-                async with turn or nullcontext():
-                    await asyncio.to_thread(reader.feed, batch)
+                await in_thread(partial(reader.feed, batch))
                 batch = bytearray()
-        async with turn or nullcontext():
-            form = await asyncio.to_thread(reader.finish, batch)
-        yield form
+        await in_thread(partial(reader.finish, batch))
+        yield reader.form()
     finally:
         # Closing fails if the disk was full, but it removes the file all the same.
         with suppress(OSError):
@@ -127,7 +126,7 @@ def _too_large(max_image_bytes: int) -> TooLarge:
 
 
 class _FormReader:
-    """Parses the form, hashes the picture and writes it to the file. Blocks, so its methods run in threads."""
+    """Parses the form, hashes the picture and writes it to the file. `feed` and `finish` block."""
 
     def __init__(self, boundary: str, file: IO[bytes], max_image_bytes: int) -> None:
         self._parser = PushMultipartParser(boundary, max_segment_count=MAX_PARTS)
@@ -149,11 +148,13 @@ class _FormReader:
                 elif event is not None:
                     self._take(event)
 
-    def finish(self, rest: bytearray) -> Form:
+    def finish(self, rest: bytearray) -> None:
         self.feed(rest)
         with _translated_errors():
             self._parser.close()
             self._file.flush()
+
+    def form(self) -> Form:
         if self._image is None:
             raise BadMultipart("There is no image in the form: send one in the field image (or file, or document).")
         if self._unknown is not None:

@@ -59,6 +59,11 @@ def _has_body(headers: list[tuple[bytes, bytes]]) -> bool:
     return any(name == b"transfer-encoding" or (name == b"content-length" and value != b"0") for name, value in headers)
 
 
+def _group_of(request: RequestResponseCycle | None) -> str | None:
+    group = request.scope["state"].get("group") if request else None
+    return group.subject if group else None
+
+
 class _Flow(FlowControl):
     """uvicorn's flow control, with pauses that uvicorn can't end."""
 
@@ -69,9 +74,9 @@ class _Flow(FlowControl):
     def pause_for(self, seconds: float, connection: "LimitedProtocol") -> None:
         async def pause() -> None:
             for patience in TOKEN_SECONDS:
-                if not connection.caller and not connection.is_idle:
+                if not connection.sender and not connection.is_idle:
                     await asyncio.sleep(patience)
-            async with self._turns.of(Principal(subject=connection.caller or "")):
+            async with self._turns.of(Principal(subject=connection.sender or "")):
                 await asyncio.sleep(seconds)
             self.pausing = None
             if not self.read_paused and not self._transport.is_closing():
@@ -153,9 +158,7 @@ class LimitedProtocol(HttpToolsProtocol):
 
     @property
     def group(self) -> str | None:
-        state = self._answering.scope["state"] if self._answering else {}
-        client = state.get("caller") or state.get("visitors")
-        return client.subject if client else None
+        return _group_of(self._answering)
 
     @property
     def worth(self) -> tuple[bool, float]:
@@ -176,11 +179,9 @@ class LimitedProtocol(HttpToolsProtocol):
             cycle.message_event.set()
 
     @property
-    def caller(self) -> str | None:
-        """The caller, or the group of visitors, whose request waits for its answer or still sends its body."""
-        state = self.cycle.scope["state"] if self.cycle and (self.cycle.more_body or not self.is_idle) else {}
-        caller = state.get("caller") or state.get("visitors")
-        return caller.subject if caller else None
+    def sender(self) -> str | None:
+        """The group whose request waits for its answer or still sends its body."""
+        return _group_of(self.cycle) if self.cycle and (self.cycle.more_body or not self.is_idle) else None
 
     @property
     def is_idle(self) -> bool:

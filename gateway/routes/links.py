@@ -108,9 +108,7 @@ class LinkRoute(APIRoute):
 
 async def show_picture(gateway: InGateway, request: Request) -> Response:
     """The picture, for anybody who has the link. It is made on the first request, and kept."""
-    path = request.scope["path"]
-    accept = ",".join(request.headers.getlist("Accept")) if AUTO in path else ""
-    link = await _read(gateway, path, accept)
+    link = await _read(gateway, request)
     picture = await gateway.links.find(request, link)
     headers = _headers(gateway, link)
     content = content_of(picture.row)
@@ -125,17 +123,20 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
         return Streamed(blob.chunks, gateway.chunks.of(visitors_of(content.owner)), opening.pop_all(), status, headers)
 
 
-async def _read(gateway: Gateway, path: str, accept: str) -> Link:
+async def _read(gateway: Gateway, request: Request) -> Link:
     """Raises InvalidLink before it looks at anything else, then LinkExpired, InvalidProcessing or ImageNotFound."""
     # The server has removed the percent-encoding, which proxies may change.
-    signature, slash, signed = path.removeprefix(PREFIX).partition("/")
+    signature, slash, signed = request.scope["path"].removeprefix(PREFIX).partition("/")
     if not is_signed(gateway.settings.signing_keys, signature, slash + signed):
         raise InvalidLink("The link's signature is wrong. A link can't be changed; make another one instead.")
-    image_id, _, steps = signed.partition("/")
+    given_id, _, steps = signed.partition("/")
     text, expires_at = without_end(steps)
     _seconds_left(expires_at)
+    image_id = await image_id_of(given_id)
+    await gateway.links.admit(request, image_id)
     processing, picks_format = parse_linked(text)
-    return Link(await image_id_of(image_id), processing, picks_format, accept, expires_at)
+    accept = ",".join(request.headers.getlist("Accept")) if picks_format else ""
+    return Link(image_id, processing, picks_format, accept, expires_at)
 
 
 def _headers(gateway: Gateway, link: Link) -> dict[str, str]:

@@ -4,6 +4,7 @@ import asyncio
 from contextlib import aclosing
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Header, Request, Response
@@ -22,7 +23,7 @@ from common.usecases.add_rendition import expected_bytes, further_rendition
 from common.usecases.submit_upload import submit_upload
 from gateway.dependencies import Caller, Gateway, InGateway
 from gateway.filenames import kept_name
-from gateway.inspection import inspect_in_thread
+from gateway.inspection import inspect
 from gateway.multipart import IMAGE_FIELDS, REPEATED, Form, receive_form
 from gateway.reading import image_resource
 from gateway.renditions import PROCESSING, check_name, checked_priority, resolved
@@ -69,7 +70,7 @@ async def upload(caller: Caller, gateway: InGateway, request: Request, key: KeyH
             request.headers.get("Content-Type", ""),
             int(declared) if declared.isdecimal() else None,
             gateway.settings.max_upload_bytes,
-            gateway.forms.of(caller),
+            partial(gateway.form_thread, caller),
         ) as form,
     ):
         image = await _submit(gateway, caller, form, key, request.state.request_id)
@@ -87,9 +88,8 @@ async def _submit(gateway: Gateway, caller: Principal, form: Form, key: str | No
     # A hostile file can take a tenth of a second, and many renditions some milliseconds each. Many of them at once would leave no
     # thread and no time for other callers.
     async with gateway.inspections.of(caller):
-        await gateway.pauses.wait(caller)
         names = await _names(form, settings)
-        header = await inspect_in_thread(form.path, settings.limits)
+        header = await gateway.pauses.in_thread(caller, partial(inspect, form.path, settings.limits))
         size = header.upright_size
         now = datetime.now(UTC)
         # Two names for the same processing share a rendition.

@@ -20,7 +20,6 @@ from common.settings import Settings
 from common.usecases.check_dependencies import Dependencies
 from gateway.app import create_app
 from gateway.dependencies import Gateway
-from gateway.slow_steps import Pauses
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeImageStore, FakeTokenVerifier
 from tests.support.pictures import photo_jpeg
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS
@@ -55,7 +54,7 @@ def _app(settings: Settings, ports: Ports) -> FastAPI:
     app = copy(made)
     app.state = State({"gateway": Gateway(settings, ports), "dependencies": Dependencies(ports, judges_tokens=True)})
     # Otherwise it would depend on this machine's speed what a turn of the event loop does.
-    app.state.gateway.pauses = Pauses(math.inf)
+    app.state.gateway.pauses.quick_seconds = math.inf
     return app
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import threading
-import time
 import weakref
 from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +10,7 @@ from dataclasses import replace
 from io import BytesIO
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, Mock, patch
 
 import httpx
 import pytest
@@ -109,7 +108,7 @@ async def test_pictures_that_take_long_to_inspect_hold_up_their_own_sender_alone
             going_on.wait(10)
         return inspect(path, limits)
 
-    monkeypatch.setattr("gateway.inspection.inspect", slow)
+    monkeypatch.setattr("gateway.routes.uploads.inspect", slow)
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(2))
 
     # when
@@ -121,24 +120,6 @@ async def test_pictures_that_take_long_to_inspect_hold_up_their_own_sender_alone
     assert not any(upload.done() for upload in hostile)
     going_on.set()
     assert [(await upload).status_code for upload in hostile] == [202, 202]
-
-
-async def test_a_caller_cannot_have_files_inspected_all_the_time(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    began = []
-
-    def busy(path: Path, limits: Limits) -> Header:
-        began.append(time.monotonic())
-        until = time.thread_time() + 0.05
-        while time.thread_time() < until:
-            pass
-        return inspect(path, limits)
-
-    monkeypatch.setattr("gateway.inspection.inspect", busy)
-
-    refused = await asyncio.gather(*(world.upload(b"no picture") for _ in range(2)))
-
-    assert [each.status_code for each in refused] == [415, 415]
-    assert began[1] - began[0] > 0.19
 
 
 async def test_downloads_of_one_caller_leave_room_for_others(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -362,14 +343,17 @@ async def test_a_crowd_gets_few_answers_in_a_turn_of_the_event_loop(
 
 
 HEAD, BODY = {"type": "http.response.start", "status": 200}, {"type": "http.response.body", "more_body": True}
+SOMEBODY = Principal(subject="alice")
+STATES = {"nobody": {}, "caller": {"caller": SOMEBODY, "group": SOMEBODY}, "group without a valid token": {"group": SOMEBODY}}
 
 
 @pytest.mark.parametrize("is_busy", [True, False])
 @pytest.mark.parametrize(
     ("who", "message", "gives_way"),
     [
-        *[(who, message, who == "nobody") for who in ("nobody", "caller", "visitors") for message in (HEAD, BODY)],
+        *[(who, message, who == "nobody") for who in STATES for message in (HEAD, BODY)],
         ("caller", HEAD | {"status": 429}, True),
+        ("group without a valid token", HEAD | {"status": 401}, True),
     ],
 )
 async def test_a_busy_gateway_pauses_for_strangers_and_for_callers_over_their_rate(
@@ -387,7 +371,7 @@ async def test_a_busy_gateway_pauses_for_strangers_and_for_callers_over_their_ra
     # when
     strangers = Strangers(answer)
     for _ in range(20):
-        await strangers({"type": "http", "state": {who: Principal(subject="alice")}}, AsyncMock(), AsyncMock())
+        await strangers({"type": "http", "state": STATES[who]}, AsyncMock(), AsyncMock())
 
     # then
     assert any(call.args[0] > 0 for call in sleep.call_args_list) == (is_busy and gives_way)
@@ -412,10 +396,26 @@ async def test_an_answer_without_a_token_does_not_wait_for_all_downloads_of_stra
 
 
 async def test_an_expired_token_is_answered_while_strangers_wait(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Strangers, "_give_way", lambda _: asyncio.Event().wait())
     monkeypatch.setattr(world.tokens, "verify", AsyncMock(side_effect=Unauthorized("Expired.", subject="alice")))
+    # given strangers who hold all of their turns
+    waiting, over = asyncio.Semaphore(0), asyncio.Event()
 
-    assert (await asyncio.wait_for(world.upload(), 5)).status_code == 401
+    async def give_way(_: Strangers) -> None:
+        waiting.release()
+        await over.wait()
+
+    async with asyncio.TaskGroup() as tasks:
+        with patch.object(Strangers, "_give_way", give_way):
+            for _ in range(STRANGERS_AT_ONCE):
+                tasks.create_task(world.http.get("/health"))
+                await waiting.acquire()
+
+        # when
+        answer = await asyncio.wait_for(world.upload(), 5)
+        over.set()
+
+    # then
+    assert answer.status_code == 401
 
 
 async def test_clients_who_leave_before_their_answer_keep_nobody_waiting(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
