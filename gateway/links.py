@@ -232,6 +232,8 @@ class LinkedPictures:
         if picture is not None:
             self._kept_bytes -= picture.kept_bytes
             picture.forget()
+            # No notification reaches it any more, so whoever waits for one has to look again.
+            picture.changed.set()
 
     async def _picture(self, key: Key) -> Picture:
         image_id, steps = key

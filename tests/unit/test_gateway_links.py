@@ -579,6 +579,24 @@ async def test_only_so_many_bytes_of_pictures_are_kept(world: World, monkeypatch
     assert (await world.http.get(signed(image_id, "flip"))).is_error
 
 
+async def test_a_client_gets_its_picture_at_once_even_if_others_took_its_place_in_memory(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # given a client that waits, and room for one picture
+    monkeypatch.setattr(links, "KEPT_BYTES", links.OVERHEAD_BYTES + len(SMALL))
+    monkeypatch.setattr(links, "CACHED_SECONDS", 3600)
+    image_id, another = await world.completed(), await world.completed()
+    waiting = asyncio.create_task(world.http.get(signed(image_id, "flip")))
+    await row_of(world, image_id, "flip")
+
+    # when
+    await made(world, another, "mirror")
+    await render(world, image_id, "flip")
+
+    # then
+    assert (await asyncio.wait_for(waiting, 5)).content == SMALL
+
+
 @pytest.mark.parametrize("wanted", ["one image", "many images", "deleted images", "new images", "no image"])
 async def test_a_link_in_the_middle_of_a_crowd_does_not_wait_for_it(
     world: World, monkeypatch: pytest.MonkeyPatch, wanted: str
