@@ -40,7 +40,7 @@ PARSED = ("Accept", "Content-Type", "If-Modified-Since", "If-None-Match", "If-Ra
 MAX_PARSED_BYTES = 2 * 1024
 _PARSED = frozenset(name.lower().encode() for name in PARSED)
 # Of clients without a token, how many may be answered in the same turn of the event loop.
-STRANGERS_AT_ONCE = 4
+STRANGERS_AT_ONCE = 2
 # How many may wait for that. If there are more, those that have waited for longest are answered at once, within about a second.
 MOST_STRANGERS = 1000
 # Clients with neither token nor link are answered for so long, and then others have as much time.
