@@ -18,6 +18,7 @@ import pytest
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
+from common.events import BEGINNING
 from common.ids import uuid7
 from common.images import Failure, FailureCode, IdempotencyKey, ImageStatus, Priority, Result
 from tests.support.builders import image, several
@@ -304,6 +305,28 @@ async def test_a_page_of_a_large_owner_is_found_without_reading_newer_images(
     await execute(empty, "VACUUM ANALYZE images")
     found = await explained(empty, lambda store: store.page(owner="owner-0", status=status, before=before, limit=21))
     assert sum(each.rows_read for each in found) <= 30, [each.plan for each in found]
+
+
+# Of the first 20,000, every second is owner-0's. Then come 30,000 of owner-3.
+_MANY_EVENTS = """
+INSERT INTO events (position, id, type, image_id, row_id, owner, created_at)
+SELECT n - 50000, lpad(to_hex(n), 32, '0')::uuid, 'image.deleted', image_id, image_id,
+       'owner-' || CASE WHEN n > 20000 THEN 3 WHEN n % 2 = 0 THEN 0 ELSE 5 END, now()
+FROM generate_series(1, 50000) AS n, gen_random_uuid() AS image_id
+"""
+OF_EVENTS: dict[str, Call] = {
+    "the latest": lambda store: store.latest_event("owner-0"),
+    "after the latest": lambda store: store.events_after(UUID(int=20000), "owner-0", 100, HOUR),
+    "the first": lambda store: store.events_after(BEGINNING, "owner-3", 100, HOUR),
+}
+
+
+async def test_events_of_a_large_owner_are_found_without_reading_those_of_another(empty: str) -> None:
+    await execute(empty, _MANY_EVENTS)
+    await execute(empty, "ANALYZE events")
+    for name, call in OF_EVENTS.items():
+        found = await explained(empty, call)
+        assert sum(each.rows_read for each in found) <= 110, (name, [each.plan for each in found])
 
 
 async def test_owners_are_found_without_reading_renditions_that_have_no_message(empty: str) -> None:

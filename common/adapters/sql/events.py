@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Connection, Select, delete, func, literal, literal_column, select, text, tuple_
+from sqlalchemy import Column, Connection, Select, delete, func, literal_column, select, text, tuple_
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.rows import EVENTS, KNOWN_EVENTS
@@ -24,20 +24,19 @@ _ALL_BEFORE_HAVE_ENDED = text("position < pg_snapshot_xmin(pg_current_snapshot()
 
 class SqlEvents(Database):
     async def latest_event(self, owner: str | None) -> UUID:
-        latest = self._visible(select(_C.id), owner).order_by(_C.position.desc(), _C.id.desc()).limit(1)
+        latest = self._visible(select(_C.id), owner).order_by(*(column.desc() for column in _order(owner))).limit(1)
         return (await self.execute(latest)).scalar_one_or_none() or BEGINNING
 
     async def events_after(self, position: UUID, owner: str | None, limit: int, keep_for: timedelta) -> Sequence[Event]:
         is_old = (_C.created_at <= self.after(-keep_for)).label("is_old")
-        known = select(EVENTS, is_old).where(_C.type.in_(KNOWN_EVENTS))
-        following = self._visible(known, owner).order_by(_C.position, _C.id).limit(limit)
+        following = select(EVENTS, is_old).where(_C.type.in_(KNOWN_EVENTS)).order_by(*_order(owner)).limit(limit)
         async with self.connected() as connection:
+            seen = None
             if position != BEGINNING:
-                seen = self._visible(select(_C.position), owner).where(_C.id == position)
-                if (number := await connection.scalar(seen)) is None:
+                seen = (await connection.execute(self._visible(select(*_order(owner)), None).where(_C.id == position))).first()
+                if seen is None or (owner is not None and seen.owner != owner):
                     raise _expired()
-                following = following.where(_place > tuple_(literal(number, _C.position.type), literal(position, _C.id.type)))
-            rows = (await connection.execute(following)).mappings().all()
+            rows = (await connection.execute(self._visible(following, owner, seen))).mappings().all()
         if rows and rows[0]["is_old"]:
             raise _expired()
         return [
@@ -73,10 +72,18 @@ class SqlEvents(Database):
         )
         return (await self.execute(delete(EVENTS).where(_C.id.in_(old)))).rowcount
 
-    def _visible(self, events: Select[Any], owner: str | None) -> Select[Any]:
+    def _visible(self, events: Select[Any], owner: str | None, after: Sequence[Any] | None = None) -> Select[Any]:
+        """`after`: the values of an event's `_order`."""
+        if after is not None:
+            events = events.where(tuple_(*_order(owner)) > tuple(after))
         if owner is not None:
-            events = events.where(_C.owner == owner)
+            # A range, so that only the owner's index has the order. With `=`, PostgreSQL may read all newer events of others.
+            events = events.where(_C.owner.between(owner, owner) if after is None else _C.owner <= owner)
         return events.where(_ALL_BEFORE_HAVE_ENDED) if self._is_postgres else events
+
+
+def _order(owner: str | None) -> list[Column[Any]]:
+    return [_C.position, _C.id] if owner is None else [_C.owner, _C.position, _C.id]
 
 
 def renumber_restored_events(connection: Connection) -> None:
