@@ -137,8 +137,10 @@ def _record(scope: Scope, traced: Span, status: int | None, seconds: float) -> N
     # Mounted applications have no route, only the path where they are mounted.
     route = getattr(scope.get("route"), "path", None) or scope.get("root_path") or "unmatched"
     method = scope["method"] if scope["method"] in METHODS else "other"
-    HTTP_REQUESTS.labels(method, route, str(status or "none")).inc()
-    HTTP_SECONDS.labels(method, route).observe(seconds - scope["state"].get("waited_seconds", 0.0))
+    # Every pair of method and route makes /metrics longer and slower for good.
+    counted = "other" if status == HTTPStatus.METHOD_NOT_ALLOWED else method
+    HTTP_REQUESTS.labels(counted, route, str(status or "none")).inc()
+    HTTP_SECONDS.labels(counted, route).observe(seconds - scope["state"].get("waited_seconds", 0.0))
     level = log.debug if route in PROBES and status == 200 else log.info
     path = quote(_LONG_SEGMENT.sub("...", scope["path"][:2000])[:500])
     if traced.is_recording():

@@ -203,7 +203,7 @@ class LimitedProtocol(HttpToolsProtocol):
             await self.flow.drain()
             cycle.disconnected |= self.transport.is_closing()
             if not cycle.disconnected:
-                await app(scope, receive, partial(self._send_counted, send))
+                await app(scope, receive, partial(self._send, cycle, send))
 
         self._pipelined.discard(cycle)
         self._answering = cycle
@@ -211,7 +211,13 @@ class LimitedProtocol(HttpToolsProtocol):
         self._used_at = self.loop.time()
         super()._start_asgi_task(cycle, after_reading)
 
-    async def _send_counted(self, send: Send, message: Message) -> None:
+    async def _send(self, cycle: RequestResponseCycle, send: Send, message: Message) -> None:
+        if message["type"] == "http.response.start" and cycle is self.cycle and (cycle.more_body or self.flow.pausing):
+            # A proxy would use this connection for another client, whose request would wait for this one's pauses.
+            self._is_last = True
+            await send({**message, "headers": [*message["headers"], (b"connection", b"close")]})
+            cycle.keep_alive = True  # until the body has been read
+            return
         # A view of a part keeps the whole in memory.
         whole = memoryview(message.get("body", b"")).obj
         self._body_bytes = memoryview(whole).nbytes

@@ -10,7 +10,7 @@ from contextlib import ExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 import uvloop
@@ -84,12 +84,7 @@ async def test_a_client_that_reads_only_after_it_has_sent_everything_gets_the_an
 
         # then
         assert (await http.answer())[0] == expected
-        if closing:
-            assert await http.is_closed()
-        else:
-            # and the connection is good for the next request
-            http.head("GET", "/health")
-            assert (await http.answer())[0] == 200
+        assert await http.is_closed()
 
 
 async def test_an_http_1_0_client_gets_the_answer_too(server: Server) -> None:
@@ -315,9 +310,9 @@ async def test_a_refused_body_of_a_caller_does_not_wait_for_strangers(
         assert (await http.answer())[0] == expected
 
         http.writer.write(bytes(2 * LIMIT))
-        http.head("GET", "/health")
 
-        assert (await http.answer())[0] == 200
+        # It is closed when all of the body has been read.
+        assert await http.is_closed()
 
 
 async def test_nonsense_after_an_upload_is_not_answered_in_its_place(server: Server) -> None:
@@ -357,6 +352,31 @@ async def test_an_upgrade_without_a_body_is_ignored(server: Server, length: list
             http.head("GET", "/health", *UPGRADE, *length)
 
             assert (await http.answer())[0] == 200
+
+
+@pytest.mark.parametrize("rest", [b"", b"rest"], ids=["whole", "not yet whole"])
+async def test_no_later_request_inherits_a_pause(server: Server, monkeypatch: pytest.MonkeyPatch, rest: bytes) -> None:
+    """A proxy would give the connection to another client, whose request would wait."""
+    monkeypatch.setattr("gateway.protocol.PAUSE_SECONDS", 60)
+    async with client(server) as http:
+        body = b"" if rest else b"body"
+        http.writer.write(b"GET /health HTTP/1.1\r\nHost: gateway\r\nContent-Length: 4\r\n\r\n" + body)
+
+        status, headers, _ = await http.answer()
+        http.writer.write(rest)
+
+        assert (status, headers.get("connection")) == (200, "close")
+        assert await _is_cut_off(http)
+
+
+async def test_a_long_list_of_protocols_is_not_parsed(server: Server) -> None:
+    with patch("gateway.protocol.HttpToolsProtocol._get_upgrade") as parse:
+        async with client(server) as http:
+            http.head("GET", "/health", *UPGRADE)
+
+            assert (await http.answer())[0] == 200
+
+    parse.assert_not_called()
 
 
 async def test_requests_may_be_sent_ahead_but_not_without_end(server: Server) -> None:

@@ -224,6 +224,7 @@ async def test_a_line_in_the_log_and_a_count_by_route(world: World) -> None:
         ("GET", "/nope/nope", "GET", "unmatched", 404),
         ("GET", "/docs/assets/swagger-ui.css", "GET", "/docs/assets", 200),
         ("BREW", "/health", "other", "/health", 405),
+        ("PUT", "/health", "other", "/health", 405),
     ]
     for method, path, counted, route, status in asked:
         before = count(counted, route, str(status))
