@@ -7,7 +7,7 @@ is held against a limit is how many rows were read, so that a sort or a filter o
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from hashlib import md5
 from typing import Any
@@ -21,8 +21,10 @@ from common.adapters.sql.migrate import upgrade
 from common.events import BEGINNING
 from common.ids import uuid7
 from common.images import Failure, FailureCode, IdempotencyKey, ImageStatus, Priority, Result
+from common.webhooks import Webhook
 from tests.support.builders import image, several
 from tests.support.databases import execute, opened, postgres_database, recorded
+from tests.support.polling import eventually
 
 pytestmark = pytest.mark.slow
 
@@ -327,6 +329,37 @@ async def test_events_of_a_large_owner_are_found_without_reading_those_of_anothe
     for name, call in OF_EVENTS.items():
         found = await explained(empty, call)
         assert sum(each.rows_read for each in found) <= 110, (name, [each.plan for each in found])
+
+
+async def test_due_webhooks_are_found_without_reading_the_deliveries_of_a_deleted_one(empty: str) -> None:
+    async with opened(empty, 1) as store:
+        webhook = Webhook(id=uuid7(), owner="alice", url="https://example.com", secret="", types=(), created_at=datetime.now(UTC))
+        await store.add_webhook(webhook, 1)
+    await execute(
+        empty,
+        """INSERT INTO deliveries (webhook_id, event_id, type, image_id, row_id, owner, created_at, due_at)
+        SELECT lpad('', 32, '0')::uuid, id, 'image.deleted', id, id, 'bob', now(), now()
+        FROM (SELECT gen_random_uuid() AS id FROM generate_series(1, 20000)) AS events""",
+    )
+    await execute(empty, "ANALYZE")
+    [found] = await explained(empty, lambda store: store.due_webhooks())
+    assert found.rows_read <= 10, found.plan
+
+
+async def test_an_image_is_found_that_was_queued_while_the_search_was_planned(empty: str) -> None:
+    async with opened(empty, 1) as store, asyncpg.create_pool(empty, min_size=1) as pool, pool.acquire() as other:
+        new = await store.add(image(owner="alice"), HOUR)
+        await store.mark_queued(new.id, new.fence, HOUR)
+        # Otherwise it would wait to be prepared, and begin only after that.
+        await store.next_owners(dict.fromkeys(Priority, ""))
+        async with other.transaction():
+            await other.execute("LOCK images")
+            search = asyncio.create_task(store.next_owners(dict.fromkeys(Priority, "")))
+            is_blocked = "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'images'::regclass"
+            await eventually(lambda: other.fetchval(is_blocked), "the search to begin", 10)
+            await other.execute("UPDATE images SET queued_at = clock_timestamp()")
+
+        assert (await search)[Priority.NORMAL] == "alice"
 
 
 async def test_owners_are_found_without_reading_renditions_that_have_no_message(empty: str) -> None:

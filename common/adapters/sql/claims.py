@@ -256,7 +256,9 @@ class SqlClaims(Database):
         return rows.cte("waiting")
 
     def _waits(self) -> ColumnElement[bool]:
-        return and_(WAITING, _C.queued_at <= self.current_time(), _C.deaths < DEATHS_BEFORE_ALONE)
+        # `now()` is when the statement began. It can see rows that were queued a moment after that.
+        now = func.clock_timestamp() if self._is_postgres else self.current_time()
+        return and_(WAITING, _C.queued_at <= now, _C.deaths < DEATHS_BEFORE_ALONE)
 
     def _claimed(self) -> dict[str, Any]:
         return {

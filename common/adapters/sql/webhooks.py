@@ -77,7 +77,9 @@ class SqlWebhooks(Database):
         return _delivery(row) if row else None
 
     async def due_webhooks(self) -> Sequence[Webhook]:
-        has_due = select(_D.event_id).where(_D.webhook_id == _W.id, _D.due_at <= self.current_time(), _is_known).exists()
+        due = select(_D.event_id).where(_D.webhook_id == _W.id, _D.due_at <= self.current_time(), _is_known)
+        # With EXISTS, PostgreSQL may read the deliveries of all webhooks, also of deleted ones.
+        has_due = due.order_by(_D.due_at).limit(1).scalar_subquery().is_not(None)
         return [_webhook(row) for row in (await self.execute(select(WEBHOOKS).where(_W.enabled, has_due))).mappings()]
 
     async def take_delivery(self, webhook_id: UUID, hold: timedelta) -> Delivery | None:
