@@ -62,29 +62,25 @@ class EventFeed:
         self._keep_for = keep_for
         # By the owner whose events they get.
         self._streams: defaultdict[str | None, set[asyncio.Event]] = defaultdict(set)
-        self._tasks: list[asyncio.Task[None]] = []
+        self._watching: asyncio.Task[None] | None = None
         self._shared: dict[tuple[str | None, UUID], Page | None] = {}
         self._turns = PausingTurns(pauses)
         self._reads = asyncio.Semaphore(READS_AT_ONCE)
 
     @contextmanager
     def following(self, caller: Principal) -> Iterator[asyncio.Event]:
-        """Yields an event that is set when the caller may have new events, and when the gateway stops."""
+        """Yields an event that is set when the caller may have new events."""
         owner, woken = visible_owner(caller), asyncio.Event()
         self._streams[owner].add(woken)
-        if not self._tasks:
-            # With an empty context, as their log lines don't belong to the request that happens to start them.
-            self._tasks = [asyncio.create_task(work, context=Context()) for work in (self._watch(), self._end())]
+        if self._watching is None or self._watching.done():
+            # With an empty context, as its log lines don't belong to the request that happens to start it.
+            self._watching = asyncio.create_task(self._watch(), context=Context())
         try:
             yield woken
         finally:
             self._streams[owner].remove(woken)
             if not self._streams[owner]:
                 del self._streams[owner]
-            if not self._streams:
-                for task in self._tasks:
-                    task.cancel()
-                self._tasks = []
 
     async def after(self, caller: Principal, position: UUID) -> Page | None:
         """Returns the caller's next events, if any, for a stream that is `following`. Raises EventsExpired and Unavailable."""
@@ -100,10 +96,11 @@ class EventFeed:
             return shared[key]
 
     async def _watch(self) -> None:
+        """Ends by itself after the last stream, because a cancelled query would cost a connection to the database."""
         position: UUID | None = None
         pause = SHORTEST_PAUSE_SECONDS
         with self._ports.notifier.subscribe(None) as notified:
-            while True:
+            while self._streams:
                 was_notified = notified.is_set()
                 notified.clear()
                 owners: set[str | None] = set()
@@ -129,10 +126,6 @@ class EventFeed:
                 # Not more often than that, however many notifications there are.
                 await asyncio.sleep(SHORTEST_PAUSE_SECONDS)
                 await is_set_within(notified, pause)
-
-    async def _end(self) -> None:
-        await self.stopping.wait()
-        await self._wake(set(self._streams))
 
     async def _wake(self, owners: set[str | None]) -> None:
         streams = [woken for owner in owners for woken in self._streams.get(owner, ())]
@@ -166,12 +159,13 @@ class EventStream(Response):
                 await self._opening.aclose()
 
     async def _send_events(self, receive: Receive, send: Send) -> None:
-        gone = asyncio.create_task(disconnected(receive))
+        ends = [asyncio.create_task(disconnected(receive)), asyncio.create_task(self._feed.stopping.wait())]
         try:
             with self._feed.following(self._caller) as woken:
-                gone.add_done_callback(lambda _: woken.set())
+                for end in ends:
+                    end.add_done_callback(lambda _: woken.set())
                 woken.set()
-                while not gone.done() and not self._feed.stopping.is_set() and (left := self._caller.expires_at - time.time()) > 0:
+                while not any(end.done() for end in ends) and (left := self._caller.expires_at - time.time()) > 0:
                     if await is_set_within(woken, min(left, HEARTBEAT_SECONDS)):
                         woken.clear()
                         await _send_pieces(send, await self._next(woken))
@@ -180,8 +174,9 @@ class EventStream(Response):
         except EventsExpired:
             return  # Whoever asks again with this position is told so.
         finally:
-            gone.cancel()
-            await asyncio.wait([gone])
+            for end in ends:
+                end.cancel()
+            await asyncio.wait(ends)
 
     async def _next(self, woken: asyncio.Event) -> bytes:
         try:

@@ -280,6 +280,27 @@ async def test_many_streams_with_many_events_leave_time_for_others(world: World)
     assert longest < 0.03
 
 
+async def test_a_query_is_not_cancelled_when_the_last_stream_ends(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """That would cost a connection to the database."""
+    began, going_on, ended = asyncio.Event(), asyncio.Event(), asyncio.Event()
+    latest = world.events.latest_event
+
+    async def slow_for_all_owners(owner: str | None) -> UUID:
+        if owner is None:
+            began.set()
+            await going_on.wait()
+            ended.set()
+        return await latest(owner)
+
+    monkeypatch.setattr(world.events, "latest_event", slow_for_all_owners)
+    async with stream(world):
+        await began.wait()
+
+    going_on.set()
+
+    await asyncio.wait_for(ended.wait(), 5)
+
+
 async def test_an_event_does_not_wait_while_those_of_another_owner_are_read_with_pauses(world: World) -> None:
     async with stream(world) as client:
         await tell(world)
