@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+import time
 from functools import wraps
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
 
 from fastapi import Depends, FastAPI, Request, Response, Security
 
+from common.images import Principal
 from common.ports import Ports
 from common.probes import METRICS, PROBES, metrics
 from common.settings import Settings
 from common.usecases.check_dependencies import Dependencies
-from gateway.dependencies import Gateway
+from gateway.dependencies import Gateway, gateway_of
 from gateway.documentation import add_docs, security_schemes
 from gateway.middleware import middleware
 from gateway.page import add_page
 from gateway.parameters import only_known_parameters
-from gateway.places import Turn
+from gateway.pauses import LONGEST_PIECE_SECONDS
 from gateway.problems import DOCUMENTED, install_problems
 from gateway.reading import add_read
 from gateway.routes.events import events_router
@@ -69,7 +70,7 @@ def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None
     app.include_router(events_router(), dependencies=secured)
     app.include_router(webhooks_router(), dependencies=secured)
     as_text: dict[str, Any] = {"response_class": Response, "responses": {200: {"content": {"text/plain": {}}}}}
-    for path, endpoint in (PROBES | {METRICS: _one_at_a_time(metrics)}).items():
+    for path, endpoint in (PROBES | {METRICS: _metrics_in_turn}).items():
         add_read(app.router, path, endpoint, tags=["System"], **(as_text if path == METRICS else {}))
     add_docs(app, settings)
     add_page(app, settings)
@@ -80,13 +81,12 @@ def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None
     return app
 
 
-def _one_at_a_time(endpoint: Callable[[Request], Awaitable[Response]]) -> Callable[[Request], Awaitable[Response]]:
-    """Lets requests wait for a turn, so that those whose clients have left are dropped."""
-    turn = Turn()
-
-    @wraps(endpoint)
-    async def in_turn(request: Request) -> Response:
-        async with turn:
-            return await endpoint(request)
-
-    return in_turn
+@wraps(metrics)
+async def _metrics_in_turn(request: Request) -> Response:
+    """Anybody may ask for them, and they take a thread many milliseconds. So all who ask are one group."""
+    gateway, scrapers = await gateway_of(request), Principal(subject="readers of metrics")
+    async with gateway.scrapes.taken_by(scrapers), gateway.queries.of(scrapers):
+        began = time.process_time()
+        answer = await metrics(request)
+        gateway.pauses.count(scrapers, min(time.process_time() - began, LONGEST_PIECE_SECONDS))
+        return answer

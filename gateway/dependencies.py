@@ -26,7 +26,7 @@ from common.usecases.read_events import ToldEvent, read_events
 from gateway.events import MAX_STREAMS, EventFeed
 from gateway.links import LinkedPictures
 from gateway.pauses import Pauses, PausingTurns
-from gateway.places import MAX_DOWNLOADS, MAX_LISTS, Places, Turns
+from gateway.places import MAX_DOWNLOADS, MAX_LISTS, MAX_SCRAPES, Places, Turns
 
 # If a caller sends thousands of requests at once, those of others are answered in between.
 ADMITTED_AT_ONCE = 4
@@ -60,6 +60,7 @@ class Gateway:
         self.downloads = Places(MAX_DOWNLOADS, "downloads")
         self._reading_ahead = Places(AHEAD_PLACES, "downloads", each=AHEAD_AT_ONCE)
         self.lists = Places(MAX_LISTS, "lists")
+        self.scrapes = Places(MAX_SCRAPES, "requests for metrics")
         self.waits = Places(settings.max_concurrent_waits, "waits")
         self.pauses = Pauses()
         self.admissions = PausingTurns(self.pauses, ADMITTED_AT_ONCE)

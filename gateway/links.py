@@ -47,7 +47,7 @@ LONGEST_TURN_SECONDS = 60.0
 # Looks at the rows and small pictures for all links together, so that strangers leave the services to callers with a token.
 LOOKS_AT_ONCE = 4
 # New pictures of one owner that are added at the same time.
-ADDED_AT_ONCE = 4
+ADDED_AT_ONCE = 2
 
 Key = tuple[UUID, Processing | None]
 """An upload's id, and the processing of one of its pictures. None stands for the upload itself."""
@@ -258,10 +258,10 @@ class LinkedPictures:
             if row is not None:
                 return row
             upload = await self._upload(image_id)
-        wanted = further_rendition(upload, steps, policy, Priority.HIGH, AskedBy.LINK)
         try:
             # This can take seconds while the queue is away, and pictures that are there needn't wait for it.
             async with self._additions.of(upload.owner).turn((image_id, steps)):
+                wanted = further_rendition(upload, steps, policy, Priority.HIGH, AskedBy.LINK)
                 return await add_rendition(self._gateway.ports, wanted, None, policy)
         except QuotaExceeded as error:
             error.detail = "The image's owner has no room left for another picture."  # strangers needn't know how much there is

@@ -164,8 +164,8 @@ class Strangers:
     A caller's request takes many turns of the event loop, because it waits for the services. Otherwise hundreds of clients that
     only ask for /health could have an answer each in every turn.
 
-    Even a few in every turn keep the process busy, and its threads then wait for the interpreter. So clients that have no link
-    either get only about half of the time, together with callers who go on beyond their rate limit."""
+    Even a few in every turn keep the process busy, and its threads then wait for the interpreter. So clients that get no picture
+    by a link have only about half of the time, together with callers who go on beyond their rate limit."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
@@ -182,7 +182,7 @@ class Strangers:
                 key = object()
                 try:
                     async with self._turns.of(group).turn(key):
-                        if group is None or status == HTTPStatus.UNAUTHORIZED:
+                        if group is None or status >= HTTPStatus.BAD_REQUEST:
                             await self._give_way()
                         async with self._turns.turn(key):
                             await asyncio.sleep(0)

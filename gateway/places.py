@@ -16,6 +16,8 @@ from common.images import Principal
 MAX_DOWNLOADS = 1000
 # Requests for lists and usage, most of which wait for another one of the same caller.
 MAX_LISTS = 200
+# Requests for /metrics. They count as those of one caller, who gets half of these places.
+MAX_SCRAPES = 200
 
 
 class Places:

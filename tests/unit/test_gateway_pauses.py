@@ -82,6 +82,22 @@ async def test_after_a_slow_request(world: World, pauses: list[float], ask: Ask,
     assert max(pauses) >= PAUSE_FACTOR * (SLOW_SECONDS - QUICK_SECONDS) if who is ALICE else not pauses
 
 
+async def test_metrics_are_not_made_all_the_time(world: World, pauses: list[float]) -> None:
+    world.app.state.gateway.pauses.quick_seconds = 0
+
+    await world.http.get("/metrics")
+    await world.http.get("/metrics")
+
+    assert pauses
+
+
+async def test_only_so_many_wait_for_metrics(world: World) -> None:
+    with patch("common.probes.choose_encoder", return_value=(lambda _: b"", "text/plain")):
+        answers = await asyncio.gather(*(world.http.get("/metrics") for _ in range(101)))
+
+    assert {answer.status_code for answer in answers} == {200, 503}
+
+
 @pytest.mark.parametrize(
     ("method", "path", "body"),
     [

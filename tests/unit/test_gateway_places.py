@@ -354,6 +354,7 @@ STATES = {"nobody": {}, "caller": {"caller": SOMEBODY, "group": SOMEBODY}, "grou
         *[(who, message, who == "nobody") for who in STATES for message in (HEAD, BODY)],
         ("caller", HEAD | {"status": 429}, True),
         ("group without a valid token", HEAD | {"status": 401}, True),
+        ("group without a valid token", HEAD | {"status": 409}, True),
     ],
 )
 async def test_a_busy_gateway_pauses_for_strangers_and_for_callers_over_their_rate(
