@@ -46,7 +46,7 @@
 # HOST:PORT, or https://HOST:PORT for TLS
 # minio_endpoint: localhost:9000
 
-# MinIO's address for clients, to give them download links without a token; default: no such links
+# a proxy that passes only GET and HEAD to MinIO, for download links without a token; default: no such links
 # minio_public_endpoint: null
 
 # MinIO's region

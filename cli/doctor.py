@@ -10,6 +10,7 @@ import httpx
 import typer
 
 from common.loopback import DIRECT
+from common.ports import Bucket
 from common.settings import Settings
 from common.tls import trusting
 from common.usecases.examine import Finding, Level, advice_on, examine
@@ -28,6 +29,8 @@ async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
         if settings.mode == "distributed"
         else []
     )
+    if settings.minio_public_endpoint and settings.storage_type == "s3":
+        more.append(("download URLs", lambda: examine_public_store(settings)))
     async with open_ports(settings) as ports:
         found = await examine(ports, SECONDS, *more)
     for finding in found:
@@ -81,6 +84,34 @@ async def examine_encryption(settings: Settings) -> Finding:
         advice="On a network that others use, set postgresql://…?sslmode=verify-full, rediss://, amqps:// and https://, "
         "and TLS_CA_FILE for a CA of your own; see docs/security.md.",
     )
+
+
+async def examine_public_store(settings: Settings) -> Finding:
+    """Fails if clients can write to the object store without a signature, as MinIO lets them (CVE-2026-41145).
+
+    The request has a wrong checksum, so nothing is stored. A store that complains about the checksum has accepted the sender."""
+    address = str(settings.minio_public_endpoint)
+    url = f"{address if '://' in address else f'http://{address}'}/{Bucket.PROCESSED}/doctor"
+    credential = (
+        f"{settings.minio_access_key.get_secret_value()}/{datetime.now(UTC):%Y%m%d}/{settings.minio_region}/s3/aws4_request"
+    )
+    headers = {
+        "Content-Encoding": "aws-chunked",
+        "X-Amz-Content-Sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER",
+        "X-Amz-Decoded-Content-Length": "1",
+        "X-Amz-Trailer": "x-amz-checksum-crc32",
+    }
+    body = b"1\r\nx\r\n0\r\nx-amz-checksum-crc32:AAAAAA==\r\n\r\n"
+    advice = "Put a proxy in front of it that passes only GET and HEAD: see docs/deployment.md, Download URLs."
+    try:
+        async with httpx.AsyncClient(timeout=SECONDS, mounts=DIRECT, verify=trusting(settings.tls_ca_file)) as http:
+            answer = await http.put(url, params={"X-Amz-Credential": credential}, headers=headers, content=body)
+    except (httpx.HTTPError, httpx.InvalidURL) as error:
+        detail = f"{address} can't be reached from here, so anybody may be able to write there: {error!r}"
+        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+    if answer.is_success or "ChecksumMismatch" in answer.text:
+        return Finding(level=Level.FAILED, detail=f"anybody who can reach {address} can overwrite pictures", advice=advice)
+    return Finding(detail=f"{address} refuses a write without a signature")
 
 
 def _is_safe(address: str) -> bool:

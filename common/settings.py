@@ -94,7 +94,8 @@ class Settings(BaseSettings):
     storage_path: Path = Field(Path("data/blobs"), description="folder of the local storage")
     minio_endpoint: str = Field("localhost:9000", description="HOST:PORT, or https://HOST:PORT for TLS")
     minio_public_endpoint: str | None = Field(
-        None, description="MinIO's address for clients, to give them download links without a token; default: no such links"
+        None,
+        description="a proxy that passes only GET and HEAD to MinIO, for download links without a token; default: no such links",
     )
     minio_access_key: SecretStr = Field(SecretStr("minioadmin"), description="MinIO access key")
     minio_secret_key: SecretStr = Field(SecretStr("minioadmin"), description="MinIO secret key")

@@ -141,6 +141,14 @@ def test_an_issuer_that_is_not_the_one_in_tokens_is_a_warning(migrated_environme
     assert "https://keys.example.com" in found["issuer"]["detail"]
 
 
+def test_a_public_store_to_which_anybody_can_write(migrated_environment: dict[str, str], settings: Settings) -> None:
+    """This fails once the tests run on a MinIO without CVE-2026-41145. Then see whether the documents still need their warning."""
+    status, found, said = doctor(migrated_environment | {"MINIO_PUBLIC_ENDPOINT": settings.minio_endpoint})
+
+    assert (status, levels(found)) == (1, {"download URLs": "failed"}), said
+    assert "only GET and HEAD" in found["download URLs"]["advice"]
+
+
 @pytest.mark.parametrize("own_stack", ["embedded"], indirect=True)
 def test_an_embedded_folder(own_stack: Stack) -> None:
     status, found, said = doctor({}, "--data", str(own_stack.folder / "data"))

@@ -1,4 +1,4 @@
-"""What the doctor makes of Keycloak's own words, which no real one can be made to say."""
+"""What the doctor makes of answers that the real services can't be made to give."""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta, tzinfo
@@ -9,7 +9,7 @@ import httpx
 import pytest
 import respx
 
-from cli.doctor import examine_issuer
+from cli.doctor import examine_issuer, examine_public_store
 from common.settings import Settings
 from common.usecases.examine import Level
 
@@ -73,3 +73,15 @@ async def test_a_keycloak_that_is_away(keycloak: respx.MockRouter) -> None:
     keycloak.get(DISCOVERY).mock(side_effect=httpx.ConnectError("refused"))
 
     assert (await examine_issuer(SETTINGS)).level is Level.FAILED
+
+
+@pytest.mark.parametrize(
+    ("answer", "level"),
+    [(httpx.Response(403), Level.OK), (httpx.Response(200), Level.FAILED), (httpx.ConnectError("refused"), Level.WARNING)],
+)
+async def test_a_write_to_the_public_store(keycloak: respx.MockRouter, answer: httpx.Response | Exception, level: Level) -> None:
+    keycloak.put(host="files.example.com", scheme="https").mock(side_effect=[answer])
+
+    found = await examine_public_store(SETTINGS.model_copy(update={"minio_public_endpoint": "https://files.example.com"}))
+
+    assert found.level is level
