@@ -197,10 +197,11 @@ class WebClient(Protocol):
     def check(self, url: str) -> None:
         """Raises AddressRefused as far as that can be said without DNS."""
 
-    async def post(self, url: str, headers: Mapping[str, str], body: bytes) -> int:
+    async def post(self, url: str, headers: Mapping[str, str], body: bytes, owner: str) -> int:
         """Returns the answer's status, and reads no more of the answer. Sends no headers but these and what HTTP needs.
 
-        Raises AddressRefused, and NoAnswer if there is none within a limited time. A lookup in DNS ends first."""
+        `owner`: who gave the address. A server that takes much computing delays only this owner's calls.
+        Raises AddressRefused, and NoAnswer if there is none within a limited time. A DNS lookup or TLS handshake ends first."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,10 +8,10 @@ checks the addresses, and connects to one of them. TLS still verifies the name.
 import asyncio
 import socket
 import ssl
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from pathlib import Path
 from typing import Any
@@ -20,6 +20,7 @@ import httpcore
 import httpx
 
 from common.adapters.threads import run_to_end
+from common.adapters.tls_client import Compute, Handshakes, TlsStream
 from common.errors import AddressRefused, NoAnswer
 from common.tls import trusting_also
 
@@ -30,14 +31,11 @@ CONNECT_SECONDS = 5.0
 # All that is read of an answer. Its status and headers take less.
 MOST_BYTES = 8 * 1024
 PIECE_BYTES = 128
-# The same below TLS, where the server's certificates count too.
-MOST_TLS_BYTES = 64 * 1024
-TLS_PIECE_BYTES = 512
 # DNS can answer with thousands of addresses, and each takes time to check and to try.
 MOST_ADDRESSES = 16
-# Lookups can't be stopped, so a call waits for its own even after its time limit. Otherwise they could pile up.
-# Each has a thread, so that slow DNS servers delay nobody else.
-LOOKUPS_AT_ONCE = 200
+# Lookups and handshakes can't be stopped, so a call waits for its own even after its time limit. Otherwise they could pile up.
+# Each has a thread, so that slow ones delay nobody else.
+THREADS = 200
 
 # Python takes these for public. They belong to cloud platforms: Oracle's and Azure's metadata.
 _PLATFORMS = (IPv4Network("192.0.0.0/24"), IPv4Network("168.63.129.16/32"))
@@ -80,43 +78,55 @@ class HttpWebClient:
         self._private_hosts = frozenset(private_hosts)
         self._time_limit_seconds = time_limit_seconds
         self._ca_file = ca_file
-        self._network = _CheckedNetwork(self._private_hosts, look_up, network or httpcore.AnyIOBackend())
+        self._look_up = look_up
+        self._network = network or httpcore.AnyIOBackend()
+        self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="web")
+        self._handshakes = Handshakes(self._threads)
 
     @cached_property
-    def _pool(self) -> httpcore.AsyncConnectionPool:
-        """Made for the first call, because reading the system's CAs would double the time in which many programs start.
-
-        Connections aren't kept. A server may close an idle one at any time, and then a call would fail."""
+    def _context(self) -> ssl.SSLContext:
+        """Made for the first call, because reading the system's CAs would double the time in which many programs start."""
         context = trusting_also(self._ca_file)
         # One quick key exchange, which nearly all servers know. With a slow one, a few servers could keep this program busy.
         context.set_ciphers("ECDHE+AESGCM:ECDHE+CHACHA20")
         context.set_ecdh_curve("prime256v1")
         context.options |= ssl.OP_NO_RENEGOTIATION
-        return httpcore.AsyncConnectionPool(
-            context, max_connections=None, max_keepalive_connections=0, network_backend=self._network
-        )
+        return context
 
     async def close(self) -> None:
         """Calls that are under way end with their tasks."""
-        self._network.close()
+        self._threads.shutdown(wait=False, cancel_futures=True)
 
     def check(self, url: str) -> None:
         self._parsed(url)
 
-    async def post(self, url: str, headers: Mapping[str, str], body: bytes) -> int:
+    async def post(self, url: str, headers: Mapping[str, str], body: bytes, owner: str) -> int:
         parsed = self._parsed(url)
         target = httpcore.URL(scheme=parsed.raw_scheme, host=parsed.raw_host, port=parsed.port, target=parsed.raw_path)
         sent = {"Host": parsed.netloc.decode(), "User-Agent": "image-processor", **headers}
+        network = _CheckedNetwork(self._addresses, self._network, partial(self._handshakes.compute, owner))
         try:
             async with (
                 asyncio.timeout(self._time_limit_seconds),
-                self._pool.stream("POST", target, headers=list(sent.items()), content=body) as answer,
+                # Connections aren't kept. A server may close an idle one at any time, and then a call would fail.
+                httpcore.AsyncConnectionPool(self._context, network_backend=network) as connections,
+                connections.stream("POST", target, headers=list(sent.items()), content=body) as answer,
             ):
                 return answer.status
         except TimeoutError:
             raise NoAnswer(f"There was no answer within {self._time_limit_seconds:g} seconds.") from None
         except (httpcore.NetworkError, httpcore.ProtocolError, httpcore.TimeoutException, OSError) as error:
             raise NoAnswer(_reason(error)) from error
+
+    async def _addresses(self, host: str, port: int) -> list[str]:
+        try:
+            addresses = await run_to_end(self._threads, lambda: self._look_up(host, port))
+        except (OSError, UnicodeError):
+            addresses = []
+        addresses = list(addresses)[:MOST_ADDRESSES]
+        if host not in self._private_hosts:
+            _check_public(host, addresses)
+        return addresses
 
     def _parsed(self, url: str) -> httpx.URL:
         if len(url) > LONGEST_URL:
@@ -142,14 +152,10 @@ class HttpWebClient:
 
 
 class _CheckedNetwork(httpcore.AsyncNetworkBackend):
-    def __init__(self, private_hosts: Collection[str], look_up: Lookup, network: httpcore.AsyncNetworkBackend) -> None:
-        self._private_hosts = private_hosts
-        self._look_up = look_up
-        self._network = network
-        self._threads = ThreadPoolExecutor(LOOKUPS_AT_ONCE, thread_name_prefix="dns")
-
-    def close(self) -> None:
-        self._threads.shutdown(wait=False, cancel_futures=True)
+    def __init__(
+        self, addresses: Callable[[str, int], Awaitable[list[str]]], network: httpcore.AsyncNetworkBackend, compute: Compute
+    ) -> None:
+        self._addresses, self._network, self._compute = addresses, network, compute
 
     async def connect_tcp(
         self,
@@ -159,17 +165,11 @@ class _CheckedNetwork(httpcore.AsyncNetworkBackend):
         local_address: str | None = None,
         socket_options: Iterable[httpcore.SOCKET_OPTION] | None = None,
     ) -> httpcore.AsyncNetworkStream:
-        try:
-            addresses = await run_to_end(self._threads, lambda: self._look_up(host, port))
-        except (OSError, UnicodeError):
-            addresses = []
-        addresses = list(addresses)[:MOST_ADDRESSES]
-        if host not in self._private_hosts:
-            _check_public(host, addresses)
         failure: Exception = httpcore.ConnectError("no such host")
-        for address in addresses:
+        for address in await self._addresses(host, port):
             try:
-                return _Bounded(await self._network.connect_tcp(address, port, CONNECT_SECONDS, local_address, socket_options))
+                stream = await self._network.connect_tcp(address, port, CONNECT_SECONDS, local_address, socket_options)
+                return _Bounded(stream, self._compute)
             except (httpcore.ConnectError, httpcore.ConnectTimeout) as error:
                 failure = error
         raise failure
@@ -179,8 +179,8 @@ class _Bounded(httpcore.AsyncNetworkStream):
     """A connection from which at most MOST_BYTES are read, a little at a time. Otherwise a server that sends headers without end
     would keep this program from everything else."""
 
-    def __init__(self, stream: httpcore.AsyncNetworkStream) -> None:
-        self._stream = stream
+    def __init__(self, stream: httpcore.AsyncNetworkStream, compute: Compute) -> None:
+        self._stream, self._compute = stream, compute
         self._left = MOST_BYTES
 
     async def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
@@ -200,31 +200,17 @@ class _Bounded(httpcore.AsyncNetworkStream):
     async def start_tls(
         self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
     ) -> httpcore.AsyncNetworkStream:
-        _bound_below_tls(self._stream)
-        return _Bounded(await self._stream.start_tls(ssl_context, server_hostname, timeout))
+        try:
+            tls = TlsStream(self._stream, ssl_context, server_hostname)
+            await tls.shake_hands(self._compute)
+        except BaseException:
+            await self.aclose()
+            raise
+        self._stream = tls
+        return self
 
     def get_extra_info(self, info: str) -> Any:
         return self._stream.get_extra_info(info)
-
-
-def _bound_below_tls(stream: httpcore.AsyncNetworkStream) -> None:
-    """Limits what TLS reads. A server can send it messages without end, such as session tickets, which `_Bounded` never sees.
-
-    httpcore has no public name for the connection that TLS reads from. Its mocks have no such connection."""
-    connection = getattr(stream, "_stream", None)
-    if connection is None:
-        return
-    receive, left = connection.receive, MOST_TLS_BYTES
-
-    async def receive_piece(max_bytes: int = TLS_PIECE_BYTES) -> bytes:
-        nonlocal left
-        if left <= 0:
-            raise httpcore.RemoteProtocolError
-        piece: bytes = await receive(min(max_bytes, TLS_PIECE_BYTES))
-        left -= len(piece)
-        return piece
-
-    connection.receive = receive_piece
 
 
 def _check_public(host: str, addresses: Collection[str]) -> None:
@@ -236,6 +222,6 @@ def _check_public(host: str, addresses: Collection[str]) -> None:
 def _reason(error: Exception) -> str:
     if isinstance(error, httpcore.ProtocolError):
         return "The answer isn't HTTP, or too long."  # the error itself quotes it
-    if isinstance(error.__cause__, ssl.SSLError) or "CERTIFICATE" in str(error):
+    if isinstance(error, ssl.SSLError) and not isinstance(error, ssl.SSLEOFError):
         return f"The server's certificate can't be used: {error}"
     return f"The connection failed: {error or type(error).__name__}"

@@ -108,7 +108,7 @@ class Deliveries:
             if len(body) > LARGE_BYTES:
                 await sleep_or_stop(stop, (len(body) - LARGE_BYTES) / BYTES_PER_SECOND)
         try:
-            status = await self._ports.web.post(webhook.url, _headers(webhook, delivery, body), body)
+            status = await self._ports.web.post(webhook.url, _headers(webhook, delivery, body), body, webhook.owner)
         except (AddressRefused, NoAnswer) as error:
             async with turn, self._reading:
                 await self._note_failed(delivery, None, error.detail)

@@ -2,6 +2,7 @@
 
 import asyncio
 import ssl
+import threading
 import time
 from pathlib import Path
 
@@ -29,7 +30,7 @@ def certified(authority: trustme.CA, name: str) -> ssl.SSLContext:
 async def post(server: Server, ca_file: Path | None = None, scheme: str = "http", seconds: float = 5) -> int:
     web = HttpWebClient(["localhost"], seconds, ca_file)
     try:
-        return await web.post(f"{scheme}://localhost:{server.address.partition(':')[2]}/hook", {"X-One": "1"}, b"{}")
+        return await web.post(f"{scheme}://localhost:{server.address.partition(':')[2]}/hook", {"X-One": "1"}, b"{}", "alice")
     finally:
         await web.close()
 
@@ -115,6 +116,51 @@ async def test_a_tls_handshake_without_an_end_is_given_up() -> None:
             await post(server, scheme="https")
 
 
+async def test_a_slow_handshake_delays_only_its_owner(authority: tuple[trustme.CA, Path], monkeypatch: pytest.MonkeyPatch) -> None:
+    # given that the first handshake computes until the test lets it end, as one with crafted certificates does
+    shake, has_begun, may_end = ssl.SSLObject.do_handshake, threading.Event(), threading.Event()
+
+    def slow_at_first(tls: ssl.SSLObject) -> None:
+        if not tls.server_side and not has_begun.is_set():
+            has_begun.set()
+            until = time.thread_time() + 0.05
+            while time.thread_time() < until:
+                pass
+            assert may_end.wait(5), "nothing else was done meanwhile"
+        shake(tls)
+
+    monkeypatch.setattr(ssl.SSLObject, "do_handshake", slow_at_first)
+    monkeypatch.setattr("common.adapters.tls_client.QUICK_SECONDS", 0.04)
+    monkeypatch.setattr("common.adapters.tls_client.PAUSE_FACTOR", 10_000)
+    ca, ca_file = authority
+    async with Server(ScriptedHttp(http_answer("200 OK"), http_answer("200 OK")), tls=certified(ca, "localhost")) as server:
+        web, url = HttpWebClient(["localhost"], 3, ca_file), f"https://localhost:{server.address.partition(':')[2]}/"
+        slow = asyncio.create_task(web.post(url, {}, b"", "alice"))
+        await asyncio.to_thread(has_begun.wait, 5)
+
+        # when
+        status = await web.post(url, {}, b"", "bob")
+        may_end.set()
+
+        # then
+        assert status == 200
+        with pytest.raises(NoAnswer, match="within 3 seconds"):  # because its owner now pauses
+            await slow
+        await web.close()
+
+
+async def test_a_server_that_closes_the_connection(authority: tuple[trustme.CA, Path]) -> None:
+    async def hang_up(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(10_000)
+        writer.transport.abort()
+
+    ca, ca_file = authority
+    for tls in (None, certified(ca, "localhost")):
+        async with Server(hang_up, tls=tls) as server:
+            with pytest.raises(NoAnswer, match=r"connection failed|isn't HTTP"):
+                await post(server, ca_file, "https")
+
+
 async def test_a_server_that_never_answers_is_given_up() -> None:
     async with Server(silence) as server:
         began = time.monotonic()
@@ -126,5 +172,5 @@ async def test_a_server_that_never_answers_is_given_up() -> None:
 async def test_a_closed_port_is_an_error_that_says_so() -> None:
     web = HttpWebClient(["localhost"], 5)
     with pytest.raises(NoAnswer, match="connection failed"):
-        await web.post(f"http://localhost:{free_port()}/", {}, b"")
+        await web.post(f"http://localhost:{free_port()}/", {}, b"", "alice")
     await web.close()

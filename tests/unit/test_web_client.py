@@ -2,17 +2,17 @@
 
 import asyncio
 import socket
+import ssl
 import threading
 from collections.abc import AsyncIterator, Iterable, Iterator
 from contextlib import asynccontextmanager
-from functools import cache
+from unittest.mock import AsyncMock, Mock
 
 import httpcore
 import pytest
 
 from common.adapters.web import HttpWebClient, Lookup, is_public, look_up
 from common.errors import AddressRefused, NoAnswer
-from common.tls import trusting_also
 
 PUBLIC, PRIVATE = "93.184.216.34", "10.0.0.7"
 URL = "https://example.com/hook"
@@ -41,10 +41,13 @@ class Network(httpcore.AsyncMockBackend):
 
 
 @pytest.fixture(autouse=True, scope="module")
-def certificates() -> Iterator[None]:
-    """Read once. That takes longer than any of these tests."""
+def no_tls() -> Iterator[None]:
+    """The network here has none, and reading the CAs takes longer than any of these tests."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("common.adapters.web.trusting_also", cache(trusting_also))
+        patch.setattr("common.adapters.web.trusting_also", Mock(return_value=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)))
+        patch.setattr(
+            "common.adapters.web.TlsStream", lambda below, *_: AsyncMock(read=below.read, get_extra_info=below.get_extra_info)
+        )
         yield
 
 
@@ -152,12 +155,12 @@ async def test_dns_that_answers_differently_the_second_time_reaches_nothing() ->
     network = Network()
     async with client(network, dns([PUBLIC], ["127.0.0.1"])) as web:
         # The connection goes to the address that was checked: nobody asks DNS for it again.
-        assert await web.post(URL, {}, b"{}") == 204
+        assert await web.post(URL, {}, b"{}", "alice") == 204
         assert network.connected == [(PUBLIC, 443)]
 
         # And the next connection is checked anew.
         with pytest.raises(AddressRefused):
-            await web.post(URL, {}, b"{}")
+            await web.post(URL, {}, b"{}", "alice")
         assert network.connected == [(PUBLIC, 443)]
 
 
@@ -166,29 +169,29 @@ async def test_every_address_of_a_host_has_to_be_public(answer: list[str]) -> No
     network = Network()
     async with client(network, dns(answer)) as web:
         with pytest.raises(AddressRefused, match=r"example\.com has no public address"):
-            await web.post(URL, {}, b"{}")
+            await web.post(URL, {}, b"{}", "alice")
     assert network.connected == []
 
 
 async def test_the_next_address_is_tried_if_one_is_unreachable() -> None:
     network = Network(PUBLIC)
     async with client(network, dns([PUBLIC, "1.1.1.1"], [PUBLIC])) as web:
-        assert await web.post(URL, {}, b"{}") == 204
+        assert await web.post(URL, {}, b"{}", "alice") == 204
         assert network.connected == [(PUBLIC, 443), ("1.1.1.1", 443)]
 
         with pytest.raises(NoAnswer, match="no route to host"):
-            await web.post(URL, {}, b"{}")
+            await web.post(URL, {}, b"{}", "alice")
 
 
 async def test_a_listed_host_may_be_private_and_use_http_and_no_other_may() -> None:
     network = Network()
     async with client(network, dns([PRIVATE]), ("hooks.internal",)) as web:
-        assert await web.post("http://HOOKS.internal:8000/", {}, b"{}") == 204
+        assert await web.post("http://HOOKS.internal:8000/", {}, b"{}", "alice") == 204
         assert network.connected == [(PRIVATE, 8000)]
 
         for url in ("http://sub.hooks.internal/", f"https://{PRIVATE}/"):
             with pytest.raises(AddressRefused):
-                await web.post(url, {}, b"{}")
+                await web.post(url, {}, b"{}", "alice")
 
 
 def test_the_system_resolves_numbers_too() -> None:
@@ -200,7 +203,7 @@ async def test_only_a_few_of_very_many_addresses_are_tried() -> None:
     network = Network(*many)
     async with client(network, dns(many)) as web:
         with pytest.raises(NoAnswer):
-            await web.post(URL, {}, b"{}")
+            await web.post(URL, {}, b"{}", "alice")
     assert len(network.connected) <= 20
 
 
@@ -216,7 +219,7 @@ async def test_a_call_leaves_no_lookup_behind() -> None:
 
     loop = asyncio.get_running_loop()
     async with client(Network(), hanging) as web:
-        calling = asyncio.create_task(web.post(URL, {}, b""))
+        calling = asyncio.create_task(web.post(URL, {}, b"", "alice"))
         await asyncio.wait([calling])
 
     assert may_end.is_set()
