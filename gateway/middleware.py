@@ -179,10 +179,10 @@ class Strangers:
         async def send_in_turn(message: Message) -> None:
             group, status = scope["state"].get("group"), message.get("status")
             if status and "caller" not in scope["state"]:
-                key = object()
+                key, gives_way = object(), group is None or status >= HTTPStatus.BAD_REQUEST
                 try:
-                    async with self._turns.of(group).turn(key):
-                        if group is None or status >= HTTPStatus.BAD_REQUEST:
+                    async with self._turns.of((group, gives_way)).turn(key):
+                        if gives_way:
                             await self._give_way()
                         async with self._turns.turn(key):
                             await asyncio.sleep(0)

@@ -396,6 +396,22 @@ async def test_an_answer_without_a_token_does_not_wait_for_all_downloads_of_stra
     assert sent.index(HEAD) < 10
 
 
+async def test_a_picture_does_not_wait_for_the_errors_of_its_owners_other_visitors() -> None:
+    async def answer(scope: Scope, _receive: Receive, send: Send) -> None:
+        await send(HEAD | {"status": scope["status"]})
+
+    strangers = Strangers(answer)
+    visitor = {"type": "http", "state": STATES["group without a valid token"]}
+    async with asyncio.TaskGroup() as tasks, strangers._pausing:
+        for _ in range(STRANGERS_AT_ONCE):
+            tasks.create_task(strangers(visitor | {"status": 416}, AsyncMock(), AsyncMock()))
+        await asyncio.sleep(0)
+
+        await asyncio.wait_for(strangers(visitor | {"status": 200}, AsyncMock(), sent := AsyncMock()), 5)
+
+    sent.assert_awaited_once()
+
+
 async def test_an_expired_token_is_answered_while_strangers_wait(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(world.tokens, "verify", AsyncMock(side_effect=Unauthorized("Expired.", subject="alice")))
     # given strangers who hold all of their turns
