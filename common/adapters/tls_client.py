@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor
 from functools import partial
 from typing import Any, TypeVar
-from weakref import WeakValueDictionary
 
 import httpcore
 
@@ -26,18 +25,20 @@ QUICK_SECONDS = 0.01
 PAUSE_FACTOR = 20
 
 T = TypeVar("T")
-Compute = Callable[[Callable[[], None]], Awaitable[None]]
 
 
-class Handshakes:
-    """Gives each owner's handshakes one thread at a time, and over time only a small share of a processor."""
+class Share:
+    """What all calls of one owner may use: one thread at a time, with pauses, and a moment in each turn of the event loop."""
 
     def __init__(self, threads: Executor) -> None:
         self._threads = threads
-        self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
-        self._paused_until: dict[str, float] = {}
+        self._computing, self._reading = asyncio.Lock(), asyncio.Lock()
 
-    async def compute(self, owner: str, work: Callable[[], None]) -> None:
+    async def take_turn(self) -> None:
+        async with self._reading:
+            await asyncio.sleep(0)
+
+    async def compute(self, work: Callable[[], None]) -> None:
         seconds = 0.0
 
         def timed() -> None:
@@ -48,29 +49,28 @@ class Handshakes:
             finally:
                 seconds = time.thread_time() - began
 
-        async with self._turns.setdefault(owner, asyncio.Lock()):
-            if owner in self._paused_until:
-                await asyncio.sleep(self._paused_until[owner] - time.monotonic())
-                del self._paused_until[owner]
-            try:
-                await run_to_end(self._threads, timed)
-            finally:
-                if seconds > QUICK_SECONDS:
-                    self._paused_until[owner] = time.monotonic() + PAUSE_FACTOR * (seconds - QUICK_SECONDS)
+        await self._computing.acquire()
+        try:
+            await run_to_end(self._threads, timed)
+        finally:
+            # The timer also keeps this object, so that the pause outlasts the owner's calls.
+            asyncio.get_running_loop().call_later(PAUSE_FACTOR * max(0, seconds - QUICK_SECONDS), self._end_pause)
+
+    def _end_pause(self) -> None:
+        self._computing.release()
 
 
 class TlsStream(httpcore.AsyncNetworkStream):
     """Raises httpcore's errors and ssl.SSLError."""
 
-    def __init__(self, below: httpcore.AsyncNetworkStream, context: ssl.SSLContext, host: str | None) -> None:
-        self._below = below
+    def __init__(self, below: httpcore.AsyncNetworkStream, context: ssl.SSLContext, host: str | None, share: Share) -> None:
+        self._below, self._share = below, share
         self._received, self._to_send = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._received, self._to_send, server_hostname=host)
         self._left = MOST_BYTES
 
-    async def shake_hands(self, compute: Compute) -> None:
-        """`compute` runs a function that may take long."""
-        await self._until_done(partial(compute, self._tls.do_handshake), MOST_BYTES)
+    async def shake_hands(self) -> None:
+        await self._until_done(partial(self._share.compute, self._tls.do_handshake), MOST_BYTES)
 
     async def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
         async def decode() -> bytes:
@@ -104,5 +104,6 @@ class TlsStream(httpcore.AsyncNetworkStream):
             if piece := await self._below.read(min(piece_bytes, self._left)):
                 self._left -= len(piece)
                 self._received.write(piece)
+                await self._share.take_turn()
             else:
                 self._received.write_eof()

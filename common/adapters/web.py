@@ -11,16 +11,17 @@ import ssl
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import cached_property, partial
+from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from pathlib import Path
 from typing import Any
+from weakref import WeakValueDictionary
 
 import httpcore
 import httpx
 
 from common.adapters.threads import run_to_end
-from common.adapters.tls_client import Compute, Handshakes, TlsStream
+from common.adapters.tls_client import Share, TlsStream
 from common.errors import AddressRefused, NoAnswer
 from common.tls import trusting_also
 
@@ -81,7 +82,7 @@ class HttpWebClient:
         self._look_up = look_up
         self._network = network or httpcore.AnyIOBackend()
         self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="web")
-        self._handshakes = Handshakes(self._threads)
+        self._shares: WeakValueDictionary[str, Share] = WeakValueDictionary()
 
     @cached_property
     def _context(self) -> ssl.SSLContext:
@@ -104,7 +105,7 @@ class HttpWebClient:
         parsed = self._parsed(url)
         target = httpcore.URL(scheme=parsed.raw_scheme, host=parsed.raw_host, port=parsed.port, target=parsed.raw_path)
         sent = {"Host": parsed.netloc.decode(), "User-Agent": "image-processor", **headers}
-        network = _CheckedNetwork(self._addresses, self._network, partial(self._handshakes.compute, owner))
+        network = _CheckedNetwork(self._addresses, self._network, self._shares.setdefault(owner, Share(self._threads)))
         try:
             async with (
                 asyncio.timeout(self._time_limit_seconds),
@@ -153,9 +154,9 @@ class HttpWebClient:
 
 class _CheckedNetwork(httpcore.AsyncNetworkBackend):
     def __init__(
-        self, addresses: Callable[[str, int], Awaitable[list[str]]], network: httpcore.AsyncNetworkBackend, compute: Compute
+        self, addresses: Callable[[str, int], Awaitable[list[str]]], network: httpcore.AsyncNetworkBackend, share: Share
     ) -> None:
-        self._addresses, self._network, self._compute = addresses, network, compute
+        self._addresses, self._network, self._share = addresses, network, share
 
     async def connect_tcp(
         self,
@@ -169,7 +170,7 @@ class _CheckedNetwork(httpcore.AsyncNetworkBackend):
         for address in await self._addresses(host, port):
             try:
                 stream = await self._network.connect_tcp(address, port, CONNECT_SECONDS, local_address, socket_options)
-                return _Bounded(stream, self._compute)
+                return _Bounded(stream, self._share)
             except (httpcore.ConnectError, httpcore.ConnectTimeout) as error:
                 failure = error
         raise failure
@@ -179,15 +180,15 @@ class _Bounded(httpcore.AsyncNetworkStream):
     """A connection from which at most MOST_BYTES are read, a little at a time. Otherwise a server that sends headers without end
     would keep this program from everything else."""
 
-    def __init__(self, stream: httpcore.AsyncNetworkStream, compute: Compute) -> None:
-        self._stream, self._compute = stream, compute
+    def __init__(self, stream: httpcore.AsyncNetworkStream, share: Share) -> None:
+        self._stream, self._share = stream, share
         self._left = MOST_BYTES
 
     async def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
         if not self._left:
             raise httpcore.RemoteProtocolError
-        await asyncio.sleep(0)
         received = await self._stream.read(min(max_bytes, self._left, PIECE_BYTES), timeout)
+        await self._share.take_turn()
         self._left -= len(received)
         return received
 
@@ -201,8 +202,8 @@ class _Bounded(httpcore.AsyncNetworkStream):
         self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
     ) -> httpcore.AsyncNetworkStream:
         try:
-            tls = TlsStream(self._stream, ssl_context, server_hostname)
-            await tls.shake_hands(self._compute)
+            tls = TlsStream(self._stream, ssl_context, server_hostname, self._share)
+            await tls.shake_hands()
         except BaseException:
             await self.aclose()
             raise

@@ -223,3 +223,32 @@ async def test_a_call_leaves_no_lookup_behind() -> None:
         await asyncio.wait([calling])
 
     assert may_end.is_set()
+
+
+async def test_one_piece_of_an_owners_answers_is_read_in_a_turn_of_the_event_loop(monkeypatch: pytest.MonkeyPatch) -> None:
+    # given twenty calls whose answers begin at the same moment
+    reads, all_read = 0, asyncio.Event()
+
+    async def endless(*_: object) -> bytes:
+        nonlocal reads
+        reads += 1
+        if reads == 20:
+            all_read.set()
+        await all_read.wait()
+        return b"HTTP/1.1 100 \r\n\r\n"
+
+    monkeypatch.setattr(httpcore.AsyncMockStream, "read", endless)
+    async with client(Network(), lambda *_: [PUBLIC]) as web:
+        calls = [asyncio.create_task(web.post(URL, {}, b"", "alice")) for _ in range(20)]
+        await all_read.wait()
+
+        # when
+        for _ in range(10):
+            await asyncio.sleep(0)
+        for call in calls:
+            call.cancel()
+        meanwhile = reads - 20
+        await asyncio.wait(calls)
+
+    # then
+    assert 0 < meanwhile <= 11
