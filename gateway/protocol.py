@@ -51,6 +51,9 @@ PAUSE_SECONDS = 0.001
 CHUNKS_PER_PAUSE = 200
 # The same for bytes that aren't part of a body. A chunk's extensions count towards no other limit.
 OTHER_BYTES_PER_PAUSE = 32 * 1024
+# And for each short read that leaves a request unfinished, after the first few. Thousands of connections can drip a byte at a time.
+SHORT_READ_BYTES = 512
+FREE_SHORT_READS = 4
 # The first chunks arrive before the token is checked. A pause waits for that in these steps, so that it is the caller's own.
 TOKEN_SECONDS = (0.01, 0.05, 0.2, 1.0)
 
@@ -106,6 +109,7 @@ class LimitedProtocol(HttpToolsProtocol):
         # Bytes of a head, or of a chunked body's trailers, that the parser is still collecting.
         self._unparsed_bytes = 0
         self._short_chunks = 0
+        self._short_reads = 0
         self._chunks_in_read = 0
         self._other_bytes_in_read = 0
         # The latest body of an answer. All of it stays in memory while any of it is unread.
@@ -263,6 +267,9 @@ class LimitedProtocol(HttpToolsProtocol):
             self._refuse(HEADERS_TOO_LARGE, f"The head of a request may have {MAX_HEAD_BYTES} bytes.")
         is_dropped = self._chunks_in_read > 0 and (self.is_idle or self.cycle.scope["method"] in ("GET", "HEAD"))
         pauses = self._chunks_in_read // CHUNKS_PER_PAUSE + self._other_bytes_in_read // OTHER_BYTES_PER_PAUSE + is_dropped
+        if len(data) < SHORT_READ_BYTES and (self._unparsed_bytes or (self.cycle and self.cycle.more_body)):
+            self._short_reads += 1
+            pauses += self._short_reads > FREE_SHORT_READS
         if pauses and not self.transport.is_closing():
             self.flow.pause_for(pauses * PAUSE_SECONDS, self)
         self._grown(max(0, self.memory_bytes - before))
@@ -283,7 +290,7 @@ class LimitedProtocol(HttpToolsProtocol):
         super().on_message_begin()
         self.scope["state"]["head_bytes"] = 0
         self._headers_left = MAX_HEADERS - sum(len([*each.scope["headers"]]) for each, _ in self.pipeline)
-        self._short_chunks = 0
+        self._short_chunks = self._short_reads = 0
         self._head_timer.cancel()
         self._head_timer = self.loop.call_later(HEAD_SECONDS, self.transport.close)
 

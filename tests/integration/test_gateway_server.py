@@ -369,6 +369,21 @@ async def test_no_later_request_inherits_a_pause(server: Server, monkeypatch: py
         assert await _is_cut_off(http)
 
 
+@pytest.mark.parametrize(
+    "beginning", [b"GET /health HTTP/1.1\r\nX: ", b"POST /upload HTTP/1.1\r\n%s\r\nContent-Length: 999\r\n\r\n"]
+)
+async def test_a_request_that_drips_is_read_with_pauses(server: Server, beginning: bytes) -> None:
+    with patch.object(protocol._Flow, "pause_for") as pause:
+        async with client(server) as http:
+            http.writer.write(beginning.replace(b"%s", f"{FORM}\r\n{TOKEN}".encode()))
+
+            async def has_paused() -> bool:
+                http.writer.write(b"-")
+                return pause.called
+
+            await eventually(has_paused, "a pause", 5)
+
+
 async def test_a_long_list_of_protocols_is_not_parsed(server: Server) -> None:
     with patch("gateway.protocol.HttpToolsProtocol._get_upgrade") as parse:
         async with client(server) as http:
