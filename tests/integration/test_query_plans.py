@@ -309,6 +309,30 @@ async def test_a_page_of_a_large_owner_is_found_without_reading_newer_images(
     assert sum(each.rows_read for each in found) <= 30, [each.plan for each in found]
 
 
+async def test_an_image_is_found_without_reading_a_backlog_that_the_statistics_do_not_know(empty: str) -> None:
+    await execute(empty, "ALTER TABLE images SET (autovacuum_enabled = false)")
+    await execute(empty, _MANY_ROWS.replace("100000", "20000").replace("n % 1000 = 7", "false").replace("1000, 2000, 3001", "0"))
+    await execute(
+        empty,
+        """UPDATE images SET upload_id = md5(left(id::text, 8))::uuid, processing = id::text, asked_by = 'upload'
+        WHERE id::text > '018bd000'""",
+    )
+    await execute(empty, "VACUUM ANALYZE images")
+    await execute(empty, _MANY_ROWS.replace("1, 100000", "85001, 95000").replace("n % 1000 = 7", "true"))
+
+    async with opened(empty, 1) as store:
+        new = await store.add(several("flip", "mirror", "grayscale", owner="alice"), HOUR)
+
+    async def with_several(store: SqlImageStore) -> None:
+        await store.mark_queued(new.rows[-1].id, 0, HOUR)
+        await store.mark_deleted(new.id, None, HOUR)
+
+    many = {}
+    for name, call in (OF_ONE_IMAGE | {"claim_others": OF_RENDITIONS["claim_others"], "several": with_several}).items():
+        many |= {name: each.plan for each in await explained(empty, call) if each.rows_read > 50}
+    assert not many, "\n".join(f"{name}: {plan}" for name, plan in many.items())
+
+
 # Of the first 20,000, every second is owner-0's. Then come 30,000 of owner-3.
 _MANY_EVENTS = """
 INSERT INTO events (position, id, type, image_id, row_id, owner, created_at)

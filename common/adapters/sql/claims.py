@@ -307,7 +307,8 @@ class SqlClaims(Database):
 
 
 def _is_final() -> ColumnElement[bool]:
-    return or_(*(_C.status == status for status in FINAL))
+    """Hides the status from the planner. It would read all of `images_status` for one image, if its statistics know no backlog."""
+    return or_(*(func.lower(_C.status, type_=_C.status.type) == status for status in FINAL))
 
 
 def _fenced(image_id: UUID | BindParameter[UUID], fence: int | BindParameter[int]) -> Update:
