@@ -51,8 +51,9 @@ PAUSE_SECONDS = 0.001
 CHUNKS_PER_PAUSE = 200
 # The same for bytes that aren't part of a body. A chunk's extensions count towards no other limit.
 OTHER_BYTES_PER_PAUSE = 32 * 1024
-# And for each short read that leaves a request unfinished, after the first few. Thousands of connections can drip a byte at a time.
-SHORT_READ_BYTES = 512
+# And for each read that brings little of a body and leaves the request unfinished, after the first few. Thousands of connections
+# can drip a byte at a time. An honest client loses nothing: its next read brings all that has come meanwhile.
+SHORT_READ_BYTES = 8 * 1024
 FREE_SHORT_READS = 4
 # The first chunks arrive before the token is checked. A pause waits for that in these steps, so that it is the caller's own.
 TOKEN_SECONDS = (0.01, 0.05, 0.2, 1.0)
@@ -267,7 +268,8 @@ class LimitedProtocol(HttpToolsProtocol):
             self._refuse(HEADERS_TOO_LARGE, f"The head of a request may have {MAX_HEAD_BYTES} bytes.")
         is_dropped = self._chunks_in_read > 0 and (self.is_idle or self.cycle.scope["method"] in ("GET", "HEAD"))
         pauses = self._chunks_in_read // CHUNKS_PER_PAUSE + self._other_bytes_in_read // OTHER_BYTES_PER_PAUSE + is_dropped
-        if len(data) < SHORT_READ_BYTES and (self._unparsed_bytes or (self.cycle and self.cycle.more_body)):
+        is_unfinished = self._unparsed_bytes or (self.cycle and self.cycle.more_body)
+        if is_unfinished and len(data) - self._other_bytes_in_read < SHORT_READ_BYTES:
             self._short_reads += 1
             pauses += self._short_reads > FREE_SHORT_READS
         if pauses and not self.transport.is_closing():

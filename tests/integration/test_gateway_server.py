@@ -370,7 +370,7 @@ async def test_no_later_request_inherits_a_pause(server: Server, monkeypatch: py
 
 
 @pytest.mark.parametrize(
-    "beginning", [b"GET /health HTTP/1.1\r\nX: ", b"POST /upload HTTP/1.1\r\n%s\r\nContent-Length: 999\r\n\r\n"]
+    "beginning", [b"GET /health HTTP/1.1\r\nX: ", b"POST /upload HTTP/1.1\r\n%s\r\nContent-Length: 999999\r\n\r\n"]
 )
 async def test_a_request_that_drips_is_read_with_pauses(server: Server, beginning: bytes) -> None:
     with patch.object(protocol._Flow, "pause_for") as pause:
@@ -378,7 +378,7 @@ async def test_a_request_that_drips_is_read_with_pauses(server: Server, beginnin
             http.writer.write(beginning.replace(b"%s", f"{FORM}\r\n{TOKEN}".encode()))
 
             async def has_paused() -> bool:
-                http.writer.write(b"-")
+                http.writer.write(b"-" * 600)
                 return pause.called
 
             await eventually(has_paused, "a pause", 5)
