@@ -327,10 +327,10 @@ async def test_an_image_is_found_without_reading_a_backlog_that_the_statistics_d
         await store.mark_queued(new.rows[-1].id, 0, HOUR)
         await store.mark_deleted(new.id, None, HOUR)
 
-    many = {}
+    many = []
     for name, call in (OF_ONE_IMAGE | {"claim_others": OF_RENDITIONS["claim_others"], "several": with_several}).items():
-        many |= {name: each.plan for each in await explained(empty, call) if each.rows_read > 50}
-    assert not many, "\n".join(f"{name}: {plan}" for name, plan in many.items())
+        many += [f"{name}: {each.plan}" for each in await explained(empty, call) if each.rows_read > 50]
+    assert not many, "\n".join(many)
 
 
 # Of the first 20,000, every second is owner-0's. Then come 30,000 of owner-3.
