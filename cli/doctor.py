@@ -109,6 +109,9 @@ async def examine_public_store(settings: Settings) -> Finding:
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         detail = f"{address} can't be reached from here, so anybody may be able to write there: {error!r}"
         return Finding(level=Level.WARNING, detail=detail, advice=advice)
+    if answer.is_server_error:
+        detail = f"{address} answers {answer.status_code}, so it is unknown whether anybody can write there"
+        return Finding(level=Level.WARNING, detail=detail, advice=advice)
     if answer.is_success or "ChecksumMismatch" in answer.text:
         return Finding(level=Level.FAILED, detail=f"anybody who can reach {address} can overwrite pictures", advice=advice)
     return Finding(detail=f"{address} refuses a write without a signature")

@@ -77,7 +77,12 @@ async def test_a_keycloak_that_is_away(keycloak: respx.MockRouter) -> None:
 
 @pytest.mark.parametrize(
     ("answer", "level"),
-    [(httpx.Response(403), Level.OK), (httpx.Response(200), Level.FAILED), (httpx.ConnectError("refused"), Level.WARNING)],
+    [
+        (httpx.Response(403), Level.OK),
+        (httpx.Response(200), Level.FAILED),
+        (httpx.Response(502), Level.WARNING),
+        (httpx.ConnectError("refused"), Level.WARNING),
+    ],
 )
 async def test_a_write_to_the_public_store(keycloak: respx.MockRouter, answer: httpx.Response | Exception, level: Level) -> None:
     keycloak.put(host="files.example.com", scheme="https").mock(side_effect=[answer])
