@@ -34,11 +34,13 @@ class Share:
         self._threads = threads
         self._computing, self._reading = asyncio.Lock(), asyncio.Lock()
 
-    async def take_turn(self) -> None:
+    async def give_way(self) -> None:
+        """Lets only one of the owner's calls go on in each turn of the event loop."""
         async with self._reading:
             await asyncio.sleep(0)
 
     async def compute(self, work: Callable[[], None]) -> None:
+        """Runs `work` in a thread, after the owner's earlier work and its pause."""
         seconds = 0.0
 
         def timed() -> None:
@@ -93,7 +95,7 @@ class TlsStream(httpcore.AsyncNetworkStream):
         return self._below.get_extra_info(info)
 
     async def _until_done(self, attempt: Callable[[], Awaitable[T]], piece_bytes: int) -> T:
-        """Gives OpenSSL more of the server's bytes until it has enough. What it wants to send goes out with the next write."""
+        """Repeats the attempt with more of the server's bytes until it succeeds. The last of a handshake is sent by `write`."""
         while True:
             try:
                 return await attempt()
@@ -104,6 +106,6 @@ class TlsStream(httpcore.AsyncNetworkStream):
             if piece := await self._below.read(min(piece_bytes, self._left)):
                 self._left -= len(piece)
                 self._received.write(piece)
-                await self._share.take_turn()
+                await self._share.give_way()
             else:
                 self._received.write_eof()

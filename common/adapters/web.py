@@ -188,7 +188,7 @@ class _Bounded(httpcore.AsyncNetworkStream):
         if not self._left:
             raise httpcore.RemoteProtocolError
         received = await self._stream.read(min(max_bytes, self._left, PIECE_BYTES), timeout)
-        await self._share.take_turn()
+        await self._share.give_way()
         self._left -= len(received)
         return received
 

@@ -256,7 +256,7 @@ class SqlClaims(Database):
         return rows.cte("waiting")
 
     def _waits(self) -> ColumnElement[bool]:
-        # `now()` is when the statement began. It can see rows that were queued a moment after that.
+        # `now()` is when the statement began, and would hide rows that were queued a moment later.
         now = func.clock_timestamp() if self._is_postgres else self.current_time()
         return and_(WAITING, _C.queued_at <= now, _C.deaths < DEATHS_BEFORE_ALONE)
 
@@ -307,7 +307,7 @@ class SqlClaims(Database):
 
 
 def _is_final() -> ColumnElement[bool]:
-    """Hides the status from the planner. It would read all of `images_status` for one image, if its statistics know no backlog."""
+    # `lower` only keeps PostgreSQL from `images_status`. With old statistics, it would read all of that for one image.
     return or_(*(func.lower(_C.status, type_=_C.status.type) == status for status in FINAL))
 
 
