@@ -60,8 +60,10 @@ class BlobStore(Protocol):
     async def delete(self, bucket: Bucket, key: str) -> None:
         """Deletes the object. Does nothing if there is none."""
 
-    def keys(self, bucket: Bucket) -> AsyncGenerator[str, None]:
-        """Yields all keys, in the order of their bytes. An object that is stored or deleted meanwhile may be included or not."""
+    def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
+        """Yields all keys, in the order of their bytes. An object that is stored or deleted meanwhile may be included or not.
+
+        `folder`: yields only keys that begin with this and a slash, and doesn't read the others."""
 
     def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
         """Returns a presigned URL that anybody can use for LINK_SECONDS, and whose answer has the given type and

@@ -68,12 +68,13 @@ class FileBlobStore(ObjectReader):
 
         await self._call(remove)
 
-    async def keys(self, bucket: Bucket) -> AsyncGenerator[str, None]:
+    async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
         root = self._root / bucket
+        top = self._place(bucket, folder) if folder else root
 
         def names() -> list[str]:
             root.stat()  # perhaps the folder isn't mounted
-            return sorted(Path(folder, name).relative_to(root).as_posix() for folder, _, files in os.walk(root) for name in files)
+            return sorted(Path(each, name).relative_to(root).as_posix() for each, _, files in os.walk(top) for name in files)
 
         for key in await self._call(names):
             yield key

@@ -23,6 +23,8 @@ from common.usecases.announce import announce
 GRACE = timedelta(seconds=10)
 # Removed at the same time, so that an object store that hangs costs one time limit for all of them.
 BATCH = 10
+# A caller can have a rendition tried any number of times. After more attempts than this, the store is asked which have a result.
+FEW_ATTEMPTS = 3
 
 
 async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> None:
@@ -66,10 +68,16 @@ async def _finish(ports: Ports, image: Image) -> None:
     if is_upload:
         await announce(ports, image)
     for row in reversed(image.rows or (image,)):
-        for key in row.result_keys:
+        for key in await _result_keys(ports, row):
             await ports.blobs.delete(Bucket.PROCESSED, key)
         if row.upload_id is None:
             await ports.blobs.delete(Bucket.RAW, row.raw_key)
         await ports.images.remove(row.id)
     if is_upload:
         DELETED.inc()
+
+
+async def _result_keys(ports: Ports, row: Image) -> list[str]:
+    if row.fence <= FEW_ATTEMPTS:
+        return row.result_keys
+    return [key async for key in ports.blobs.keys(Bucket.PROCESSED, str(row.id))]

@@ -249,6 +249,21 @@ async def keys_of(blobs: BlobStore, bucket: Bucket, beginning: str) -> list[str]
     return [key async for key in blobs.keys(bucket) if key.startswith(beginning)]
 
 
+async def test_the_keys_of_one_folder_can_be_listed(
+    blobs: BlobStore, new_key: Callable[[], str], file: Callable[[bytes], Path]
+) -> None:
+    folder = new_key().removesuffix("/1")
+    inside, outside = [f"{folder}/1", f"{folder}/2"], f"{folder}0/1"
+    await asyncio.gather(*(blobs.put(Bucket.PROCESSED, key, file(b"content"), "image/png") for key in [*inside, outside]))
+    try:
+        found = [key async for key in blobs.keys(Bucket.PROCESSED, folder)]
+    finally:
+        await asyncio.gather(*(blobs.delete(Bucket.PROCESSED, key) for key in [*inside, outside]))
+
+    assert found == inside
+    assert [key async for key in blobs.keys(Bucket.PROCESSED, folder)] == []
+
+
 async def test_keys_come_in_the_order_of_their_bytes(
     blobs: BlobStore, new_key: Callable[[], str], file: Callable[[bytes], Path]
 ) -> None:

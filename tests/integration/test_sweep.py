@@ -58,8 +58,8 @@ class OwnBuckets(MinioBlobStore):
     async def delete(self, bucket: Bucket, key: str) -> None:
         await super().delete(self._own(bucket), key)
 
-    def keys(self, bucket: Bucket) -> AsyncGenerator[str, None]:
-        return super().keys(self._own(bucket))
+    def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
+        return super().keys(self._own(bucket), folder)
 
     async def check(self) -> None:
         for bucket in Bucket:

@@ -460,8 +460,8 @@ class FakeBlobStore:
 
         yield Blob(size_bytes=len(content), chunks=chunks())
 
-    async def keys(self, bucket: Bucket) -> AsyncGenerator[str, None]:
-        for key in sorted(key for place, key in self.objects if place is bucket):
+    async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
+        for key in sorted(key for place, key in self.objects if place is bucket and key.startswith(folder and f"{folder}/")):
             yield key
 
     async def delete(self, bucket: Bucket, key: str) -> None:

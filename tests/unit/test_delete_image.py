@@ -9,6 +9,7 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -16,7 +17,7 @@ from common.errors import ImageNotFound, Unavailable
 from common.ids import uuid7
 from common.images import Image, ImageStatus, Principal
 from common.ports import CACHED_SECONDS, Bucket, Ports
-from common.usecases.delete_image import BATCH, GRACE, delete_image, finish_due_deletions
+from common.usecases.delete_image import BATCH, FEW_ATTEMPTS, GRACE, delete_image, finish_due_deletions
 from common.usecases.dispatch_due import dispatch_due
 from common.usecases.get_image import get_image
 from tests.support.disturbed import Disturbed, Failing, Killed
@@ -73,9 +74,21 @@ async def test_nothing_survives_a_deletion(world: World, status: ImageStatus, pr
     assert (await world.submit()).id != image.id
 
 
-async def test_the_results_of_all_attempts_are_deleted(world: World) -> None:
+async def test_attempts_without_a_result_do_not_slow_down_a_deletion(world: World) -> None:
     image = await world.submit()
-    for _ in range(2):
+    for _ in range(50):
+        await world.images.claim(image.id, timedelta(0))
+
+    with patch.object(world.blobs, "delete", wraps=world.blobs.delete) as delete_object:
+        await delete(world, image)
+
+    delete_object.assert_awaited_once_with(Bucket.RAW, image.raw_key)
+
+
+@pytest.mark.parametrize("attempts", [FEW_ATTEMPTS, FEW_ATTEMPTS + 1])
+async def test_the_results_of_all_attempts_are_deleted(world: World, attempts: int) -> None:
+    image = await world.submit()
+    for _ in range(attempts):
         claimed = await world.images.claim(image.id, timedelta(0))
         assert claimed is not None
         await world.blobs.put(Bucket.PROCESSED, claimed.result_key, world.upload.path, "image/jpeg")

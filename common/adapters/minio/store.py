@@ -122,9 +122,9 @@ class MinioBlobStore(ObjectReader):
 
         await self._call(remove)
 
-    async def keys(self, bucket: Bucket) -> AsyncGenerator[str, None]:
+    async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
         # Asks the store for more whenever a page is used up.
-        objects = self._client.list_objects(bucket, recursive=True)
+        objects = self._client.list_objects(bucket, folder and f"{folder}/", recursive=True)
 
         def page() -> list[str]:
             try:
