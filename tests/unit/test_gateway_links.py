@@ -132,7 +132,9 @@ async def test_head_ranges_and_conditions(world: World, content: bytes) -> None:
     assert slug(beyond) == (416, "range-not-satisfiable")
 
 
-@pytest.mark.parametrize("asked", ["{}/flip", "{}/flip/mirror", "{}", "{}/", "{}/expires:1", "{}/nonsense", "not-an-id/flip", ""])
+@pytest.mark.parametrize(
+    "asked", ["{}/flip", "{}/flip/mirror", "{}", "{}/", "{}/expires:1", "{}/nonsense", "not-an-id/flip", "", "{}/line%0Abreak"]
+)
 async def test_a_wrong_signature_is_refused_before_anything_is_looked_at(
     world: World, asked: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
