@@ -47,6 +47,8 @@ MOST_STRANGERS = 1000
 SLICE_SECONDS = 0.01
 # Answers that are further apart than this aren't those of a crowd.
 CROWD_SECONDS = 0.1
+# The memory of a usual request's head, as gateway/protocol.py counts it. It is enough for about 30 headers.
+USUAL_HEAD_BYTES = 6 * 1024
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
 _LONG_SEGMENT = re.compile(r"[^/]{43,}")
@@ -181,7 +183,7 @@ class Strangers:
             if status and "caller" not in scope["state"]:
                 key, gives_way = object(), group is None or status >= HTTPStatus.BAD_REQUEST
                 try:
-                    async with self._turns.of((group, gives_way)).turn(key):
+                    async with self._turns.of((group, gives_way, _urgent_kind(scope, status))).turn(key):
                         if gives_way:
                             await self._give_way()
                         async with self._turns.turn(key):
@@ -205,6 +207,17 @@ class Strangers:
                 if elapsed < min(CROWD_SECONDS, 2 * (time.process_time() - cpu_seconds)):
                     await asyncio.sleep(SLICE_SECONDS)
                 self._slice = time.monotonic(), time.process_time()
+
+
+def _urgent_kind(scope: Scope, status: int) -> str | None:
+    """Browsers' preflight requests and probes can't have a token, and callers depend on them. So each kind has a queue of its own.
+
+    Anybody can send them. But only quick ones get into these queues, so that even a full queue is soon answered."""
+    if status != HTTPStatus.OK or scope["state"].get("head_bytes", 0) > USUAL_HEAD_BYTES:
+        return None
+    if scope["method"] == "OPTIONS":
+        return "preflight"
+    return "probe" if scope["path"].startswith("/health") else None
 
 
 class Guard:

@@ -31,7 +31,7 @@ from common.usecases.get_image import get_image
 from gateway.dependencies import ADMITTED_AT_ONCE, CHUNKS_AT_ONCE, READS_AT_ONCE
 from gateway.events import MAX_STREAMS
 from gateway.inspection import inspect
-from gateway.middleware import STRANGERS_AT_ONCE, Strangers
+from gateway.middleware import STRANGERS_AT_ONCE, USUAL_HEAD_BYTES, Strangers
 from gateway.multipart import BATCH_BYTES, _FormReader
 from gateway.places import MAX_DOWNLOADS, MAX_LISTS, AlternateTurns
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running, slug
@@ -344,6 +344,7 @@ async def test_a_crowd_gets_few_answers_in_a_turn_of_the_event_loop(
 
 HEAD, BODY = {"type": "http.response.start", "status": 200}, {"type": "http.response.body", "more_body": True}
 SOMEBODY = Principal(subject="alice")
+REQUEST: dict[str, Any] = {"type": "http", "method": "GET", "path": "/", "state": {}}
 STATES = {"nobody": {}, "caller": {"caller": SOMEBODY, "group": SOMEBODY}, "group without a valid token": {"group": SOMEBODY}}
 
 
@@ -372,7 +373,7 @@ async def test_a_busy_gateway_pauses_for_strangers_and_for_callers_over_their_ra
     # when
     strangers = Strangers(answer)
     for _ in range(20):
-        await strangers({"type": "http", "state": STATES[who]}, AsyncMock(), AsyncMock())
+        await strangers(REQUEST | {"state": STATES[who]}, AsyncMock(), AsyncMock())
 
     # then
     assert any(call.args[0] > 0 for call in sleep.call_args_list) == (is_busy and gives_way)
@@ -390,7 +391,7 @@ async def test_an_answer_without_a_token_does_not_wait_for_all_downloads_of_stra
     strangers = Strangers(answer)
     async with asyncio.TaskGroup() as tasks, strangers._pausing:
         for message in [*[BODY] * 100, HEAD]:
-            tasks.create_task(strangers({"type": "http", "state": {}, "message": message}, AsyncMock(), note))
+            tasks.create_task(strangers(REQUEST | {"message": message}, AsyncMock(), note))
         await asyncio.sleep(0)
 
     assert sent.index(HEAD) < 10
@@ -401,7 +402,7 @@ async def test_a_picture_does_not_wait_for_the_errors_of_its_owners_other_visito
         await send(HEAD | {"status": scope["status"]})
 
     strangers = Strangers(answer)
-    visitor = {"type": "http", "state": STATES["group without a valid token"]}
+    visitor = REQUEST | {"state": STATES["group without a valid token"]}
     async with asyncio.TaskGroup() as tasks, strangers._pausing:
         for _ in range(STRANGERS_AT_ONCE):
             tasks.create_task(strangers(visitor | {"status": 416}, AsyncMock(), AsyncMock()))
@@ -410,6 +411,32 @@ async def test_a_picture_does_not_wait_for_the_errors_of_its_owners_other_visito
         await asyncio.wait_for(strangers(visitor | {"status": 200}, AsyncMock(), sent := AsyncMock()), 5)
 
     sent.assert_awaited_once()
+
+
+@pytest.mark.parametrize(
+    ("asked", "is_urgent"),
+    [
+        ({"method": "OPTIONS"}, True),
+        ({"path": "/health/ready"}, True),
+        ({"path": "/docs"}, False),
+        ({"method": "OPTIONS", "status": 405}, False),
+        ({"method": "OPTIONS", "state": {"head_bytes": USUAL_HEAD_BYTES + 1}}, False),
+    ],
+)
+async def test_quick_preflights_and_probes_do_not_wait_for_other_strangers(asked: dict[str, Any], *, is_urgent: bool) -> None:
+    answered: list[int] = []
+
+    async def answer(scope: Scope, _receive: Receive, send: Send) -> None:
+        await send(HEAD | {"status": scope.get("status", 200)})
+        answered.append(scope["number"])
+
+    # when it comes in the middle of a crowd
+    strangers = Strangers(answer)
+    async with asyncio.TaskGroup() as tasks:
+        for number, request in enumerate([*[REQUEST] * 50, REQUEST | asked, *[REQUEST] * 50]):
+            tasks.create_task(strangers(request | {"number": number}, AsyncMock(), AsyncMock()))
+
+    assert (answered.index(50) < 10) == is_urgent
 
 
 async def test_an_expired_token_is_answered_while_strangers_wait(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
