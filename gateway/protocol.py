@@ -1,7 +1,7 @@
 """Limits for connections, which uvicorn doesn't have: the size of a request's head and the time it may take, how slowly a client
 may read its answer, and how many files and bytes all connections may take. Malformed HTTP is answered with a problem.
 
-The limits for complete headers are in middleware.py.
+The limits for complete headers are in middleware.py, and the pauses between reads in slow_reads.py.
 """
 
 import asyncio
@@ -10,17 +10,16 @@ from typing import Any, ClassVar, NoReturn
 from weakref import WeakSet
 
 from starlette.types import Message, Send
-from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 
 from common.ids import uuid7
-from common.images import Principal
 from common.serving import most_connections
 from common.settings import Settings
 from common.telemetry import HTTP_REQUESTS, log
-from gateway.places import Turns, abandon
+from gateway.places import abandon
 from gateway.problems import BAD_REQUEST, HEADERS_TOO_LARGE, Kind, problem
 from gateway.room import make_room
+from gateway.slow_reads import PausingFlow
 
 # Both limits are higher than the middleware's, because its answer explains more. They are checked after each read of the socket, so
 # a request may exceed them for a moment. The headers of pipelined requests count together.
@@ -46,17 +45,6 @@ MAX_REQUESTS_AHEAD = 10
 # On all connections together. Otherwise a flood has its requests parsed much faster than they are answered, and the garbage
 # collector stops everybody to search them again and again.
 MOST_PIPELINED = 100
-# A connection pauses for this time for every so many chunks in one read, and after each read of a body that nobody needs.
-PAUSE_SECONDS = 0.001
-CHUNKS_PER_PAUSE = 200
-# The same for bytes that aren't part of a body. A chunk's extensions count towards no other limit.
-OTHER_BYTES_PER_PAUSE = 32 * 1024
-# And for each read that brings little of a body and leaves the request unfinished, after the first few. Thousands of connections
-# can drip a byte at a time. An honest client loses nothing: its next read brings all that has come meanwhile.
-SHORT_READ_BYTES = 8 * 1024
-FREE_SHORT_READS = 4
-# The first chunks arrive before the token is checked. A pause waits for that in these steps, so that it is the caller's own.
-TOKEN_SECONDS = (0.01, 0.05, 0.2, 1.0)
 
 
 def _has_body(headers: list[tuple[bytes, bytes]]) -> bool:
@@ -68,37 +56,10 @@ def _group_of(request: RequestResponseCycle | None) -> str | None:
     return group.subject if group else None
 
 
-class _Flow(FlowControl):
-    """uvicorn's flow control, with pauses that uvicorn can't end."""
-
-    # The connections of a caller pause one after the other, and so do all without a token. So it doesn't help to open more.
-    _turns: ClassVar[Turns] = Turns()
-    pausing: asyncio.Task[None] | None = None
-
-    def pause_for(self, seconds: float, connection: "LimitedProtocol") -> None:
-        async def pause() -> None:
-            for patience in TOKEN_SECONDS:
-                if not connection.sender and not connection.is_idle:
-                    await asyncio.sleep(patience)
-            async with self._turns.of(Principal(subject=connection.sender or "")):
-                await asyncio.sleep(seconds)
-            self.pausing = None
-            if not self.read_paused and not self._transport.is_closing():
-                self._transport.resume_reading()
-
-        self._transport.pause_reading()
-        self.pausing = asyncio.create_task(pause())
-
-    def resume_reading(self) -> None:
-        if self.pausing:
-            self.read_paused = False
-        super().resume_reading()
-
-
 class LimitedProtocol(HttpToolsProtocol):
     """uvicorn's protocol with the limits above. uvicorn creates an object for each connection."""
 
-    flow: _Flow
+    flow: PausingFlow
     max_memory_bytes: ClassVar[int] = Settings.model_fields["max_connections_bytes"].default
     # All connections take at most this much: what was last counted, and all that was added since.
     _memory_bound: ClassVar[int] = 0
@@ -110,9 +71,6 @@ class LimitedProtocol(HttpToolsProtocol):
         # Bytes of a head, or of a chunked body's trailers, that the parser is still collecting.
         self._unparsed_bytes = 0
         self._short_chunks = 0
-        self._short_reads = 0
-        self._chunks_in_read = 0
-        self._other_bytes_in_read = 0
         # The latest body of an answer. All of it stays in memory while any of it is unread.
         self._body_bytes = 0
         self._unread_timer: asyncio.TimerHandle | None = None
@@ -123,7 +81,7 @@ class LimitedProtocol(HttpToolsProtocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
         super().connection_made(transport)
-        self.flow = _Flow(transport)
+        self.flow = PausingFlow(transport)
         # Any unread byte pauses the writing, and starts its timer. Otherwise `close` could wait for the client for ever.
         transport.set_write_buffer_limits(0)
         self._head_timer = self.loop.call_later(HEAD_SECONDS, transport.close)
@@ -185,12 +143,10 @@ class LimitedProtocol(HttpToolsProtocol):
 
     @property
     def sender(self) -> str | None:
-        """The group whose request waits for its answer or still sends its body."""
         return _group_of(self.cycle) if self.cycle and (self.cycle.more_body or not self.is_idle) else None
 
     @property
     def is_idle(self) -> bool:
-        """Whether no request is waiting for its answer."""
         return self.cycle is None or self.cycle.response_complete
 
     def on_response_complete(self) -> None:
@@ -261,19 +217,12 @@ class LimitedProtocol(HttpToolsProtocol):
     def data_received(self, data: bytes) -> None:
         before = self.memory_bytes
         self._unparsed_bytes += len(data)
-        self._chunks_in_read = 0
-        self._other_bytes_in_read = len(data)
         super().data_received(data)
         if self._unparsed_bytes > MAX_HEAD_BYTES:
             self._refuse(HEADERS_TOO_LARGE, f"The head of a request may have {MAX_HEAD_BYTES} bytes.")
-        is_dropped = self._chunks_in_read > 0 and (self.is_idle or self.cycle.scope["method"] in ("GET", "HEAD"))
-        pauses = self._chunks_in_read // CHUNKS_PER_PAUSE + self._other_bytes_in_read // OTHER_BYTES_PER_PAUSE + is_dropped
-        is_unfinished = self._unparsed_bytes or (self.cycle and self.cycle.more_body)
-        if is_unfinished and len(data) - self._other_bytes_in_read < SHORT_READ_BYTES:
-            self._short_reads += 1
-            pauses += self._short_reads > FREE_SHORT_READS
-        if pauses and not self.transport.is_closing():
-            self.flow.pause_for(pauses * PAUSE_SECONDS, self)
+        drops_body = self.is_idle or self.cycle.scope["method"] in ("GET", "HEAD")
+        is_unfinished = bool(self._unparsed_bytes or (self.cycle and self.cycle.more_body))
+        self.flow.end_read(len(data), self, drops_body=drops_body, is_unfinished=is_unfinished)
         self._grown(max(0, self.memory_bytes - before))
 
     def _should_upgrade(self) -> bool:
@@ -292,7 +241,8 @@ class LimitedProtocol(HttpToolsProtocol):
         super().on_message_begin()
         self.scope["state"]["head_bytes"] = 0
         self._headers_left = MAX_HEADERS - sum(len([*each.scope["headers"]]) for each, _ in self.pipeline)
-        self._short_chunks = self._short_reads = 0
+        self._short_chunks = 0
+        self.flow.begin_request()
         self._head_timer.cancel()
         self._head_timer = self.loop.call_later(HEAD_SECONDS, self.transport.close)
 
@@ -320,8 +270,7 @@ class LimitedProtocol(HttpToolsProtocol):
 
     def on_body(self, body: bytes) -> None:
         self._unparsed_bytes = 0
-        self._chunks_in_read += 1
-        self._other_bytes_in_read -= len(body)
+        self.flow.count_chunk(len(body))
         self._short_chunks += len(body) < SHORT_CHUNK_BYTES
         if self._short_chunks > MAX_SHORT_CHUNKS:
             self._stop(f"The body comes in pieces of less than {SHORT_CHUNK_BYTES} bytes; send larger ones.")

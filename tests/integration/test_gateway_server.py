@@ -21,7 +21,7 @@ from common.errors import Unauthorized
 from common.images import Principal
 from common.ports import Blob
 from common.serving import server_config
-from gateway import multipart, protocol
+from gateway import multipart, protocol, slow_reads
 from gateway.protocol import MAX_HEAD_BYTES, MAX_HEADERS
 from tests.support.gateway import PICTURE
 from tests.support.gateway_server import END, FORM, PART, TOKEN, Client, Server, client, serving, uploaded
@@ -268,7 +268,7 @@ async def test_a_body_in_tiny_pieces_is_refused_before_it_costs_anything(server:
 async def test_bodies_in_many_pieces_wait_and_other_uploads_do_not(
     server: Server, headers: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(protocol, "PAUSE_SECONDS", 60)
+    monkeypatch.setattr(slow_reads, "PAUSE_SECONDS", 60)
     async with client(server) as http:
         http.head("POST", "/upload", FORM, *headers, "Transfer-Encoding: chunked", "Connection: close", "Expect: 100-continue")
         await http.answer()
@@ -292,7 +292,7 @@ async def test_an_upload_in_many_pieces_arrives(server: Server) -> None:
 
 async def test_pieces_that_come_with_the_token_do_not_wait_for_strangers(server: Server) -> None:
     pieces = [PART + PICTURE, *[bytes(64)] * 10_000, END, b""]
-    async with protocol._Flow._turns.of(Principal(subject="")), client(server) as http:
+    async with slow_reads.PausingFlow._turns.of(Principal(subject="")), client(server) as http:
         http.head("POST", "/upload", FORM, TOKEN, "Transfer-Encoding: chunked")
         http.writer.write(b"".join(b"%x\r\n%s\r\n" % (len(piece), piece) for piece in pieces))
 
@@ -305,7 +305,7 @@ async def test_a_refused_body_of_a_caller_does_not_wait_for_strangers(
 ) -> None:
     if expected == 401:
         monkeypatch.setattr(server.world.ports.tokens, "verify", AsyncMock(side_effect=Unauthorized("Expired.", subject="alice")))
-    async with client(server) as http, protocol._Flow._turns.of(Principal(subject="")):
+    async with client(server) as http, slow_reads.PausingFlow._turns.of(Principal(subject="")):
         http.head("POST", "/upload", FORM, TOKEN, f"Content-Length: {2 * LIMIT}")
         assert (await http.answer())[0] == expected
 
@@ -357,7 +357,7 @@ async def test_an_upgrade_without_a_body_is_ignored(server: Server, length: list
 @pytest.mark.parametrize("rest", [b"", b"rest"], ids=["whole", "not yet whole"])
 async def test_no_later_request_inherits_a_pause(server: Server, monkeypatch: pytest.MonkeyPatch, rest: bytes) -> None:
     """A proxy would give the connection to another client, whose request would wait."""
-    monkeypatch.setattr("gateway.protocol.PAUSE_SECONDS", 60)
+    monkeypatch.setattr("gateway.slow_reads.PAUSE_SECONDS", 60)
     async with client(server) as http:
         body = b"" if rest else b"body"
         http.writer.write(b"GET /health HTTP/1.1\r\nHost: gateway\r\nContent-Length: 4\r\n\r\n" + body)
@@ -373,7 +373,7 @@ async def test_no_later_request_inherits_a_pause(server: Server, monkeypatch: py
     "beginning", [b"GET /health HTTP/1.1\r\nX: ", b"POST /upload HTTP/1.1\r\n%s\r\nContent-Length: 999999\r\n\r\n"]
 )
 async def test_a_request_that_drips_is_read_with_pauses(server: Server, beginning: bytes) -> None:
-    with patch.object(protocol._Flow, "pause_for") as pause:
+    with patch.object(slow_reads.PausingFlow, "pause_for") as pause:
         async with client(server) as http:
             http.writer.write(beginning.replace(b"%s", f"{FORM}\r\n{TOKEN}".encode()))
 
@@ -480,7 +480,7 @@ async def _is_cut_off(http: Client) -> bool:
 async def test_bytes_that_nobody_needs_are_read_with_pauses(
     server: Server, method: str, path: str, chunk: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(protocol, "PAUSE_SECONDS", 60)
+    monkeypatch.setattr(slow_reads, "PAUSE_SECONDS", 60)
     async with client(server) as http:
         http.head(method, path, FORM, TOKEN, "Transfer-Encoding: chunked", "Expect: 100-continue")
         assert (await http.answer())[0] in (100, 200)

@@ -1,0 +1,84 @@
+"""Pauses between the reads of a connection whose bytes cost more time than they are worth.
+
+These are very many chunks, long chunk extensions, a body that nobody needs, and requests that come a few bytes at a time.
+"""
+
+import asyncio
+from typing import ClassVar, Protocol
+
+from uvicorn.protocols.http.flow_control import FlowControl
+
+from common.images import Principal
+from gateway.places import Turns
+
+# A connection pauses for this time for every so many chunks in one read, and after each read of a body that nobody needs.
+PAUSE_SECONDS = 0.001
+CHUNKS_PER_PAUSE = 200
+# The same for bytes that aren't part of a body. A chunk's extensions count towards no other limit.
+OTHER_BYTES_PER_PAUSE = 32 * 1024
+# And for each read that brings little of a body and leaves the request unfinished, after the first few. Thousands of connections
+# can drip a byte at a time. An honest client loses nothing: its next read brings all that has come meanwhile.
+SHORT_READ_BYTES = 8 * 1024
+FREE_SHORT_READS = 4
+# The first chunks arrive before the token is checked. A pause waits for that in these steps, so that it is the caller's own.
+TOKEN_SECONDS = (0.01, 0.05, 0.2, 1.0)
+
+
+class Sending(Protocol):
+    @property
+    def sender(self) -> str | None:
+        """The group whose request waits for its answer or still sends its body."""
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether no request is waiting for its answer."""
+
+
+class PausingFlow(FlowControl):
+    """uvicorn's flow control, with pauses that uvicorn can't end. There is one for each connection."""
+
+    # The connections of a caller pause one after the other, and so do all without a token. So it doesn't help to open more.
+    _turns: ClassVar[Turns] = Turns()
+    pausing: asyncio.Task[None] | None = None
+    # Of the current request.
+    _short_reads = 0
+    # Of the current read.
+    _chunks = 0
+    _body_bytes = 0
+
+    def begin_request(self) -> None:
+        self._short_reads = 0
+
+    def count_chunk(self, size_bytes: int) -> None:
+        self._chunks += 1
+        self._body_bytes += size_bytes
+
+    def end_read(self, size_bytes: int, connection: Sending, *, drops_body: bool, is_unfinished: bool) -> None:
+        """Pauses if the read has earned that. `is_unfinished`: more of its last request has to come."""
+        pauses = self._chunks // CHUNKS_PER_PAUSE + (size_bytes - self._body_bytes) // OTHER_BYTES_PER_PAUSE
+        pauses += drops_body and self._chunks > 0
+        if is_unfinished and self._body_bytes < SHORT_READ_BYTES:
+            self._short_reads += 1
+            pauses += self._short_reads > FREE_SHORT_READS
+        self._chunks = self._body_bytes = 0
+        if pauses and not self._transport.is_closing():
+            self.pause_for(pauses * PAUSE_SECONDS, connection)
+
+    def pause_for(self, seconds: float, connection: Sending) -> None:
+        async def pause() -> None:
+            for patience in TOKEN_SECONDS:
+                if not connection.sender and not connection.is_idle:
+                    await asyncio.sleep(patience)
+            async with self._turns.of(Principal(subject=connection.sender or "")):
+                await asyncio.sleep(seconds)
+            self.pausing = None
+            if not self.read_paused and not self._transport.is_closing():
+                self._transport.resume_reading()
+
+        self._transport.pause_reading()
+        self.pausing = asyncio.create_task(pause())
+
+    def resume_reading(self) -> None:
+        if self.pausing:
+            self.read_paused = False
+        super().resume_reading()
