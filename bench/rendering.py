@@ -50,7 +50,7 @@ async def keep_busy(pool: RenderPool, in_flight: int, sources: Iterable[tuple[Pa
 
     async def ask() -> None:
         for source, target in pairs:
-            await pool.render(source, target, STEPS)
+            await pool.render(source, target, STEPS, "alice")
             target.unlink()
             seen()
 

@@ -139,7 +139,7 @@ RETRIES = _from_zero(
     "disk of the worker",
 )
 LEASES_LOST = Counter("image_processor_leases_lost_total", "Leases that ended while their worker was still at work")
-POOL_RESTARTS = Counter("image_processor_pool_restarts_total", "Render pools replaced because they had broken")
+POOL_RESTARTS = Counter("image_processor_pool_restarts_total", "Render processes replaced because they were killed while idle")
 CHILDREN_LOST = _from_zero(
     Counter("image_processor_children_lost_total", "Render processes that ended with their picture", ["reason"]),
     "time-limit",

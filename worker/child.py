@@ -1,13 +1,22 @@
-"""What runs in the child processes of the pool. It is apart from pool.py so that a child imports little and starts fast."""
+"""What runs in the processes of the pool. It is apart from pool.py so that they import little and start fast.
+
+A fork server loads the decoders, and forks one render process after another. It never sees a picture, so each of them starts
+without any. It has no threads, which would make forking unsafe.
+"""
 
 import ctypes
+import gc
 import os
 import resource
 import signal
+import socket
 import sys
 import traceback
 from collections.abc import Callable
+from contextlib import suppress
+from multiprocessing.connection import Connection, wait
 from pathlib import Path
+from typing import NoReturn
 
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits
@@ -25,7 +34,7 @@ _GLIBC = ctypes.CDLL(None) if hasattr(ctypes.CDLL(None), "mallopt") else None
 
 Outcome = Rendered | None | Failure | OSError | str
 """What a child answers: what the function returned, why the picture is refused, that the disk is full, or the traceback of an error
-in this program. An exception that can't be pickled would end the whole pool."""
+in this program. Not every exception can be pickled."""
 
 
 def memory_bytes() -> tuple[int, int]:
@@ -44,7 +53,7 @@ def render_in_child(
     more_bytes: int,
     resident_bytes: int,
 ) -> Outcome:
-    """Renders a picture within limits. The pool calls this in a child process.
+    """Renders a picture within limits.
 
     If the render takes more than `cpu_seconds` of CPU time, SIGPROF ends this process, even in the middle of C code. The render may
     take `more_bytes` of memory in addition to what earlier ones left here. If this process then has more than `resident_bytes`, it
@@ -68,26 +77,44 @@ def render_in_child(
             _GLIBC.malloc_trim(0)
 
 
-def become_child(parent: int) -> None:
-    """Runs first in each child, which starts with SIGTERM and SIGINT blocked (see pool.py). `parent`: the worker's process id."""
-    _leave_the_group()
-    _die_with(parent)
+def serve_forks() -> None:
+    """Is the fork server, until the worker ends. The worker's requests come on standard input, which is a socket.
+
+    Each request brings two pipes for a new render process, and ends the one before. The exit code is the last of its answers."""
     keep_freed_memory()
     _load_decoders()
     _quieten_decoders()
+    gc.freeze()  # otherwise each render process would copy every page that its garbage collector looks at
+    worker, server = socket.socket(fileno=0), os.getpid()
+    while pipes := socket.recv_fds(worker, 1, 2)[1]:
+        # Nothing is written here. It becomes readable when the render process ends.
+        ended, alive = os.pipe()
+        with Connection(pipes[0], writable=False) as orders, Connection(pipes[1], readable=False) as answers:
+            if not (child := os.fork()):
+                worker.close()
+                _serve_renders(server, orders, answers)
+            os.close(alive)
+            wait([worker, ended])
+            os.close(ended)
+            os.kill(child, signal.SIGKILL)
+            with suppress(BrokenPipeError):
+                answers.send(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
 
 
-def _leave_the_group() -> None:
-    """A signal to the worker's process group must not end a child: the worker lets its children finish."""
-    os.setpgrp()
-    # Ignoring drops a signal that came before this; the default, unlike a Python handler, also ends a child that hangs in C code.
-    signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGTERM})
+def _serve_renders(server: int, orders: Connection, answers: Connection) -> NoReturn:
+    """Answers each order twice: with None when it begins, and with its outcome."""
+    try:
+        _die_with(server)
+        while True:
+            order = orders.recv()
+            answers.send(None)
+            answers.send(render_in_child(*order))
+    finally:
+        os._exit(1)
 
 
 def _die_with(parent: int) -> None:
-    """Ends this child when the worker is killed. On other systems than Linux, the child ends when it next looks for work."""
+    """Ends this process if its parent is killed. On other systems than Linux, it ends when it next looks for work."""
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
     if os.getppid() != parent:

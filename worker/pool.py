@@ -1,5 +1,7 @@
 """Renders in child processes, each with a limit of CPU time and memory. A picture that goes over a limit fails for good.
 
+- A child renders for one owner only, and has none of the worker's secrets. So a decoder that reads beyond its memory finds nothing
+  of anybody else. A new child is forked in milliseconds (see child.py).
 - If a child hangs, crashes or is killed, only the picture that it rendered loses an attempt.
 - No child outlives the worker. A signal to the worker's process group doesn't end what is being rendered.
 - A child that keeps too much memory after a picture gives it back.
@@ -10,15 +12,14 @@ Only paths and small values travel between the processes. The caller limits how 
 import asyncio
 import os
 import signal
-from collections.abc import Iterator, Sequence
-from concurrent.futures.process import BrokenProcessPool
-from contextlib import contextmanager
-from multiprocessing import active_children, get_context, resource_tracker
+import socket
+import sys
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from multiprocessing import Pipe
 from pathlib import Path
 from types import TracebackType
 from typing import Self
-
-from pebble import ProcessExpired, ProcessPool
 
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
 from common.formats import Size
@@ -26,15 +27,17 @@ from common.images import Failure, FailureCode, Rendered
 from common.processing import Processing
 from common.settings import Settings
 from common.telemetry import CHILDREN_LOST, POOL_RESTARTS, log
-from worker.child import Outcome, RenderFunction, become_child, render_in_child
+from worker.child import Outcome, RenderFunction
 from worker.imaging import render_file
 from worker.shared import share_file, shared_beside, shared_processing
 
 # `render_seconds` limits CPU time. A render takes longer on a busy machine, but if it takes this many times as long, it hangs.
 HANG_FACTOR = 10
-# A crash is reported after this time, in which a new child starts. Otherwise that owner's next picture would end the other child,
-# too, and everybody's pictures would wait for starts.
-RESTART_SECONDS = 1.0
+# How long a fork server may take to load the decoders, and to end.
+START_SECONDS = 60
+STOP_SECONDS = 5
+# Children get only the environment variables that begin like this.
+INHERITED = ("PYTHON", "PILLOW_", "LD_", "DYLD_", "MALLOC_", "LANG", "LC_", "TMPDIR")
 
 
 class RenderPool:
@@ -42,86 +45,89 @@ class RenderPool:
 
     def __init__(self, settings: Settings, render: RenderFunction = render_file, spare_processes: int = 0) -> None:
         self._settings = settings
-        self._processes = settings.worker_processes + spare_processes
         self._render = render
-        self._pool: ProcessPool
-        self._restarting = asyncio.Lock()
+        self._children = [_Child() for _ in range(settings.worker_processes + spare_processes)]
+        # The one that has been idle for longest comes first.
+        self._idle = list(self._children)
+        self._free = asyncio.Semaphore(len(self._children))
 
     async def __aenter__(self) -> Self:
-        self._pool = self._start()
+        for child in self._children:
+            await child.start()
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        await asyncio.to_thread(_end, self._pool)
+        await asyncio.gather(*(child.stop() for child in self._children))
 
-    async def render(self, source: Path, target: Path, processing: Processing) -> Rendered:
+    async def render(self, source: Path, target: Path, processing: Processing, owner: str) -> Rendered:
         """Cancelling this ends the child."""
-        for _ in range(2):
-            pool = self._pool
-            try:
-                outcome = await self._run(pool, self._render, source, target, processing)
-            except BrokenProcessPool as error:
-                # An idle child was killed before it began this render, so a new pool can take it.
-                log.warning("render pool broken; starting another", reason=str(error))
-                POOL_RESTARTS.inc()
-                await self._replace(pool)
-                continue
-            match outcome:
-                case Rendered():
-                    return outcome
-                case Failure(code=code, detail=detail):
-                    raise PictureRefused(code, detail)
-                case OSError() as disk_full:
-                    raise disk_full
-                case traceback:
-                    raise RuntimeError(f"in a render process:\n{traceback}")
-        raise Unavailable("renderer", "its child processes end before they render anything")
+        match await self._run(self._render, source, target, processing, owner):
+            case Rendered() as rendered:
+                return rendered
+            case Failure(code=code, detail=detail):
+                raise PictureRefused(code, detail)
+            case OSError() as disk_full:
+                raise disk_full
+            case traceback:
+                raise RuntimeError(f"in a render process:\n{traceback}")
 
-    async def share(self, source: Path, size: Size, wanted: Sequence[Processing]) -> None:
+    async def share(self, source: Path, size: Size, wanted: Sequence[Processing], owner: str) -> None:
         shared = shared_processing(size, wanted)
         if shared is None:
             return
         try:
-            outcome = await self._run(self._pool, share_file, source, shared_beside(source), shared)
-        except (BrokenProcessPool, RenderInterrupted):
+            outcome = await self._run(share_file, source, shared_beside(source), shared, owner)
+        except (Unavailable, RenderInterrupted):
             return  # each render meets the same, and reports it
         if isinstance(outcome, str):
             log.error("picture not shared between renditions", error=outcome)
 
-    async def _run(
-        self, pool: ProcessPool, function: RenderFunction, source: Path, target: Path, processing: Processing
-    ) -> Outcome:
-        """Translates the pool's exceptions. Raises BrokenProcessPool if no child took the render."""
+    async def _run(self, function: RenderFunction, source: Path, target: Path, processing: Processing, owner: str) -> Outcome:
+        """Raises RenderFailed if the child ends, and Unavailable if none begins."""
         settings = self._settings
-        try:
-            future = pool.schedule(
-                render_in_child,
-                args=(
-                    *(function, source, target, processing.canonical, settings.limits),
-                    *(settings.render_seconds, settings.render_memory_bytes, settings.render_resident_bytes),
-                ),
-                timeout=settings.render_seconds * HANG_FACTOR,
-            )
-        except RuntimeError as error:
-            raise BrokenProcessPool(str(error)) from error
-        try:
-            return await asyncio.wrap_future(future)
-        except TimeoutError:
-            CHILDREN_LOST.labels("hung").inc()
-            log.error("renderer hung")
-            raise RenderInterrupted(
-                FailureCode.ATTEMPTS_EXHAUSTED, "The renderer hung on this picture. Try it in another format."
-            ) from None
-        except ProcessExpired as error:
-            lost = self._lost(error)
-            await asyncio.sleep(RESTART_SECONDS)
-            raise lost from None
+        limits = settings.limits, settings.render_seconds, settings.render_memory_bytes, settings.render_resident_bytes
+        order = function, source, target, processing.canonical, *limits
+        async with self._child_for(owner) as child:
+            if not await child.begins(order, owner):
+                # It was killed while it was idle, so another one can take this render.
+                log.warning("render process lost while idle; starting another")
+                POOL_RESTARTS.inc()
+                await child.stop()
+                await child.start()
+                if not await child.begins(order, owner):
+                    raise Unavailable("renderer", "its child processes end before they render anything")
+            try:
+                answer = await child.answer(settings.render_seconds * HANG_FACTOR)
+            except TimeoutError:
+                CHILDREN_LOST.labels("hung").inc()
+                log.error("renderer hung")
+                detail = "The renderer hung on this picture. Try it in another format."
+                raise RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, detail) from None
+            if isinstance(answer, int):
+                raise self._lost(answer)
+            return answer
 
-    def _lost(self, error: ProcessExpired) -> RenderFailed:
+    @asynccontextmanager
+    async def _child_for(self, owner: str) -> AsyncIterator["_Child"]:
+        """Prefers a child that has rendered for this owner, and then one that is new."""
+        async with self._free:
+            child = min(self._idle, key=lambda each: (each.owner != owner, each.owner is not None))
+            self._idle.remove(child)
+            try:
+                yield child
+                if child.renders >= self._settings.render_tasks_per_child:
+                    child.replace()
+            except BaseException:
+                child.replace()
+                raise
+            finally:
+                self._idle.append(child)
+
+    def _lost(self, exit_code: int) -> RenderFailed:
         """Returns what the end of its child means for the picture."""
-        if error.exitcode == -signal.SIGPROF:
+        if exit_code == -signal.SIGPROF:
             CHILDREN_LOST.labels("time-limit").inc()
             detail = (
                 f"Rendering this picture takes more than {self._settings.render_seconds:g} seconds of computing. "
@@ -129,54 +135,80 @@ class RenderPool:
             )
             return PictureRefused(FailureCode.TIME_LIMIT, detail)
         CHILDREN_LOST.labels("crashed").inc()
-        log.error("renderer crashed", exit_code=error.exitcode, pid=error.pid)
+        log.error("renderer crashed", exit_code=exit_code)
         return RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed on this picture. Try it in another format.")
 
-    async def _replace(self, broken: ProcessPool) -> None:
-        """Several renders may find the same pool broken; the first replaces it. The old pool ends before the new one starts, so
-        that no two children write to one target."""
-        async with self._restarting:
-            if self._pool is broken:
-                await asyncio.to_thread(_end, broken)
-                self._pool = self._start()
 
-    def _start(self) -> ProcessPool:
-        """Raises Unavailable. Call this in a thread that outlives the pool: the children die with that thread (see child.py)."""
+class _Child:
+    """A render process, and the fork server that replaces it. `owner` is None until it has got its first order."""
+
+    _server: asyncio.subprocess.Process | None = None
+
+    async def start(self) -> None:
+        """Raises Unavailable."""
+        environment = {name: value for name, value in os.environ.items() if name.startswith(INHERITED)}
+        environment["PYTHONPATH"] = os.pathsep.join(sys.path)
         # Blocks of up to a kilobyte would go into a cache that doesn't overwrite them (see `keep_freed_memory`).
-        os.environ["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=0"
-        pool = ProcessPool(
-            max_workers=self._processes,
-            max_tasks=self._settings.render_tasks_per_child,
-            initializer=become_child,
-            initargs=(os.getpid(),),
-            context=get_context("spawn"),  # forking a process with threads is unsafe
-        )
+        environment["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=0"
+        command = sys.executable, "-P", "-c", "from worker.child import serve_forks; serve_forks()"
+        self._requests, theirs = socket.socketpair()
+        self._fork()
         try:
-            with _signals_blocked():
-                if not pool.active:  # asking starts it
-                    raise BrokenProcessPool("it ended at once")
-        except (BrokenProcessPool, OSError) as error:
-            _end(pool)
+            with theirs:
+                self._server = await asyncio.create_subprocess_exec(
+                    *command, stdin=theirs.fileno(), env=environment, start_new_session=True
+                )
+        except OSError as error:
             raise Unavailable("renderer", f"cannot start child processes: {error}") from error
-        return pool
 
+    async def stop(self) -> None:
+        """The server ends its render process first. If it doesn't end in time, it is killed."""
+        self._requests.close()
+        self._orders.close()
+        if self._server:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._server.wait(), STOP_SECONDS)
+            with suppress(ProcessLookupError):
+                self._server.kill()
+            await self._server.wait()
 
-def _end(pool: ProcessPool) -> None:
-    """Blocks. Kills the children before the pool closes its pipes and locks: a child that was still starting would complain about
-    that on standard error, and the pool would wait for it."""
-    pool.stop()  # type: ignore[no-untyped-call] # pebble annotates no function that returns nothing
-    for child in active_children():
-        child.kill()
-    pool.join()
+    def replace(self) -> None:
+        """Has the render process ended, whatever it does, and a new one forked."""
+        self._orders.close()
+        self._answers.close()
+        self._fork()
 
+    def _fork(self) -> None:
+        self.owner: str | None = None
+        self.renders = 0
+        (orders, self._orders), (self._answers, answers) = Pipe(duplex=False), Pipe(duplex=False)
+        # If the server has ended, the next order finds these pipes closed.
+        with orders, answers, suppress(OSError):
+            socket.send_fds(self._requests, [b"+"], [orders.fileno(), answers.fileno()])
 
-@contextmanager
-def _signals_blocked() -> Iterator[None]:
-    """The pool's threads inherit the mask, and so do the children that they start. So a signal to the process group can't end a
-    child that is still starting. A started child leaves the group and unblocks SIGTERM (see child.py)."""
-    resource_tracker.ensure_running()  # the first child would start it, and starting it unblocks both signals
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM, signal.SIGINT})
-    try:
-        yield
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+    async def begins(self, order: object, owner: str) -> bool:
+        """Sends the arguments of `render_in_child`, and returns whether a render process has begun with them."""
+        if self.owner not in (None, owner):
+            self.replace()
+        self.owner = owner
+        self.renders += 1
+        try:
+            self._orders.send(order)
+            return await self.answer(START_SECONDS) is None
+        except (BrokenPipeError, TimeoutError):
+            return False
+
+    async def answer(self, seconds: float) -> Outcome | int:
+        """Returns the next answer, or the exit code if the render process has ended. Raises TimeoutError."""
+        loop, pipe, readable = asyncio.get_running_loop(), self._answers.fileno(), asyncio.Event()
+        loop.add_reader(pipe, readable.set)
+        try:
+            async with asyncio.timeout(seconds):
+                await readable.wait()
+        finally:
+            loop.remove_reader(pipe)
+        try:
+            answer: Outcome | int = self._answers.recv()
+        except EOFError:
+            return -signal.SIGKILL  # with its server
+        return answer

@@ -28,6 +28,7 @@ _HEIC = b64decode(
     "ABCAIgABAAhEAcF2hgwCJAAAABRpc3BlAAAAAAAAAEAAAABAAAAAFGlzcGUAAAAAAAAAQAAAAEAAAAAVaXBtYQAAAAAAAAABAAECgYMAAABLbWRhdAAAAD8o"
     "Aa8E+EEyadv/yYf///yvXdl/kxNBfufz+j3/9/ZX//2Yjs0+/4sP6N/TLDf/9cbx/L/9C49//gwnWP3UCiA="
 )
+_OWNER = ""  # of no token
 _SIDE = 8
 _READ_BACK = parse(f"resize:{_SIDE}|grayscale|format:bmp")
 # The gray levels that red, green, blue and white must have (BT.601), and how far lossy formats may be off.
@@ -47,10 +48,10 @@ async def _check(renderer: Renderer, picture: Path, kind: Format) -> None:
     written, read = picture.with_suffix(f".{kind.label}"), picture.with_suffix(f".{kind.label}.bmp")
     try:
         if kind.is_written:
-            await renderer.render(picture, written, parse(f"format:{kind.label}"))
+            await renderer.render(picture, written, parse(f"format:{kind.label}"), _OWNER)
         else:
             await asyncio.to_thread(written.write_bytes, _HEIC)
-        await renderer.render(written, read, _READ_BACK)
+        await renderer.render(written, read, _READ_BACK, _OWNER)
     except (RenderFailed, RuntimeError) as error:
         raise _wrong(kind, str(error).strip().splitlines()[-1]) from error
     # A BMP's rows come last, the lowest one first.

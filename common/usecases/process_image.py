@@ -167,7 +167,7 @@ class _Folder:
         if self.unshared and image.frames == 1:
             now = asyncio.get_running_loop().time
             began, wanted, self.unshared = now(), self.unshared, []
-            await renderer.share(await self.source(image), (image.width, image.height), wanted)
+            await renderer.share(await self.source(image), (image.width, image.height), wanted, image.owner)
             self.kept_until = now() + min(DECODING_FACTOR * (now() - began), LONGEST_FACTOR * TOGETHER_SECONDS)
 
 
@@ -212,7 +212,7 @@ async def _attempt(ports: Ports, renderer: Renderer, image: Image, claims: FairC
             with _stage("render"):
                 async with claims.rendering(image):
                     await folder.share(renderer, image)
-                    rendered = await renderer.render(source, target, processing.parse(image.processing))
+                    rendered = await renderer.render(source, target, processing.parse(image.processing), image.owner)
             claims.count(image, moved_bytes=rendered.size_bytes)
             with _stage("put"):
                 await ports.blobs.put(Bucket.PROCESSED, image.result_key, target, rendered.content_type)

@@ -114,7 +114,10 @@ def test_killed_again_and_again_in_the_middle_of_its_work(embedded: Embedded) ->
 DEADLY_FLIP = """
 import os, signal
 from PIL import Image
-Image.Image.transpose = lambda *_: os.kill(os.getppid(), signal.SIGKILL)
+def service():
+    with open(f"/proc/{os.getppid()}/stat") as fork_server:
+        return int(fork_server.read().rpartition(")")[2].split()[1])
+Image.Image.transpose = lambda *_: os.kill(service(), signal.SIGKILL)
 """
 
 

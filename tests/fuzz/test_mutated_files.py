@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from bench.processes import tree
 from common import processing
 from common.errors import PictureRefused, RenderInterrupted, TooLarge, UnsupportedMedia
 from common.formats import Limits
@@ -84,7 +85,7 @@ class Run:
 
     async def _rendered(self, source: Path, target: Path, steps: str) -> list[str]:
         try:
-            rendered = await self.pool.render(source, target, processing.parse(steps))
+            rendered = await self.pool.render(source, target, processing.parse(steps), "alice")
         except PictureRefused as refused:
             self.happened[f"worker: {refused.failure_code}"] += 1
             is_named = refused.failure_code in (FailureCode.CORRUPT_IMAGE, FailureCode.LIMIT_EXCEEDED)
@@ -109,15 +110,15 @@ def _untrue(rendered: Rendered, target: Path) -> list[str]:
 
 
 def _children() -> dict[int, int]:
-    """Resident bytes of this process's children, by process id."""
+    """Resident bytes of the processes below this one, by process id."""
     sizes = {}
-    for process in Path("/proc").iterdir():
+    for pid in tree(os.getpid()) - {os.getpid()}:
         try:
-            status = dict(line.split(":", 1) for line in (process / "status").read_text().splitlines())
+            status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
         except (OSError, ValueError):
             continue
-        if process.name.isdecimal() and int(status["PPid"]) == os.getpid() and "VmRSS" in status:
-            sizes[int(process.name)] = int(status["VmRSS"].split()[0]) * 1024
+        if "VmRSS" in status:
+            sizes[pid] = int(status["VmRSS"].split()[0]) * 1024
     return sizes
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import ctypes
-import multiprocessing
 import os
 import resource
 import signal
@@ -10,15 +9,16 @@ import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 import numpy
 import pytest
 from PIL import Image
 
+from bench.processes import tree
 from common import processing
-from common.errors import PictureRefused, RenderInterrupted
+from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.formats import Format, Limits
 from common.images import FailureCode, Rendered
 from common.settings import load
@@ -28,12 +28,13 @@ from tests.support.profiles import swelling_profile
 from worker.child import RenderFunction, memory_bytes
 from worker.decoding.picture import Frame
 from worker.encoding import encode
-from worker.pool import RESTART_SECONDS, RenderPool
+from worker.pool import RenderPool
 from worker.shared import shared_beside
 
 pytestmark = pytest.mark.slow
 
 STEPS = processing.parse("resize:80|grayscale")
+OWNER = "alice"
 
 
 # What the children run. `source` says what to do; `target` tells the test which process did it.
@@ -64,6 +65,10 @@ def _obey(source: Path, target: Path, text: str, limits: Limits) -> Rendered:
             _kept.append([bytearray(b"\1") * (8 << 20) for _ in range(20)][-1])
         case "weigh":
             target.write_text(str(memory_bytes()[1]), encoding="ascii")
+        case "keep":
+            _kept.append(bytearray(target.with_name("picture").read_bytes()))
+        case "search":
+            target.write_bytes(_all_memory())
         case "exit":
             os._exit(3)
         case "fill the disk":
@@ -107,6 +112,13 @@ def _marks_in_new_memory() -> int:
     return marks
 
 
+def _all_memory() -> bytes:
+    regions = [line.split()[:2] for line in Path("/proc/self/maps").read_text(encoding="utf-8").splitlines()]
+    writable = [[int(at, 16) for at in span.split("-")] for span, rights in regions if rights.startswith("rw")]
+    with Path("/proc/self/mem").open("rb", buffering=0) as memory:
+        return b"".join(os.pread(memory.fileno(), end - start, start) for start, end in writable)
+
+
 def _wait_for(file: Path) -> None:
     deadline = time.monotonic() + 60
     while not file.exists() and time.monotonic() < deadline:
@@ -118,7 +130,7 @@ async def _open(render: RenderFunction = _obey, **changes: object) -> AsyncItera
     """→ a function that starts a render of a source; its target is beside it."""
     values = {"worker_processes": 1, "render_seconds": 60, "render_memory_bytes": 1 << 28} | changes
     async with RenderPool(load(**values), render) as pool:
-        yield lambda source: asyncio.create_task(pool.render(source, _target_of(source), STEPS))
+        yield lambda source: asyncio.create_task(pool.render(source, _target_of(source), STEPS, OWNER))
 
 
 def _target_of(source: Path) -> Path:
@@ -149,7 +161,7 @@ async def test_a_refusal_comes_back_with_its_code_and_words(tmp_path: Path) -> N
 
     async with RenderPool(load(worker_processes=1)) as pool:
         with pytest.raises(PictureRefused, match="cut off") as refused:
-            await pool.render(source, tmp_path / "target", STEPS)
+            await pool.render(source, tmp_path / "target", STEPS, OWNER)
 
     assert refused.value.failure_code is FailureCode.CORRUPT_IMAGE
 
@@ -161,11 +173,11 @@ async def test_several_renders_share_a_decoded_picture_and_a_damaged_one_is_refu
 
     async with RenderPool(load(worker_processes=1)) as pool:
         for source in (whole, damaged):
-            await pool.share(source, (1600, 1200), [STEPS, processing.parse("resize:100")])
+            await pool.share(source, (1600, 1200), [STEPS, processing.parse("resize:100")], OWNER)
         assert shared_beside(whole).exists()
-        rendered = await pool.render(whole, tmp_path / "target", STEPS)
+        rendered = await pool.render(whole, tmp_path / "target", STEPS, OWNER)
         with pytest.raises(PictureRefused, match="cut off"):
-            await pool.render(damaged, tmp_path / "target", STEPS)
+            await pool.render(damaged, tmp_path / "target", STEPS, OWNER)
 
     assert (rendered.width, rendered.height) == (80, 60)
     assert not shared_beside(damaged).exists()
@@ -185,7 +197,7 @@ async def test_a_picture_that_takes_too_long_to_share_is_refused_at_once(tmp_pat
 
     async with RenderPool(load(worker_processes=1, render_seconds=0.3)) as pool:
         with pytest.raises(PictureRefused) as refused:
-            await pool.share(tmp_path / "compute", (1600, 1200), [STEPS, processing.parse("resize:100")])
+            await pool.share(tmp_path / "compute", (1600, 1200), [STEPS, processing.parse("resize:100")], OWNER)
 
     assert refused.value.failure_code is FailureCode.TIME_LIMIT
 
@@ -223,7 +235,7 @@ async def test_the_avif_encoder_meets_the_memory_limit_without_a_crash(tmp_path:
 
     async with RenderPool(load(worker_processes=1, render_memory_bytes=1 << 28)) as pool:
         with pytest.raises(PictureRefused, match="memory"):
-            await pool.render(source, tmp_path / "target", processing.parse("format:avif"))
+            await pool.render(source, tmp_path / "target", processing.parse("format:avif"), OWNER)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only there memory is limited")
@@ -233,7 +245,7 @@ async def test_a_webp_whose_transparency_meets_the_memory_limit_is_refused(tmp_p
 
     async with RenderPool(load(worker_processes=1, render_memory_bytes=1 << 28)) as pool:
         with pytest.raises(PictureRefused, match="memory"):
-            await pool.render(source, tmp_path / "target", processing.parse("pad:4500x3375|format:webp"))
+            await pool.render(source, tmp_path / "target", processing.parse("pad:4500x3375|format:webp"), OWNER)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only there memory is limited")
@@ -252,7 +264,7 @@ async def test_three_hundred_frames_are_rendered_within_a_quarter_of_a_child_s_m
     source.write_bytes(encode(frames, kind, 30, count=300, loops=0))
 
     async with RenderPool(load(worker_processes=1, render_memory_bytes=1 << 28)) as pool:
-        rendered = await pool.render(source, tmp_path / "target", processing.parse("resize:499"))
+        rendered = await pool.render(source, tmp_path / "target", processing.parse("resize:499"), OWNER)
 
     with Image.open(tmp_path / "target") as result:
         assert (rendered.width, rendered.height) == result.size == (499, 499)
@@ -299,15 +311,40 @@ async def test_a_crash_costs_only_this_picture(tmp_path: Path) -> None:
         await render(tmp_path / "next")
 
 
-async def test_a_picture_that_crashes_keeps_its_place_while_a_new_child_starts(tmp_path: Path) -> None:
+@pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+@pytest.mark.parametrize("searcher", [OWNER, "bob"])
+async def test_a_child_has_nothing_of_another_owner_and_no_secret(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, searcher: str
+) -> None:
+    picture, name, secret = (os.urandom(16).hex() for _ in range(3))
+    monkeypatch.setenv("LINK_KEYS", secret)
+    (tmp_path / "picture").write_text(picture, encoding="ascii")
+
+    async with RenderPool(load(worker_processes=1), _obey) as pool:
+        await pool.render(tmp_path / "keep", tmp_path / name, STEPS, OWNER)
+        await pool.render(tmp_path / "search", tmp_path / "memory", STEPS, searcher)
+
+    memory = (tmp_path / "memory").read_bytes()
+    found = {each for each in (picture, name, secret) if each.encode() in memory}
+    assert (picture in found and secret not in found) if searcher == OWNER else not found
+
+
+async def test_owners_keep_their_children_while_there_are_enough(tmp_path: Path) -> None:
+    pids = []
+    async with RenderPool(load(worker_processes=2), _obey) as pool:
+        for owner in "aababcb":
+            await pool.render(tmp_path / "source", tmp_path / "target", STEPS, owner)
+            pids.append(_pid_in(tmp_path / "target"))
+
+    assert [pids.index(pid) for pid in pids] == [0, 0, 2, 0, 2, 5, 2]
+
+
+async def test_children_that_cannot_start_are_an_outage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "executable", "false")
+
     async with _open() as render:
-        await render(tmp_path / "first")
-        began = time.monotonic()
-
-        with pytest.raises(RenderInterrupted, match="crashed"):
-            await render(tmp_path / "exit")
-
-        assert time.monotonic() - began >= RESTART_SECONDS
+        with pytest.raises(Unavailable):
+            await render(tmp_path / "first")
 
 
 async def test_killing_a_child_leaves_its_neighbour_alone(tmp_path: Path) -> None:
@@ -327,20 +364,37 @@ async def test_killing_a_child_leaves_its_neighbour_alone(tmp_path: Path) -> Non
         assert await _pid(tmp_path / "wait") == neighbours_pid != pid
 
 
-async def test_killing_idle_children_costs_no_picture_anything(tmp_path: Path) -> None:
+@pytest.mark.parametrize("with_servers", [False, True])
+async def test_killing_idle_children_costs_no_picture_anything(tmp_path: Path, *, with_servers: bool) -> None:
+    others = tree(os.getpid())
     async with _open(worker_processes=2) as render:
         for round_ in range(2):
             # given children that have nothing to do
-            await asyncio.gather(*(render(tmp_path / f"{round_}-{number}") for number in range(4)))
-            idle = {child.pid for child in multiprocessing.active_children() if child.name == "pebble_pool_worker"}
+            sources = [tmp_path / f"{round_}-{number}" for number in range(4)]
+            await asyncio.gather(*map(render, sources))
+            idle = tree(os.getpid()) - others if with_servers else {await _pid(source) for source in sources}
 
             # when
             for pid in idle:
-                assert pid is not None
-                os.kill(pid, signal.SIGKILL)
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
 
             # then
             await asyncio.gather(*(render(tmp_path / f"{round_}-{number}-after") for number in range(4)))
+
+
+async def test_killing_a_fork_server_ends_its_child(tmp_path: Path) -> None:
+    others = tree(os.getpid())
+    async with _open() as render:
+        rendering = render(tmp_path / "hang")
+        pid = await _pid(tmp_path / "hang")
+        (server,) = tree(os.getpid()) - others - {pid}
+
+        os.kill(server, signal.SIGKILL)
+
+        with pytest.raises(RenderInterrupted, match="crashed"):
+            await asyncio.wait_for(rendering, 20)
+        await render(tmp_path / "next")
 
 
 async def test_cancelling_ends_the_child(tmp_path: Path) -> None:
@@ -382,16 +436,16 @@ async def test_a_child_that_keeps_too_much_memory_gives_it_back(tmp_path: Path) 
 @pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "mallopt"), reason="it is glibc's")
 async def test_a_child_keeps_nothing_of_a_profile_that_swells(tmp_path: Path) -> None:
     Image.new("L", (8, 8)).save(tmp_path / "source", "PNG", icc_profile=swelling_profile(200))
+    others = tree(os.getpid())
 
     async with RenderPool(load(worker_processes=1, render_resident_bytes=1 << 27)) as pool:
-        await pool.render(tmp_path / "source", tmp_path / "target", STEPS)
+        await pool.render(tmp_path / "source", tmp_path / "target", STEPS, OWNER)
 
-        assert _resident_bytes_of_child() < 1 << 27
+        assert max(map(_resident_bytes, tree(os.getpid()) - others)) < 1 << 27
 
 
-def _resident_bytes_of_child() -> int:
-    (child,) = (each for each in multiprocessing.active_children() if each.name == "pebble_pool_worker")
-    return int(Path(f"/proc/{child.pid}/statm").read_text(encoding="ascii").split()[1]) * resource.getpagesize()
+def _resident_bytes(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/statm").read_text(encoding="ascii").split()[1]) * resource.getpagesize()
 
 
 async def test_two_processes_render_the_same_as_one_and_leave_no_other_file(tmp_path: Path) -> None:
@@ -404,7 +458,9 @@ async def test_two_processes_render_the_same_as_one_and_leave_no_other_file(tmp_
             (folder / name).write_bytes(photo_jpeg(160, 90, seed))
 
         async with RenderPool(load(worker_processes=processes)) as pool:
-            rendered = await asyncio.gather(*(pool.render(folder / name, _target_of(folder / name), STEPS) for name in sources))
+            rendered = await asyncio.gather(
+                *(pool.render(folder / name, _target_of(folder / name), STEPS, OWNER) for name in sources)
+            )
 
         assert {path.name for path in folder.iterdir()} == {*sources, *(f"{name}.target" for name in sources)}
         found.append([(each, _target_of(folder / name).read_bytes()) for each, name in zip(rendered, sources, strict=True)])
@@ -433,9 +489,9 @@ _WORKER = """
 import asyncio, signal, sys
 from pathlib import Path
 import uvloop
-from tests.integration.test_pool import STEPS, _obey
+from tests.integration.test_pool import OWNER, STEPS, _obey
 from common.settings import load
-from worker.pool import RESTART_SECONDS, RenderPool
+from worker.pool import RenderPool
 
 async def main(folder):
     stop = asyncio.Event()
@@ -443,7 +499,8 @@ async def main(folder):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     async with RenderPool(load(worker_processes=2), _obey) as pool:
         print("started", flush=True)
-        renders = [asyncio.create_task(pool.render(folder / name / "wait", folder / name / "target", STEPS)) for name in "ab"]
+        folders = folder / "a", folder / "b"
+        renders = [asyncio.create_task(pool.render(each / "wait", each / "target", STEPS, OWNER)) for each in folders]
         await stop.wait()
         print("stopping", flush=True)
         await asyncio.gather(*renders)
@@ -524,7 +581,7 @@ async def test_a_damaged_tiff_writes_nothing_into_the_log(tmp_path: Path, capfd:
     # when
     async with RenderPool(load(worker_processes=1)) as pool:
         with pytest.raises(PictureRefused):
-            await pool.render(source, tmp_path / "target", STEPS)
+            await pool.render(source, tmp_path / "target", STEPS, OWNER)
 
     # then
     assert capfd.readouterr() == ("", "")

@@ -88,7 +88,7 @@ class ScriptedRenderer(FakeRenderer):
         self.meanwhile: Callable[[], Awaitable[object]] | None = None
         self.calls = 0
 
-    async def render(self, source: Path, target: Path, processing: Processing) -> Rendered:
+    async def render(self, source: Path, target: Path, processing: Processing, owner: str) -> Rendered:
         self.calls += 1
         if self.meanwhile is not None:
             await self.meanwhile()
@@ -100,7 +100,7 @@ class ScriptedRenderer(FakeRenderer):
         if content.startswith(b"hard"):
             raise RenderInterrupted(FailureCode.MEMORY_LIMIT, "It took too much.")
         self.content = rendered(content)
-        return await super().render(source, target, processing)
+        return await super().render(source, target, processing, owner)
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)

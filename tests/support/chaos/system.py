@@ -61,18 +61,14 @@ class Program(Process):
         super().__init__([self.kind], self.environment, self.log, program)
 
     def children(self) -> list[int]:
-        """The processes it has started: of a worker, those that render."""
-        found = Path(f"/proc/{self.pid}/task")
-        try:
-            return [int(child) for task in found.iterdir() for child in (task / "children").read_text().split()]
-        except OSError:
-            return []
+        """The processes it has started: of a worker, its fork servers."""
+        return _children_of(self.pid)
 
     def renderers(self) -> list[int]:
-        return [child for child in self.children() if b"spawn_main" in _command(child)]
+        return [child for server in self.children() for child in _children_of(server)]
 
     def resident_bytes(self) -> int:
-        return sum(_resident_bytes(process) for process in (self.pid, *self.children()))
+        return sum(_resident_bytes(process) for process in (self.pid, *self.renderers()))
 
     def answers(self) -> bool:
         try:
@@ -276,16 +272,16 @@ def _lasting_port() -> int:
             return port
 
 
+def _children_of(process: int) -> list[int]:
+    try:
+        return [int(child) for task in Path(f"/proc/{process}/task").iterdir() for child in (task / "children").read_text().split()]
+    except OSError:
+        return []
+
+
 def _resident_bytes(process: int) -> int:
     try:
         line = next(line for line in Path(f"/proc/{process}/status").read_text().splitlines() if line.startswith("VmRSS"))
     except (OSError, StopIteration):
         return 0
     return int(line.split()[1]) * 1024
-
-
-def _command(process: int) -> bytes:
-    try:
-        return Path(f"/proc/{process}/cmdline").read_bytes()
-    except OSError:
-        return b""

@@ -19,10 +19,10 @@ from worker.steps import FUNCTIONS
 
 
 class RendererInThisProcess:
-    async def render(self, source: Path, target: Path, processing: Processing) -> Rendered:
+    async def render(self, source: Path, target: Path, processing: Processing, owner: str) -> Rendered:
         return render_file(source, target, processing.canonical, Limits())
 
-    async def share(self, source: Path, size: Size, wanted: Sequence[Processing]) -> None:
+    async def share(self, source: Path, size: Size, wanted: Sequence[Processing], owner: str) -> None:
         pass
 
 
