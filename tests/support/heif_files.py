@@ -6,6 +6,7 @@ Sources: ISO/IEC 14496-12, 8.11 (boxes of items); ISO/IEC 23008-12, 6.5 (propert
 import struct
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import accumulate
 
 Size = tuple[int, int]
 
@@ -88,6 +89,45 @@ def heif(
         return box(b"ftyp", main, bytes(4), b"mif1", main) + meta + box(b"mdat", picture.pixels)
 
     return file(len(file(0)) - len(picture.pixels))
+
+
+@dataclass(frozen=True)
+class Item:
+    kind: bytes
+    content: bytes
+    properties: tuple[bytes, ...]
+
+
+ALPHA = box(b"auxC", bytes(4), b"urn:mpeg:mpegB:cicp:systems:auxiliary:alpha\0")
+
+
+def item(picture: Coded, *properties: bytes) -> Item:
+    return Item(picture.kind, picture.pixels, (picture.config, _size(picture.size), *properties))
+
+
+def derived(kind: bytes, size: Size, *properties: bytes, grid: Size = (1, 1)) -> Item:
+    """A picture that is made from others: a `grid`, or an `iden`, which shows one."""
+    return Item(kind, struct.pack(">BBBBHH", 0, 0, grid[1] - 1, grid[0] - 1, *size), (_size(size), *properties))
+
+
+def of_items(items: Sequence[Item], *references: tuple[bytes, int, Sequence[int]]) -> bytes:
+    """A HEIC that shows the first item. Items count from 1. A reference is its kind, whose it is, and what it names."""
+    listed = list(dict.fromkeys(each for one in items for each in one.properties))
+    wanted = [[listed.index(each) + 1 for each in one.properties] for one in items]
+    starts = accumulate((len(one.content) for one in items), initial=0)
+    places = [(1, start, len(one.content)) for start, one in zip(starts, items, strict=False)]
+    named = [box(name, struct.pack(f">HH{len(to)}H", of, len(to), *to)) for name, of, to in references]
+    return box(b"ftyp", b"heic", bytes(4), b"mif1heic") + box(
+        b"meta",
+        bytes(4),
+        box(b"hdlr", bytes(8), b"pict", bytes(13)),
+        box(b"pitm", struct.pack(">IH", 0, 1)),
+        box(b"iinf", struct.pack(">IH", 0, len(items)), *(_entry(number, one.kind) for number, one in enumerate(items, 1))),
+        box(b"iloc", struct.pack(">IHH", 1 << 24, 0x4400, len(items)), *(_place(*place) for place in enumerate(places, 1))),
+        box(b"iprp", box(b"ipco", *listed), box(b"ipma", struct.pack(">II", 0, len(items)), *_associated(wanted))),
+        box(b"idat", *(one.content for one in items)),
+        box(b"iref", bytes(4), *named),
+    )
 
 
 def _size(size: Size) -> bytes:

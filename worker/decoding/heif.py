@@ -2,24 +2,25 @@
 
 If coded pixels are missing, or the memory for them, both libraries make up the rest and report nothing. So this checks first that
 everything is there.
+
+libheif reads beyond its memory if the parts of a file contradict each other. So it never sees the file that was uploaded. It gets
+one tile at a time, in a file that is written here.
 """
 
+import struct
 from collections.abc import Iterator
 
 import pi_heif  # type: ignore[import-untyped] # it has annotations, and does not say so
 from PIL import Image
 from pillow_avif import _avif  # type: ignore[import-untyped] # its plugin looks through all of a file's EXIF, however large
 
-from common.formats.heif import HeifHeader
+from common.formats import Size
+from common.formats.heif import HeifHeader, Layer, Tile
 from common.processing import Processing
 from worker.decoding.colour import profile_in, to_srgb
 from worker.decoding.colour_space import numbered
 from worker.decoding.damage import Damaged, errors_as_damage
-from worker.decoding.picture import Frame, check_memory, still
-
-# The stacks of libheif's threads would count against the picture's memory limit, and a tile without enough memory is left out.
-pi_heif.options.DECODE_THREADS = 0
-pi_heif.options.THUMBNAILS = pi_heif.options.DEPTH_IMAGES = pi_heif.options.AUX_IMAGES = False
+from worker.decoding.picture import Frame, check_memory, still, turned_upright
 
 # For the decoders' own planes, with 16 bits a sample and three samples a pixel, and for a second picture during conversion.
 _BYTES_PER_PIXEL = 12
@@ -28,65 +29,105 @@ _BYTES_PER_PIXEL = 12
 _SAMPLING_AT, _SAMPLING, _HALVED = 16, 3, 1
 # The first kind of HEVC unit that has no pixels. Source: ITU-T H.265, table 7-1.
 _WITHOUT_PIXELS = 32
+# Transparency uses all levels, whatever its coding says: sRGB, the matrix of BT.601, and the full range.
+_FULL_RANGE = struct.pack(">HHHB", 1, 13, 6, 0x80)
 
 
 def decode_heif(data: bytes, header: HeifHeader, processing: Processing) -> Iterator[Frame]:
-    check_memory(_BYTES_PER_PIXEL * header.coded_size[0] * header.coded_size[1])
-    if header.coding == b"hvc1":
-        _check_units(data, header)
-        image, orientation = _decoded_by_libheif(data, header), 1
-        size = header.upright_size
+    if header.layers:
+        image, orientation = _decoded_heic(data, header), 1
     else:
         image, orientation = _decoded_by_libavif(data, header), header.orientation
-        size = header.size
-    if image.size != size:
-        raise Damaged("its parts do not agree on its size")
     profile = profile_in(header.profile or (numbered(*header.colours) if header.colours else None))
     return still(to_srgb(image, profile), orientation)
 
 
-def _check_units(data: bytes, header: HeifHeader) -> None:
+def _decoded_heic(data: bytes, header: HeifHeader) -> Image.Image:
+    """Returns the picture cut out and upright."""
+    colours, *alphas = header.layers
+    is_gray = not any(data[tile.settings[0] + _SAMPLING_AT] & _SAMPLING for tile in colours.tiles)
+    image = _put_together(data, colours, "L" if is_gray else "RGB", colours.code_points)
+    if not alphas:
+        return image
+    alpha = _put_together(data, alphas[0], "L", _FULL_RANGE).resize(image.size, Image.Resampling.NEAREST)
+    mode = image.mode
+    return Image.merge(mode + ("a" if header.is_premultiplied else "A"), (*image.split(), alpha)).convert(mode + "A")
+
+
+def _put_together(data: bytes, layer: Layer, mode: str, code_points: bytes | None) -> Image.Image:
+    (left, top, right, bottom), (width, height) = layer.part, layer.tile_size
+    image = Image.new(mode, (right - left, bottom - top))
+    for number, tile in enumerate(layer.tiles):
+        row, column = divmod(number, layer.columns)
+        decoded = _decoded_by_libheif(_file_of(data, tile, layer.tile_size, code_points), layer.tile_size)
+        image.paste(decoded, (column * width - left, row * height - top))
+    return turned_upright(image, layer.orientation)
+
+
+def _file_of(data: bytes, tile: Tile, size: Size, code_points: bytes | None) -> bytes:
+    """Returns a HEIC file with this tile as its only item. Source: ISO/IEC 14496-12, 8.11.
+
+    For a gray picture, pi_heif trusts the depth that the file claims, and overwrites other memory if that is wrong. Pictures with
+    colours it requests in 8 bits. So this file claims to have colours."""
+    coded = b"".join(data[start:end] for start, end in tile.coded)
+    _check_units(coded)
+    settings = bytearray(data[slice(*tile.settings)])
+    if not settings[_SAMPLING_AT] & _SAMPLING:
+        settings[_SAMPLING_AT] |= _HALVED
+    properties = [_box(b"hvcC", bytes(settings)), _box(b"ispe", struct.pack(">4xII", *size))]
+    if code_points:
+        properties.append(_box(b"colr", b"nclx", code_points))
+    assigned = struct.pack(">4xIHB", 1, 1, len(properties)) + bytes(range(1, len(properties) + 1))
+
+    def head(coded_at: int) -> bytes:
+        return _box(b"ftyp", b"heic", bytes(4), b"mif1heic") + _box(
+            b"meta",
+            bytes(4),
+            _box(b"hdlr", bytes(8), b"pict", bytes(13)),
+            _box(b"pitm", struct.pack(">4xH", 1)),
+            _box(b"iinf", struct.pack(">4xH", 1), _box(b"infe", struct.pack(">B3xH2x4sx", 2, 1, b"hvc1"))),
+            # Offsets and lengths have four bytes. There is one item, number 1, with one extent.
+            _box(b"iloc", struct.pack(">4xHHH2xHII", 0x4400, 1, 1, 1, coded_at, len(coded))),
+            _box(b"iprp", _box(b"ipco", *properties), _box(b"ipma", assigned)),
+        )
+
+    return head(len(head(0) + _box(b"mdat"))) + _box(b"mdat", coded)
+
+
+def _box(name: bytes, *contents: bytes) -> bytes:
+    return b"".join([struct.pack(">I", 8 + sum(map(len, contents))), name, *contents])
+
+
+def _check_units(coded: bytes) -> None:
     """Raises Damaged if the coded pixels break HEVC's rules: each unit begins with its length, doesn't end with a zero, and never
     has three zeros in a row. What is missing after a broken download is all zeros.
 
     Source: ITU-T H.265, section 7.4.2."""
-    for extents in header.coded:
-        coded = b"".join(data[start:end] for start, end in extents)
-        position, has_pixels = 0, False
-        while position < len(coded):
-            start = position + 4
-            position = start + int.from_bytes(coded[position:start], "big")
-            if not start + 2 < position <= len(coded) or not coded[position - 1] or coded.find(b"\0\0\0", start, position) != -1:
-                raise Damaged("some of its coded pixels are missing")
-            has_pixels |= coded[start] >> 1 < _WITHOUT_PIXELS
-        if not has_pixels:
-            raise Damaged("a part of it has no pixels")
+    position, has_pixels = 0, False
+    while position < len(coded):
+        start = position + 4
+        position = start + int.from_bytes(coded[position:start], "big")
+        if not start + 2 < position <= len(coded) or not coded[position - 1] or coded.find(b"\0\0\0", start, position) != -1:
+            raise Damaged("some of its coded pixels are missing")
+        has_pixels |= coded[start] >> 1 < _WITHOUT_PIXELS
+    if not has_pixels:
+        raise Damaged("a part of it has no pixels")
 
 
-def _decoded_by_libheif(data: bytes, header: HeifHeader) -> Image.Image:
-    """Returns the picture cut out and upright.
-
-    For a gray picture, pi_heif trusts the depth that the file claims, and overwrites other memory if that is wrong. Pictures with
-    colours it requests in 8 bits. So this makes the file claim that every picture has colours."""
+def _decoded_by_libheif(content: bytes, size: Size) -> Image.Image:
+    check_memory(_BYTES_PER_PIXEL * size[0] * size[1])
     with errors_as_damage():
-        samplings = [at + _SAMPLING_AT for at in header.hevc_settings]
-        is_gray = not any(data[at] & _SAMPLING for at in samplings)
-        coloured = bytearray(data)
-        for at in samplings:
-            coloured[at] |= 0 if data[at] & _SAMPLING else _HALVED
-        file = pi_heif.open_heif(bytes(coloured))
-        if not file.info["primary"]:
-            raise Damaged("what it shows is no picture of its own")
-        if not file.mode.startswith("RGB"):
+        file = pi_heif.open_heif(content)
+        if file.mode != "RGB":
             raise Damaged("its parts do not agree on its colours")
         pixels = file.data
-        image = Image.frombytes(file.mode, file.size, pixels, "raw", file.mode, file.stride)
-    if image.mode == "RGBa":
-        image = image.convert("RGBA")
-    return image.convert("LA" if image.mode == "RGBA" else "L") if is_gray else image
+        if file.size != size:
+            raise Damaged("its parts do not agree on its size")
+        return Image.frombytes("RGB", size, pixels, "raw", "RGB", file.stride)
 
 
 def _decoded_by_libavif(data: bytes, header: HeifHeader) -> Image.Image:
+    check_memory(_BYTES_PER_PIXEL * header.coded_size[0] * header.coded_size[1])
     with errors_as_damage():
         decoder = _avif.AvifDecoder(data, "auto", "auto", 1)
         width, height, _, mode, *_ = decoder.get_info()

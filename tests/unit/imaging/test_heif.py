@@ -2,21 +2,19 @@
 
 import io
 from dataclasses import replace
+from itertools import permutations
 from pathlib import Path
+from unittest.mock import patch
 
+import pi_heif  # type: ignore[import-untyped] # it has annotations, and does not say so
 import pytest
 from PIL import Image
 
 from common.formats import Format, Limits
-from common.formats.header import FileBytes
-from common.formats.heif import read_heif
 from common.images import FailureCode
-from common.processing import Processing
-from tests.support.heif_files import Coded, coded, heif, mirrored, shown, turned
+from tests.support.heif_files import ALPHA, Coded, box, coded, heif, item, mirrored, of_items, shown, turned
 from tests.support.pictures import exif_block, stored
 from tests.support.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, quarters, refusal, render
-from worker.decoding.damage import Damaged
-from worker.decoding.heif import decode_heif
 
 
 def _avif(picture: Image.Image, **options: object) -> bytes:
@@ -26,6 +24,7 @@ def _avif(picture: Image.Image, **options: object) -> bytes:
 
 
 HEVC, AV1 = coded(stored("quarters.heic")), coded(_avif(quarters(128, 64)))
+GRAY = coded(stored("ramp8-gray.heic"))
 BOTH = pytest.mark.parametrize("picture", [HEVC, AV1], ids=["heic", "avif"])
 
 
@@ -46,12 +45,34 @@ def test_gray_stays_gray_at_any_depth(name: str, tmp_path: Path) -> None:
     assert is_near([result.getpixel((x, 32)) for x in range(256)], list(range(256)), by=2)
 
 
-def test_nothing_is_decoded_as_gray_even_if_the_header_check_misses_its_settings() -> None:
-    content = stored("ramp8-gray.heic")
-    header = replace(read_heif(FileBytes(Format.HEIC, content, Limits())), hevc_settings=())
+def test_libheif_gets_one_tile_at_a_time_and_no_other_box_of_the_file(tmp_path: Path) -> None:
+    """It has read and written beyond its memory for a transparency with a second size, or with transparencies of its own."""
+    mark = box(b"mark")
+    items = [item(HEVC, mark), item(GRAY, ALPHA, mark), item(GRAY, ALPHA)]
+    content = of_items(items, (b"auxl", 2, [1]), (b"auxl", 3, [2]), (b"auxl", 1, [3])) + box(b"meta", bytes(4), mark)
 
-    with pytest.raises(Damaged):
-        decode_heif(content, header, Processing())
+    with patch("pi_heif.open_heif", wraps=pi_heif.open_heif) as opened:
+        result = image(tmp_path, content, "flip|flip|format:png")
+
+    assert [(call.args[0].count(b"infe"), mark in call.args[0]) for call in opened.call_args_list] == [(1, False)] * 2
+    # The transparency is a ramp of twice the width.
+    assert is_near([result.getchannel("A").getpixel((x, 32)) for x in range(128)], list(range(0, 256, 2)), by=3)
+
+
+@pytest.mark.parametrize("size", [(256, 128), (512, 64), (128, 64)])
+def test_a_transparency_of_another_size_than_it_claims_is_refused(size: tuple[int, int], tmp_path: Path) -> None:
+    content = of_items([item(HEVC), item(replace(GRAY, size=size), ALPHA)], (b"auxl", 2, [1]))
+
+    assert refusal(tmp_path, content).failure_code is FailureCode.CORRUPT_IMAGE
+
+
+@pytest.mark.parametrize(("picture", "colour"), [(GRAY, (255,)), (HEVC, (255, 0, 0))], ids=["gray", "colours"])
+def test_premultiplied_colours_are_divided_by_their_transparency(picture: Coded, colour: tuple[int, ...], tmp_path: Path) -> None:
+    content = of_items([item(picture), item(GRAY, ALPHA)], (b"auxl", 2, [1]), (b"prem", 1, [2]))
+
+    result = image(tmp_path, content, "flip|flip|format:png")
+
+    assert is_near([result.getpixel((picture.size[0] * 3 // 8, 8))], [(*colour, 96)], by=8)
 
 
 def test_a_heic_becomes_a_jpeg_and_an_avif_stays_one(tmp_path: Path) -> None:
@@ -76,6 +97,16 @@ def test_what_is_turned_and_mirrored_comes_out_upright(
 
     assert result.size == seen.size
     assert is_near(corners(result), corners(seen))
+
+
+@pytest.mark.parametrize("steps", list(permutations([shown(40, 30, 6, -8), turned(1), mirrored(0), mirrored(1)], 3)))
+def test_a_heic_is_cut_turned_and_mirrored_in_the_order_that_it_gives(steps: tuple[bytes, ...], tmp_path: Path) -> None:
+    content = heif(HEVC, *steps)
+    by_libheif = pi_heif.open_heif(content).to_pillow()
+
+    result = image(tmp_path, content, "flip|flip|format:png")
+
+    assert (result.size, result.tobytes()) == (by_libheif.size, by_libheif.tobytes())
 
 
 def test_an_orientation_counts_once(tmp_path: Path) -> None:

@@ -11,14 +11,13 @@ from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.header import FileBytes
 from common.formats.heif import read_heif
-from tests.support.heif_files import box, coded, heif, shown, turned
+from tests.support.heif_files import ALPHA, Item, box, coded, derived, heif, item, of_items, shown, turned
 from tests.support.hostile_files import UPLOAD
 from tests.support.pictures import stored
 from tests.unit.inspection.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data" / "inspection"
 HEVC = coded(stored("quarters.heic"))
-ALPHA = box(b"auxC", bytes(4), b"urn:mpeg:mpegB:cicp:systems:auxiliary:alpha\0")
 
 
 @pytest.mark.parametrize(("name", "kind"), [("imagemagick.heic", "image/heic"), ("ffmpeg.avif", "image/avif")])
@@ -65,16 +64,14 @@ def test_what_cannot_be_shown_is_refused_with_a_word_about_why(content: bytes, w
         inspected(content)
 
 
-def _with_tiles(count: int, *references: bytes, extents: int = 1) -> bytes:
+def _with_tiles(count: int, extents: int) -> bytes:
     """So many times the same tile, and its pixels in so many stretches."""
     layout = heif(replace(HEVC, config=ALPHA), grid=(2, 1))
     places = struct.pack(">IHH", 0, 0x4400, 1) + struct.pack(">HHH", 1, 0, extents) + struct.pack(">II", 8, 8) * extents
     dimg = box(b"dimg", struct.pack(">HH", 3, count), struct.pack(">H", 1) * count)
     end = layout.index(b"iref") - 4
     kept = layout[layout.index(b"pitm") - 4 : end].replace(b"iloc", b"free")
-    return box(b"ftyp", b"heic", bytes(4)) + box(
-        b"meta", bytes(4), kept, box(b"iloc", places), box(b"iref", bytes(4), dimg, *references)
-    )
+    return box(b"ftyp", b"heic", bytes(4)) + box(b"meta", bytes(4), kept, box(b"iloc", places), box(b"iref", bytes(4), dimg))
 
 
 def _in_meta(*boxes: bytes) -> bytes:
@@ -106,46 +103,43 @@ def test_more_parts_than_any_honest_file_has(name: str, inspected: Inspect) -> N
 
 
 def test_a_transparency_that_is_named_many_times_is_one() -> None:
-    named = box(b"auxl", struct.pack(">HHH", 1, 1, 3))
+    items = [item(HEVC), derived(b"grid", HEVC.size, ALPHA, grid=(30, 30)), item(HEVC)]
+    content = of_items(items, (b"dimg", 2, [3] * 900), *[(b"auxl", 2, [1])] * 500)
 
-    assert len(read_heif(FileBytes(Format.HEIC, _with_tiles(900, *[named] * 500), Limits())).coded) == 900 + 1
-
-
-# Makes the whole picture the transparency of one of its tiles.
-_CIRCLE = box(b"auxl", struct.pack(">HHH", 3, 1, 1))
+    assert [len(layer.tiles) for layer in read_heif(FileBytes(Format.HEIC, content, Limits())).layers] == [1, 900]
 
 
 @pytest.mark.parametrize(
-    "reference",
+    ("tile", "words"),
     [
-        _CIRCLE,
-        box(b"cdsc", struct.pack(">HHH", 2, 1, 1), _CIRCLE),
-        box(b"uuid", struct.pack(">HH12xHHH", 2, 16, 2, 1, 1), _CIRCLE),
+        (derived(b"iden", HEVC.size), "another coding"),
+        (derived(b"grid", HEVC.size), "another coding"),
+        (item(replace(HEVC, size=(128, 128))), "differ in size"),
+        (item(replace(HEVC, config=box(b"hvcC"))), "how its pixels are coded"),
+        (item(HEVC, shown(64, 64)), "cut, turned or transparent"),
+        (item(HEVC, turned(2)), "cut, turned or transparent"),
     ],
-    ids=["plain", "behind another", "behind a long name"],
 )
-def test_a_picture_that_is_made_from_itself_is_refused(reference: bytes, inspected: Inspect) -> None:
-    """libheif would wait for itself for ever."""
-    with pytest.raises(UnsupportedMedia, match="refer"):
-        inspected(_with_tiles(2, reference))
+def test_every_tile_is_checked(tile: Item, words: str, inspected: Inspect) -> None:
+    items = [derived(b"grid", (256, 64), grid=(2, 1)), item(HEVC), tile, item(HEVC)]
+
+    with pytest.raises(UnsupportedMedia, match=words):
+        inspected(of_items(items, (b"dimg", 1, [2, 3]), (b"dimg", 3, [4])))
 
 
-@pytest.mark.parametrize("name", [b"meta", b"mini"])
-def test_a_second_list_of_contents_is_refused(name: bytes, inspected: Inspect) -> None:
-    """libheif would use it instead of the one that was checked."""
-    with pytest.raises(UnsupportedMedia, match="several lists"):
-        inspected(heif(HEVC) + box(name, bytes(4)))
+@pytest.mark.parametrize(("grid", "size"), [((1, 1), (128, 64)), ((3, 1), (256, 64)), ((2, 1), (257, 64)), ((2, 1), (256, 65))])
+def test_tiles_have_to_fill_the_picture(grid: tuple[int, int], size: tuple[int, int], inspected: Inspect) -> None:
+    with pytest.raises(UnsupportedMedia, match="tiles are missing"):
+        inspected(of_items([derived(b"grid", size, grid=grid), item(HEVC)], (b"dimg", 1, [2, 2])))
+
+
+def test_a_tile_with_its_own_transparency_is_refused(inspected: Inspect) -> None:
+    items = [derived(b"grid", HEVC.size), item(HEVC), item(HEVC, ALPHA)]
+
+    with pytest.raises(UnsupportedMedia, match="cut, turned or transparent"):
+        inspected(of_items(items, (b"dimg", 1, [2]), (b"auxl", 3, [2])))
 
 
 @pytest.mark.parametrize("appended", [b"x", bytes(20), b"what a phone has appended", b"\0\0\0\1free"])
 def test_other_bytes_may_follow_the_picture(appended: bytes, inspected: Inspect) -> None:
     assert inspected(heif(HEVC) + appended).upright_size == HEVC.size
-
-
-def test_of_two_lists_of_properties_the_first_counts_as_for_libheif() -> None:
-    layout = heif(HEVC)
-    pitm, iprp, ipco, ipma, mdat = (layout.index(name) - 4 for name in (b"pitm", b"iprp", b"ipco", b"ipma", b"mdat"))
-    meta = box(b"meta", bytes(4), layout[pitm:iprp], box(b"iprp", layout[ipco:ipma] * 2, layout[ipma:mdat]))
-    content = box(b"ftyp", b"heic", bytes(4)) + meta + layout[mdat:]
-
-    assert read_heif(FileBytes(Format.HEIC, content, Limits())).hevc_settings == (content.index(b"hvcC") + 4,)
