@@ -11,7 +11,7 @@ import ssl
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from pathlib import Path
 from typing import Any
@@ -20,8 +20,8 @@ from weakref import WeakValueDictionary
 import httpcore
 import httpx
 
-from common.adapters.threads import run_to_end
-from common.adapters.tls_client import Share, TlsStream
+from common.adapters.tls_client import TlsStream
+from common.adapters.web_share import Share
 from common.errors import AddressRefused, NoAnswer
 from common.tls import trusting_also
 
@@ -105,7 +105,8 @@ class HttpWebClient:
         parsed = self._parsed(url)
         target = httpcore.URL(scheme=parsed.raw_scheme, host=parsed.raw_host, port=parsed.port, target=parsed.raw_path)
         sent = {"Host": parsed.netloc.decode(), "User-Agent": "image-processor", **headers}
-        network = _CheckedNetwork(self._addresses, self._network, self._shares.setdefault(owner, Share(self._threads)))
+        share = self._shares.setdefault(owner, Share(self._threads))
+        network = _CheckedNetwork(partial(self._addresses, share), self._network, share)
         try:
             async with (
                 asyncio.timeout(self._time_limit_seconds),
@@ -119,9 +120,9 @@ class HttpWebClient:
         except (httpcore.NetworkError, httpcore.ProtocolError, httpcore.TimeoutException, OSError) as error:
             raise NoAnswer(_reason(error)) from error
 
-    async def _addresses(self, host: str, port: int) -> list[str]:
+    async def _addresses(self, share: Share, host: str, port: int) -> list[str]:
         try:
-            addresses = await run_to_end(self._threads, lambda: self._look_up(host, port))
+            addresses = await share.look_up(lambda: self._look_up(host, port))
         except (OSError, UnicodeError):
             addresses = []
         addresses = list(addresses)[:MOST_ADDRESSES]

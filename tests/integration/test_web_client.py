@@ -130,8 +130,8 @@ async def test_a_slow_handshake_delays_only_its_owner(authority: tuple[trustme.C
         shake(tls)
 
     monkeypatch.setattr(ssl.SSLObject, "do_handshake", slow_at_first)
-    monkeypatch.setattr("common.adapters.tls_client.QUICK_SECONDS", 0.04)
-    monkeypatch.setattr("common.adapters.tls_client.PAUSE_FACTOR", 10_000)
+    monkeypatch.setattr("common.adapters.web_share.QUICK_HANDSHAKE_SECONDS", 0.04)
+    monkeypatch.setattr("common.adapters.web_share.PAUSE_FACTOR", 10_000)
     ca, ca_file = authority
     async with Server(ScriptedHttp(http_answer("200 OK"), http_answer("200 OK")), tls=certified(ca, "localhost")) as server:
         web, url = HttpWebClient(["localhost"], 3, ca_file), f"https://localhost:{server.address.partition(':')[2]}/"

@@ -4,6 +4,7 @@ import asyncio
 import socket
 import ssl
 import threading
+import time
 from collections.abc import AsyncIterator, Iterable, Iterator
 from contextlib import asynccontextmanager
 from unittest.mock import AsyncMock, Mock
@@ -12,6 +13,7 @@ import httpcore
 import pytest
 
 from common.adapters.web import HttpWebClient, Lookup, is_public, look_up
+from common.adapters.web_share import LOOKUPS_AT_ONCE
 from common.errors import AddressRefused, NoAnswer
 
 PUBLIC, PRIVATE = "93.184.216.34", "10.0.0.7"
@@ -205,6 +207,26 @@ async def test_only_a_few_of_very_many_addresses_are_tried() -> None:
         with pytest.raises(NoAnswer):
             await web.post(URL, {}, b"{}", "alice")
     assert len(network.connected) <= 20
+
+
+async def test_lookups_that_compute_for_long_make_only_their_owner_wait() -> None:
+    hosts = []
+
+    def with_thousands_of_addresses(host: str, port: int) -> list[str]:
+        hosts.append(host)
+        end = time.thread_time() + 0.02
+        while time.thread_time() < end:
+            pass
+        return [PUBLIC]
+
+    async with client(Network(), with_thousands_of_addresses) as web:
+        await asyncio.gather(*(web.post(URL, {}, b"", "alice") for _ in range(LOOKUPS_AT_ONCE)))
+        further = asyncio.create_task(web.post(URL, {}, b"", "alice"))
+
+        assert await web.post("https://example.org/", {}, b"", "bob") == 204
+
+        assert hosts == ["example.com"] * LOOKUPS_AT_ONCE + ["example.org"]
+        further.cancel()
 
 
 async def test_a_call_leaves_no_lookup_behind() -> None:

@@ -1,0 +1,60 @@
+"""Limits what the servers that one owner chose may cost. Their DNS answers and certificates can be made to take long."""
+
+import asyncio
+import time
+from collections.abc import Callable
+from concurrent.futures import Executor
+from typing import TypeVar
+
+from common.adapters.threads import run_to_end
+
+# Lookups mostly wait for DNS, so several may run at once.
+LOOKUPS_AT_ONCE = 8
+# How long a lookup and one step of a handshake may compute. The owner's next ones wait for the excess times the factor.
+QUICK_LOOKUP_SECONDS = 0.002
+QUICK_HANDSHAKE_SECONDS = 0.01
+PAUSE_FACTOR = 20
+
+T = TypeVar("T")
+
+
+class Share:
+    """What all calls of one owner may use: a few threads, with pauses, and a moment in each turn of the event loop."""
+
+    def __init__(self, threads: Executor) -> None:
+        self._threads = threads
+        self._lookups, self._handshakes, self._reading = asyncio.Semaphore(LOOKUPS_AT_ONCE), asyncio.Semaphore(), asyncio.Lock()
+
+    async def give_way(self) -> None:
+        """Lets only one of the owner's calls go on in each turn of the event loop."""
+        async with self._reading:
+            await asyncio.sleep(0)
+
+    async def look_up(self, work: Callable[[], T]) -> T:
+        # Each thread pauses by itself, so together they need longer pauses.
+        return await self._compute(work, self._lookups, QUICK_LOOKUP_SECONDS, PAUSE_FACTOR * LOOKUPS_AT_ONCE)
+
+    async def shake_hands(self, work: Callable[[], None]) -> None:
+        await self._compute(work, self._handshakes, QUICK_HANDSHAKE_SECONDS, PAUSE_FACTOR)
+
+    async def _compute(self, work: Callable[[], T], turns: asyncio.Semaphore, quick_seconds: float, factor: float) -> T:
+        """Runs `work` in a thread. Its turn lasts until the end of the pause that it earns."""
+        seconds = 0.0
+
+        def timed() -> T:
+            nonlocal seconds
+            began = time.thread_time()
+            try:
+                return work()
+            finally:
+                seconds = time.thread_time() - began
+
+        await turns.acquire()
+        try:
+            return await run_to_end(self._threads, timed)
+        finally:
+            # The timer also keeps this object, so that the pause outlasts the owner's calls.
+            asyncio.get_running_loop().call_later(factor * max(0, seconds - quick_seconds), self._end_pause, turns)
+
+    def _end_pause(self, turns: asyncio.Semaphore) -> None:
+        turns.release()
