@@ -98,5 +98,9 @@ def sharpen(image: Image.Image, step: Filter, size: Size) -> Image.Image:
 
 
 def _blurred(image: Image.Image, sigma: float) -> Image.Image:
+    if 1 in image.size:
+        # pillow-simd would mix in the memory on both sides of a single pixel.
+        doubled = image.resize((max(2, image.width), max(2, image.height)), Image.Resampling.NEAREST)
+        return _blurred(doubled, sigma).crop((0, 0, *image.size))
     weighed = image.convert(_WEIGHED.get(image.mode, image.mode))
     return weighed.filter(ImageFilter.GaussianBlur(sigma)).convert(image.mode)

@@ -14,19 +14,28 @@ _SAMPLE = bytes(level for gray in range(256) for level in (gray,) * 3) + bytes(
 )
 # The largest difference that counts as the same level, because the tables in profiles are rounded.
 _SAME = 1
+_TAGS_AT, _TAG_BYTES = 132, 12
 
 
 def profile_in(data: bytes | None) -> ImageCms.ImageCmsProfile | None:
     """Reads an embedded ICC profile. Returns None if there is none, if it is broken, or if it changes nothing, whatever its name
     is."""
-    return ImageCms.ImageCmsProfile(io.BytesIO(data)) if data and _is_needed(data) else None
+    return _read(data) if data and _is_needed(data) else None
+
+
+def _read(data: bytes) -> ImageCms.ImageCmsProfile:
+    """Hides the optional tables of floats (D2B0 to D2B3), because LittleCMS can be made to read beyond them.
+
+    Source: ICC.1:2022, 7.3 (the list of tags) and 9.2.9."""
+    end = _TAGS_AT + _TAG_BYTES * int.from_bytes(data[_TAGS_AT - 4 : _TAGS_AT])
+    return ImageCms.ImageCmsProfile(io.BytesIO(data[:_TAGS_AT] + data[_TAGS_AT:end].replace(b"D2B", b"d2b") + data[end:]))
 
 
 @lru_cache(maxsize=4)  # nearly all photos have one of a few profiles
 def _is_needed(data: bytes) -> bool:
     """Only this answer is kept. A profile that was used holds on to its tables, which can take a thousand times its size."""
     try:
-        profile = ImageCms.ImageCmsProfile(io.BytesIO(data))
+        profile = _read(data)
         space = profile.profile.xcolor_space.strip()
     except (OSError, ValueError, ImportError):  # no profile, or a Pillow built without LittleCMS
         return False

@@ -34,6 +34,7 @@ from tests.support.profiles import (
     lab_in_srgb,
     matrix_profile,
     srgb_decoded,
+    swelling_profile,
 )
 from tests.support.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, quarters
 from worker.decoding.colour import profile_in
@@ -86,6 +87,13 @@ def test_a_profile_is_converted_to_srgb_before_anything_looks_at_colour(tmp_path
 
         assert is_near(corners(colour), (GREEN, RED, BLUE, WHITE))
         assert is_near(corners(gray), (150, 76, 29, 255))
+
+
+def test_tables_of_floats_in_a_profile_are_not_used(tmp_path: Path) -> None:
+    """This one would make everything black."""
+    result = image(tmp_path, png(Image.new("L", (60, 40), 90), icc_profile=swelling_profile(1)), "resize:30")
+
+    assert result.getpixel((15, 10)) == 90
 
 
 def test_a_profile_leaves_alpha_as_it_is(tmp_path: Path) -> None:

@@ -94,6 +94,15 @@ def test_a_blur_spreads_a_point_as_far_as_a_gaussian() -> None:
         assert abs(variance / sigma**2 - 1) < 0.25, sigma
 
 
+@pytest.mark.parametrize("steps", ["blur:0.5", "sharpen:1"])
+@pytest.mark.parametrize("size", [(1, 1), (1, 16), (16, 1)])
+@pytest.mark.parametrize("mode", ["L", "RGB"])
+def test_a_line_of_one_colour_keeps_it(steps: str, size: tuple[int, int], mode: str) -> None:
+    line = Image.new(mode, size, "gray")
+
+    assert _done(steps, line).tobytes() == line.tobytes()
+
+
 def test_sharpening_widens_an_edge_and_more_of_it_more() -> None:
     edge = Image.new("L", (40, 9), 100)
     edge.paste(150, (20, 0, 40, 9))
