@@ -110,7 +110,6 @@ class _Items:
         self._file.check_size(size)
         if len(tiles) * tile[0] * tile[1] > limit:
             raise TooLarge(f"The picture's tiles have more than {limit} pixels. Save it as JPEG and send that.")
-        self._file.check_size(tile)
         return size
 
     def _layer(self, item: int) -> Layer:
