@@ -24,7 +24,7 @@ from tests.support.pictures import jpeg, photo
 ROUNDS, SECONDS_PER_TURN, STREAMED = 5, 2.0, 200
 QUICK_ROUNDS, QUICK_SECONDS_PER_TURN, QUICK_STREAMED = 1, 0.3, 20
 SMALL, LARGE = "640x480", "12 MP"
-TURNS = [("alone", 1), ("alone", 2), ("pool", 1), ("pool", 2), ("carry", 1), ("call", 1)]
+TURNS = [("alone", 1), ("alone", 2), ("pool", 1), ("pool", 2), ("new", 1), ("carry", 1), ("call", 1)]
 LIMIT_SECONDS = 300
 
 Found = dict[tuple[str, str, int], dict[str, float]]

@@ -1,7 +1,8 @@
 """A process with a render pool that is kept busy, as a worker's is: HOW PROCESSES SECONDS PICTURE FOLDER prints what it counted.
 
 - `pool`: the pool renders; each child process always has another picture queued;
-- `carry`: the same, but the children only read the picture and write a file as large as the result;
+- `new`: the same, with a new child for each picture, as if each had another owner;
+- `carry`: as `pool`, but the children only read the picture and write a file as large as the result;
 - `call`: as `carry`, one picture after the other: what a render waits for besides its child's work;
 - `alone`: as many processes that share nothing render in a loop of their own: as much as the machine gives;
 - `stream`: renders SECONDS pictures, the JPEG files beside PICTURE in turn, and looks at the memory of all processes after each.
@@ -60,7 +61,7 @@ async def keep_busy(pool: RenderPool, in_flight: int, sources: Iterable[tuple[Pa
 
 
 async def for_a_while(
-    render: RenderFunction, processes: int, in_flight: int, seconds: float, picture: Path, folder: Path
+    render: RenderFunction, processes: int, in_flight: int, seconds: float, picture: Path, folder: Path, **settings: int
 ) -> dict[str, float]:
     done: list[float] = []
 
@@ -70,7 +71,7 @@ async def for_a_while(
             if time.monotonic() > until:
                 return
 
-    async with RenderPool(load(worker_processes=processes), render) as pool:
+    async with RenderPool(load(worker_processes=processes, **settings), render) as pool:
         # All children started, and warm.
         await keep_busy(pool, in_flight, [(picture, folder / f"first-{number}") for number in range(processes * 8)], lambda: None)
         began, all_before, mine_before = time.monotonic(), cpu_seconds(os.getpid()), time.process_time()
@@ -137,6 +138,8 @@ def main(how: str, processes: int, amount: float, picture: Path, folder: Path) -
             return all_alone(processes, amount, picture, folder)
         case "stream":
             return uvloop.run(stream(processes, round(amount), cycle(sorted(picture.parent.glob("*.jpg"))), folder))
+        case "new":
+            return uvloop.run(for_a_while(render_file, processes, processes * 2, amount, picture, folder, render_tasks_per_child=1))
         case "call":
             return uvloop.run(for_a_while(carry, processes, 1, amount, picture, folder))
         case "carry":
@@ -145,4 +148,7 @@ def main(how: str, processes: int, amount: float, picture: Path, folder: Path) -
 
 
 if __name__ == "__main__":
-    print(json.dumps(main(sys.argv[1], int(sys.argv[2]), float(sys.argv[3]), Path(sys.argv[4]), Path(sys.argv[5]))))  # noqa: T201
+    # Children can import `carry` only by this name of the module.
+    from bench import rendering
+
+    print(json.dumps(rendering.main(sys.argv[1], int(sys.argv[2]), float(sys.argv[3]), Path(sys.argv[4]), Path(sys.argv[5]))))  # noqa: T201
