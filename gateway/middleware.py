@@ -21,6 +21,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from common.errors import HeadersTooLarge, ImageProcessorError, Unavailable
 from common.ids import uuid7
+from common.images import Principal
 from common.links import PREFIX
 from common.probes import PROBES
 from common.settings import Settings
@@ -49,6 +50,8 @@ SLICE_SECONDS = 0.01
 CROWD_SECONDS = 0.1
 # The memory of a usual request's head, as gateway/protocol.py counts it. It is enough for about 30 headers.
 USUAL_HEAD_BYTES = 6 * 1024
+# A preflight request or probe waits for so long at most.
+URGENT_SECONDS = 1.5
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
 _LONG_SEGMENT = re.compile(r"[^/]{43,}")
@@ -181,14 +184,9 @@ class Strangers:
         async def send_in_turn(message: Message) -> None:
             group, status = scope["state"].get("group"), message.get("status")
             if status and "caller" not in scope["state"]:
-                key, gives_way = object(), group is None or status >= HTTPStatus.BAD_REQUEST
                 try:
-                    async with self._turns.of((group, gives_way, _urgent_kind(scope, status))).turn(key):
-                        if gives_way:
-                            await self._give_way()
-                        async with self._turns.turn(key):
-                            await asyncio.sleep(0)
-                except Unavailable:
+                    await self._wait_for_turn(group, status, _urgent_kind(scope, status))
+                except (Unavailable, TimeoutError):
                     # Otherwise the client could ask again at once, and push the next one out of the queue.
                     MutableHeaders(scope=message)["Connection"] = "close"
             elif status == HTTPStatus.TOO_MANY_REQUESTS or (message.get("more_body") and group is None):
@@ -197,6 +195,18 @@ class Strangers:
             await send(message)
 
         await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)
+
+    async def _wait_for_turn(self, group: Principal | None, status: int, urgent_kind: str | None) -> None:
+        """Raises Unavailable if too many wait, and TimeoutError if an urgent request has waited for too long."""
+        key, gives_way = object(), group is None or status >= HTTPStatus.BAD_REQUEST
+        async with (
+            asyncio.timeout(URGENT_SECONDS if urgent_kind else None),
+            self._turns.of((group, gives_way, urgent_kind)).turn(key),
+        ):
+            if gives_way:
+                await self._give_way()
+            async with self._turns.turn(key):
+                await asyncio.sleep(0)
 
     async def _give_way(self) -> None:
         """Pauses at the end of a slice in which this process was mostly busy."""
@@ -212,7 +222,7 @@ class Strangers:
 def _urgent_kind(scope: Scope, status: int) -> str | None:
     """Browsers' preflight requests and probes can't have a token, and callers depend on them. So each kind has a queue of its own.
 
-    Anybody can send them. But only quick ones get into these queues, so that even a full queue is soon answered."""
+    Anybody can send them, so only those that are quick to answer count."""
     if status != HTTPStatus.OK or scope["state"].get("head_bytes", 0) > USUAL_HEAD_BYTES:
         return None
     if scope["method"] == "OPTIONS":
