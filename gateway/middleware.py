@@ -21,7 +21,6 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from common.errors import HeadersTooLarge, ImageProcessorError, Unavailable
 from common.ids import uuid7
-from common.images import Principal
 from common.links import PREFIX
 from common.probes import PROBES
 from common.settings import Settings
@@ -50,7 +49,7 @@ SLICE_SECONDS = 0.01
 CROWD_SECONDS = 0.1
 # The memory of a usual request's head, as gateway/protocol.py counts it. It is enough for about 30 headers.
 USUAL_HEAD_BYTES = 6 * 1024
-# A preflight request or probe waits for so long at most.
+# A preflight request, a probe or a linked picture waits for its turn for so long at most.
 URGENT_SECONDS = 1.5
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
@@ -185,7 +184,7 @@ class Strangers:
             group, status = scope["state"].get("group"), message.get("status")
             if status and "caller" not in scope["state"]:
                 try:
-                    await self._wait_for_turn(group, status, _urgent_kind(scope, status))
+                    await self._wait_for_turn(scope, status)
                 except (Unavailable, TimeoutError):
                     # Otherwise the client could ask again at once, and push the next one out of the queue.
                     MutableHeaders(scope=message)["Connection"] = "close"
@@ -196,13 +195,12 @@ class Strangers:
 
         await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)
 
-    async def _wait_for_turn(self, group: Principal | None, status: int, urgent_kind: str | None) -> None:
+    async def _wait_for_turn(self, scope: Scope, status: int) -> None:
         """Raises Unavailable if too many wait, and TimeoutError if an urgent request has waited for too long."""
-        key, gives_way = object(), group is None or status >= HTTPStatus.BAD_REQUEST
-        async with (
-            asyncio.timeout(URGENT_SECONDS if urgent_kind else None),
-            self._turns.of((group, gives_way, urgent_kind)).turn(key),
-        ):
+        group, kind, key = scope["state"].get("group"), _urgent_kind(scope, status), object()
+        gives_way = group is None or status >= HTTPStatus.BAD_REQUEST
+        patience = URGENT_SECONDS if kind or not gives_way else None
+        async with asyncio.timeout(patience), self._turns.of((group, gives_way, kind)).turn(key):
             if gives_way:
                 await self._give_way()
             async with self._turns.turn(key):

@@ -439,15 +439,19 @@ async def test_quick_preflights_and_probes_do_not_wait_for_other_strangers(asked
     assert (answered.index(50) < 10) == is_urgent
 
 
-async def test_a_probe_that_has_waited_for_too_long_is_answered_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("asked", [{"path": "/health"}, {"state": {"group": SOMEBODY}}], ids=["probe", "link"])
+async def test_an_urgent_request_waits_only_for_so_long(monkeypatch: pytest.MonkeyPatch, asked: dict[str, Any]) -> None:
     monkeypatch.setattr("gateway.middleware.URGENT_SECONDS", 0.01)
 
     async def answer(_scope: Scope, _receive: Receive, send: Send) -> None:
         await send(HEAD | {"status": 200, "headers": []})
 
     strangers = Strangers(answer)
-    async with strangers._pausing:
-        await asyncio.wait_for(strangers(REQUEST | {"path": "/health"}, AsyncMock(), sent := AsyncMock()), 5)
+    async with AsyncExitStack() as others:
+        for number in range(STRANGERS_AT_ONCE):
+            await others.enter_async_context(strangers._turns.turn(number))
+
+        await asyncio.wait_for(strangers(REQUEST | asked, AsyncMock(), sent := AsyncMock()), 5)
 
     assert sent.call_args.args[0]["headers"] == [(b"connection", b"close")]
 
