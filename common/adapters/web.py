@@ -33,7 +33,7 @@ CONNECT_SECONDS = 5.0
 MOST_BYTES = 8 * 1024
 PIECE_BYTES = 128
 # DNS can answer with thousands of addresses, and each takes time to check and to try.
-MOST_ADDRESSES = 16
+MOST_ADDRESSES = 4
 # Lookups and handshakes can't be stopped, so a call waits for its own even after its time limit. Otherwise they could pile up.
 # Each has a thread, so that slow ones delay nobody else.
 THREADS = 200
@@ -169,6 +169,7 @@ class _CheckedNetwork(httpcore.AsyncNetworkBackend):
     ) -> httpcore.AsyncNetworkStream:
         failure: Exception = httpcore.ConnectError("no such host")
         for address in await self._addresses(host, port):
+            await self._share.give_way()
             try:
                 stream = await self._network.connect_tcp(address, port, CONNECT_SECONDS, local_address, socket_options)
                 return _Bounded(stream, self._share)

@@ -206,7 +206,7 @@ async def test_only_a_few_of_very_many_addresses_are_tried() -> None:
     async with client(network, dns(many)) as web:
         with pytest.raises(NoAnswer):
             await web.post(URL, {}, b"{}", "alice")
-    assert len(network.connected) <= 20
+    assert len(network.connected) <= 4
 
 
 async def test_lookups_that_compute_for_long_make_only_their_owner_wait() -> None:
