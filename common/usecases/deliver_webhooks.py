@@ -31,6 +31,8 @@ READING_OF_ONE_OWNER = 2
 # To describe an image with a hundred renditions holds up the worker's pictures. So a large event uses its owner's turn for longer.
 LARGE_BYTES = 8_000
 BYTES_PER_SECOND = 250_000
+# A call that is refused ends at once. Without a pause, a dead receiver's events would take the time of the worker's pictures.
+NO_ANSWER_PAUSE_SECONDS = 2.0
 GONE = 410
 
 
@@ -112,6 +114,7 @@ class Deliveries:
         except (AddressRefused, NoAnswer) as error:
             async with turn, self._reading:
                 await self._note_failed(delivery, None, error.detail)
+            await sleep_or_stop(stop, NO_ANSWER_PAUSE_SECONDS)
             return True
         async with turn, self._reading:
             if 200 <= status < 300:

@@ -200,6 +200,21 @@ async def test_an_address_in_this_network_is_not_called(store: SqlImageStore) ->
     assert receiver.received == []
 
 
+async def test_a_sender_pauses_after_a_call_without_an_answer(store: SqlImageStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("common.usecases.deliver_webhooks.OF_ONE_WEBHOOK", 1)
+    monkeypatch.setattr("common.usecases.deliver_webhooks.NO_ANSWER_PAUSE_SECONDS", 60)
+    dead = webhook(url="https://127.0.0.1/hook")
+    await store.add_webhook(dead, 10)
+
+    async with Server(Receiver()) as server, working(store):
+        alive = await added(store, server)
+        for _ in range(10):
+            await completed(store)
+        await until(store, alive, DeliveryStatus.DELIVERED, 10)
+
+    assert sum(each.attempts for each in await store.deliveries(dead.id, None, 100)) <= 1
+
+
 async def test_deliveries_are_kept_as_long_as_events(store: SqlImageStore) -> None:
     hook = webhook()
     await store.add_webhook(hook, 1)
