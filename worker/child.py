@@ -81,6 +81,7 @@ def serve_forks() -> None:
     """Is the fork server, until the worker ends. The worker's requests come on standard input, which is a socket.
 
     Each request brings two pipes for a new render process, and ends the one before. The exit code is the last of its answers."""
+    os.closerange(3, 1 << 16)  # uvloop leaves a second copy of the socket open
     keep_freed_memory()
     _load_decoders()
     _quieten_decoders()

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import numpy
 import pytest
+import uvloop
 from PIL import Image
 
 from bench.processes import tree
@@ -65,6 +66,10 @@ def _obey(source: Path, target: Path, text: str, limits: Limits) -> Rendered:
             _kept.append([bytearray(b"\1") * (8 << 20) for _ in range(20)][-1])
         case "weigh":
             target.write_text(str(memory_bytes()[1]), encoding="ascii")
+        case "sockets":
+            target.write_text(
+                str(sum(each.is_socket() for each in Path("/dev/fd").iterdir() if each.name != "1")), encoding="ascii"
+            )
         case "keep":
             _kept.append(bytearray(target.with_name("picture").read_bytes()))
         case "search":
@@ -327,6 +332,18 @@ async def test_a_child_has_nothing_of_another_owner_and_no_secret(
     memory = (tmp_path / "memory").read_bytes()
     found = {each for each in (picture, name, secret) if each.encode() in memory}
     assert (picture in found and secret not in found) if searcher == OWNER else not found
+
+
+def test_a_child_cannot_take_the_requests_for_later_children(tmp_path: Path) -> None:
+    """On uvloop, as in a worker: it leaves a second copy of standard input open."""
+
+    async def count_sockets() -> None:
+        async with _open() as render:
+            await render(tmp_path / "sockets")
+
+    uvloop.run(count_sockets())
+
+    assert _target_of(tmp_path / "sockets").read_text(encoding="ascii") == "0"
 
 
 async def test_owners_keep_their_children_while_there_are_enough(tmp_path: Path) -> None:
