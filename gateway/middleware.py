@@ -49,8 +49,9 @@ SLICE_SECONDS = 0.01
 CROWD_SECONDS = 0.1
 # The memory of a usual request's head, as gateway/protocol.py counts it. It is enough for about 30 headers.
 USUAL_HEAD_BYTES = 6 * 1024
-# A preflight request, a probe or a linked picture waits for its turn for so long at most.
-URGENT_SECONDS = 1.5
+# A preflight request, a probe or a linked picture waits for its turn for so long at most. Kubernetes gives probes five
+# seconds. With much less, a thousand clients that ask again at once would take all of the callers' time.
+URGENT_SECONDS = 4.0
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
 _LONG_SEGMENT = re.compile(r"[^/]{43,}")
@@ -185,7 +186,9 @@ class Strangers:
             if status and "caller" not in scope["state"]:
                 try:
                     await self._wait_for_turn(scope, status)
-                except (Unavailable, TimeoutError):
+                except TimeoutError:
+                    pass  # an urgent request goes on without a turn
+                except Unavailable:
                     # Otherwise the client could ask again at once, and push the next one out of the queue.
                     MutableHeaders(scope=message)["Connection"] = "close"
             elif status == HTTPStatus.TOO_MANY_REQUESTS or (message.get("more_body") and group is None):

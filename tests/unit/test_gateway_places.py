@@ -453,7 +453,8 @@ async def test_an_urgent_request_waits_only_for_so_long(monkeypatch: pytest.Monk
 
         await asyncio.wait_for(strangers(REQUEST | asked, AsyncMock(), sent := AsyncMock()), 5)
 
-    assert sent.call_args.args[0]["headers"] == [(b"connection", b"close")]
+    # The connection stays open. Otherwise a crowd would become a flood of new ones.
+    assert sent.call_args.args[0]["headers"] == []
 
 
 async def test_an_expired_token_is_answered_while_strangers_wait(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
