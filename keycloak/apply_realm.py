@@ -20,6 +20,7 @@ from urllib.parse import quote, urlencode, urlsplit
 from urllib.request import Request, urlopen
 
 REALM_FILE = Path(__file__).resolve().parent / "ImageProcessor-realm.json"
+LOCAL_ADDRESSES = ("http://localhost:", "http://127.0.0.1:")
 JSON = dict[str, Any]
 
 
@@ -98,19 +99,24 @@ def import_realm(keycloak: Keycloak, realm: JSON) -> list[str]:
 
 
 def add_address(keycloak: Keycloak, realm: JSON, gateway_url: str) -> list[str]:
-    """Lets browsers log in from the gateway's public address. Returns what was added."""
+    """Lets browsers log in from the gateway's public address. Returns what was changed.
+
+    With HTTPS and without demo users, this is production. Then the addresses on localhost are removed, because any program on a
+    user's machine could get that user's token there."""
     address = urlsplit(gateway_url)
     if address.scheme not in ("http", "https") or not address.netloc:
         raise SetupError(f"GATEWAY_PUBLIC_URL: {gateway_url!r} is no address like https://images.example.com")
     origin = f"{address.scheme}://{address.netloc}"
     path = f"/{quote(realm['realm'])}/clients"
     [client] = keycloak.ask("GET", f"{path}?clientId={realm['clients'][0]['clientId']}")
-    if f"{origin}/*" in client["redirectUris"] and origin in client["webOrigins"]:
+    local = LOCAL_ADDRESSES if address.scheme == "https" and not realm["users"] else ()
+    before = {name: set(client[name]) for name in ("redirectUris", "webOrigins")}
+    for name, own in (("redirectUris", f"{origin}/*"), ("webOrigins", origin)):
+        client[name] = sorted({own, *(each for each in client[name] if not each.startswith(local))})
+    if all(set(client[name]) == before[name] for name in before):
         return []
-    client["redirectUris"] = sorted({*client["redirectUris"], f"{origin}/*"})
-    client["webOrigins"] = sorted({*client["webOrigins"], origin})
     keycloak.ask("PUT", f"{path}/{client['id']}", client)
-    return [f"the client's address {origin}"]
+    return [f"the client's address {origin}{', without those on localhost' if local else ''}"]
 
 
 def main(arguments: list[str]) -> int:

@@ -19,7 +19,8 @@ keycloak/ImageProcessor-realm.json. Run again, it makes what is missing and leav
   TLS_CA_FILE               CAs of its certificate, beside the system's
   GATEWAY_PUBLIC_URL        one more address that browsers see the gateway at, for redirects and CORS
 
---without-demo-users leaves out user, other and admin-user, whose password is known to everybody.
+--without-demo-users leaves out user, other and admin-user, whose password is known to everybody. If
+GATEWAY_PUBLIC_URL begins with https, it also removes the client's addresses on localhost.
 TEXT
 }
 

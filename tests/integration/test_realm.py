@@ -201,6 +201,16 @@ def test_a_deleted_client_comes_back_and_demo_users_can_be_left_out(spare_realm:
     assert spare_realm.admin("GET", "/users?exact=true&username=other") == []
 
 
+def test_a_realm_in_production_sends_no_login_to_the_users_own_machine(spare_realm: Realm, keycloak_url: str) -> None:
+    assert "http://localhost:3000/*" in spare_realm.client()["redirectUris"]
+
+    finished = run_setup(keycloak_url, "--without-demo-users", GATEWAY_PUBLIC_URL=PUBLIC_URL)
+
+    assert "without those on localhost" in finished.stdout
+    client = spare_realm.client()
+    assert (client["redirectUris"], client["webOrigins"]) == ([f"{PUBLIC_URL}/*"], [PUBLIC_URL])
+
+
 def test_a_wrong_administrator_is_one_line(keycloak_url: str) -> None:
     finished = run_setup(keycloak_url, KEYCLOAK_ADMIN_PASSWORD="wrong")
 
