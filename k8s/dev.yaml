@@ -94,6 +94,7 @@ data:
       "registrationAllowed": false,
       "loginWithEmailAllowed": true,
       "resetPasswordAllowed": false,
+      "accessCodeLifespanLogin": 300,
       "roles": {
         "realm": [
           { "name": "user", "description": "Uploads images and sees only their own" },
@@ -174,7 +175,7 @@ kind: ConfigMap
 metadata:
   labels:
     app.kubernetes.io/part-of: image-processor
-  name: keycloak-realm-4849bt8k68
+  name: keycloak-realm-h66hct2gd4
   namespace: image-processor-dev
 ---
 apiVersion: v1
@@ -701,7 +702,7 @@ spec:
       serviceAccountName: keycloak
       volumes:
       - configMap:
-          name: keycloak-realm-4849bt8k68
+          name: keycloak-realm-h66hct2gd4
         name: realm
       - emptyDir:
           sizeLimit: 512Mi

@@ -162,6 +162,10 @@ def test_a_realm_made_by_the_script_issues_the_same_tokens(spare_realm: Realm) -
         assert set(claims["realm_access"]["roles"]) & {"user", "admin"} == roles
 
 
+def test_logins_that_have_begun_are_soon_forgotten(spare_realm: Realm) -> None:
+    assert spare_realm.admin("GET", "")["accessCodeLifespanLogin"] <= 300
+
+
 def test_a_second_run_changes_nothing(spare_realm: Realm, keycloak_url: str) -> None:
     before = spare_realm.contents()
 
