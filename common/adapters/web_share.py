@@ -10,7 +10,9 @@ from common.adapters.threads import run_to_end
 
 # Lookups mostly wait for DNS, so several may run at once.
 LOOKUPS_AT_ONCE = 8
-# How long a lookup and one step of a handshake may compute. The owner's next ones wait for the excess times the factor.
+# A thread pauses for this many times as long as it has computed. So an owner's handshakes get a fifth of a processor at most.
+REST_FACTOR = 4
+# If a lookup or one step of a handshake computes for longer than this, the pause grows by the excess times the factor.
 QUICK_LOOKUP_SECONDS = 0.002
 QUICK_HANDSHAKE_SECONDS = 0.01
 PAUSE_FACTOR = 20
@@ -31,14 +33,15 @@ class Share:
             await asyncio.sleep(0)
 
     async def look_up(self, work: Callable[[], T]) -> T:
-        # Each thread pauses by itself, so together they need longer pauses.
-        return await self._compute(work, self._lookups, QUICK_LOOKUP_SECONDS, PAUSE_FACTOR * LOOKUPS_AT_ONCE)
+        return await self._compute(work, self._lookups, QUICK_LOOKUP_SECONDS, LOOKUPS_AT_ONCE)
 
     async def shake_hands(self, work: Callable[[], None]) -> None:
-        await self._compute(work, self._handshakes, QUICK_HANDSHAKE_SECONDS, PAUSE_FACTOR)
+        await self._compute(work, self._handshakes, QUICK_HANDSHAKE_SECONDS, 1)
 
-    async def _compute(self, work: Callable[[], T], turns: asyncio.Semaphore, quick_seconds: float, factor: float) -> T:
-        """Runs `work` in a thread. Its turn lasts until the end of the pause that it earns."""
+    async def _compute(self, work: Callable[[], T], turns: asyncio.Semaphore, quick_seconds: float, at_once: int) -> T:
+        """Runs `work` in a thread. Its turn lasts until the end of the pause that it earns.
+
+        `at_once`: how many turns there are. Each pauses by itself, so several need longer pauses."""
         seconds = 0.0
 
         def timed() -> T:
@@ -53,8 +56,9 @@ class Share:
         try:
             return await run_to_end(self._threads, timed)
         finally:
+            pause = at_once * (REST_FACTOR * seconds + PAUSE_FACTOR * max(0, seconds - quick_seconds))
             # The timer also keeps this object, so that the pause outlasts the owner's calls.
-            asyncio.get_running_loop().call_later(factor * max(0, seconds - quick_seconds), self._end_pause, turns)
+            asyncio.get_running_loop().call_later(pause, self._end_pause, turns)
 
     def _end_pause(self, turns: asyncio.Semaphore) -> None:
         turns.release()

@@ -6,14 +6,16 @@ import ssl
 import threading
 import time
 from collections.abc import AsyncIterator, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
+from itertools import pairwise
 from unittest.mock import AsyncMock, Mock
 
 import httpcore
 import pytest
 
 from common.adapters.web import HttpWebClient, Lookup, is_public, look_up
-from common.adapters.web_share import LOOKUPS_AT_ONCE
+from common.adapters.web_share import LOOKUPS_AT_ONCE, Share
 from common.errors import AddressRefused, NoAnswer
 
 PUBLIC, PRIVATE = "93.184.216.34", "10.0.0.7"
@@ -227,6 +229,22 @@ async def test_lookups_that_compute_for_long_make_only_their_owner_wait() -> Non
 
         assert hosts == ["example.com"] * LOOKUPS_AT_ONCE + ["example.org"]
         further.cancel()
+
+
+async def test_quick_handshakes_of_one_owner_take_only_a_part_of_the_time() -> None:
+    began = []
+
+    def handshake() -> None:
+        began.append(time.monotonic())
+        end = time.thread_time() + 0.008
+        while time.thread_time() < end:
+            pass
+
+    with ThreadPoolExecutor() as threads:
+        share = Share(threads)
+        await asyncio.gather(*(share.shake_hands(handshake) for _ in range(4)))
+
+    assert min(later - earlier for earlier, later in pairwise(began)) > 4 * 0.008
 
 
 async def test_a_call_leaves_no_lookup_behind() -> None:
