@@ -26,7 +26,14 @@ from common.tls import trusting
 SECRETS = ("postgres_url", "redis_url", "rabbitmq_url", "minio_access_key", "minio_secret_key", "link_keys")
 # "development key!" in hex.
 DEVELOPMENT_LINK_KEY = "646576656c6f706d656e74206b657921"
-DEVELOPMENT_PASSWORDS = ("image_processor:image_processor@", "guest:guest@", "minioadmin", DEVELOPMENT_LINK_KEY)
+# The last was the key in an example for Kubernetes.
+DEVELOPMENT_PASSWORDS = (
+    "image_processor:image_processor@",
+    "guest:guest@",
+    "minioadmin",
+    DEVELOPMENT_LINK_KEY,
+    "0123456789abcdef" * 2,
+)
 YEAR_SECONDS = 365 * 86_400
 _RATE = re.compile(r"[1-9][0-9]{0,8}/(second|minute|hour)")
 _ORIGIN = re.compile(r"https?://[A-Za-z0-9.\-\[\]:]+")

@@ -150,7 +150,8 @@ def secrets_of(name: str) -> dict[str, dict[str, str]]:
     """Every Secret by its name: those that are rendered, and in production those that its example tells the operator to make."""
     documents = of_kind(rendered(name), "Secret")
     if name.startswith("prod"):
-        documents = documents + list(yaml.safe_load_all((K8S / "overlays" / "prod" / "secrets.example.yaml").read_text()))
+        example = (K8S / "overlays" / "prod" / "secrets.example.yaml").read_text()
+        documents = documents + list(yaml.safe_load_all(example.replace("link_keys: KEY", f"link_keys: {'a0' * 32}")))
     found = {}
     for document in documents:
         plain = {key: b64decode(value).decode() for key, value in document.get("data", {}).items()}

@@ -169,6 +169,14 @@ def test_production_refuses_each_development_password(default: str) -> None:
         load(environment="production", **safe)
 
 
+@pytest.mark.parametrize("is_current", [True, False])
+def test_production_refuses_the_link_key_of_the_example_for_kubernetes(*, is_current: bool) -> None:
+    secrets = next(yaml.safe_load_all((ROOT / "k8s/overlays/prod/secrets.example.yaml").read_text()))["stringData"]
+
+    with pytest.raises(WrongConfiguration, match="LINK_KEYS: "):
+        load(environment="production", **secrets | ({} if is_current else {"link_keys": "0123456789abcdef" * 2}))
+
+
 def test_production_takes_real_passwords() -> None:
     settings = load(
         environment="production",

@@ -13,7 +13,7 @@ stringData:
   minio_access_key: image_processor_app
   minio_secret_key: PASSWORD
   # As `openssl rand -hex 32` makes it.
-  link_keys: "0123456789abcdef0123456789abcdef"
+  link_keys: KEY
 ---
 apiVersion: v1
 kind: Secret
