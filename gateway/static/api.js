@@ -45,7 +45,7 @@ export async function request(path, { json, headers, ...options } = {}) {
 
 export const read = async (path, options) => (await request(path, options)).json()
 
-export const imagePath = (id) => `api/v1/images/${id}`
+export const imagePath = (id) => `api/v1/images/${encodeURIComponent(id)}`
 
 export const addRendition = (id, name, processing) => request(`${imagePath(id)}/renditions/${name}`, { method: "PUT", json: { processing } })
 

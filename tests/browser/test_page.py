@@ -245,3 +245,10 @@ def test_a_picture_that_is_finished_while_it_opens(page: Page, stack: Stack) -> 
     page.goto(f"{stack.url}/#{made['id']}")
 
     expect(page.locator("#renditions")).to_contain_text("800 × 600", timeout=10_000)
+
+
+def test_the_address_of_the_page_cannot_make_it_ask_for_another_path(page: Page, stack: Stack) -> None:
+    with page.expect_request(lambda request: "secret" in request.url and "/api/" in request.url) as asked:
+        page.goto(f"{stack.url}/#../secret")
+
+    assert "/api/v1/images/" in asked.value.url
