@@ -49,7 +49,7 @@ export const imagePath = (id) => `api/v1/images/${encodeURIComponent(id)}`
 
 export const addRendition = (id, name, processing) => request(`${imagePath(id)}/renditions/${name}`, { method: "PUT", json: { processing } })
 
-// A public link as an address on this page's own origin, which serves it, whatever PUBLIC_URL is.
+// A public link on this page's own origin, whatever PUBLIC_URL is.
 export const shown = (url) => url.slice(url.lastIndexOf("/i/") + 1)
 
 export const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds))
