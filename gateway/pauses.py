@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from common.adapters.threads import Timed
 from common.images import Principal
 from gateway.places import Turns
 
@@ -54,20 +55,11 @@ class Pauses:
 
     async def in_thread(self, group: Principal, work: Callable[[], T]) -> T:
         """Runs `work` in a thread, and counts its time. While a thread runs Python code, other requests can't."""
-        seconds = 0.0
-
-        def timed() -> T:
-            nonlocal seconds
-            began = time.thread_time()
-            try:
-                return work()
-            finally:
-                seconds = time.thread_time() - began
-
+        timed = Timed(work)
         try:
             return await asyncio.to_thread(timed)
         finally:
-            self.count(group, seconds)
+            self.count(group, timed.cpu_seconds)
 
 
 class PausingTurns:

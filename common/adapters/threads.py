@@ -2,13 +2,14 @@
 
 import asyncio
 import shutil
+import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from concurrent.futures import Executor
 from contextlib import aclosing, asynccontextmanager, closing
 from functools import partial
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Generic, Protocol, TypeVar
 
 from common.errors import Unavailable
 from common.ports import CHUNK_BYTES, Blob, Bucket
@@ -32,6 +33,21 @@ async def run_to_end(threads: Executor | None, call: Callable[[], T]) -> T:
         # Otherwise the event loop would log the exception as never retrieved.
         running.exception()
         raise
+
+
+class Timed(Generic[T]):
+    """A call that notes how much CPU time its thread took, also if it raises."""
+
+    def __init__(self, call: Callable[[], T]) -> None:
+        self._call = call
+        self.cpu_seconds = 0.0
+
+    def __call__(self) -> T:
+        began = time.thread_time()
+        try:
+            return self._call()
+        finally:
+            self.cpu_seconds = time.thread_time() - began
 
 
 class Opened(Protocol):

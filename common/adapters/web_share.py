@@ -1,12 +1,11 @@
 """Limits what the servers that one owner chose may cost. Their DNS answers and certificates can be made to take long."""
 
 import asyncio
-import time
 from collections.abc import Callable
 from concurrent.futures import Executor
 from typing import TypeVar
 
-from common.adapters.threads import run_to_end
+from common.adapters.threads import Timed, run_to_end
 
 # Lookups mostly wait for DNS, so several may run at once.
 LOOKUPS_AT_ONCE = 8
@@ -42,20 +41,12 @@ class Share:
         """Runs `work` in a thread. Its turn lasts until the end of the pause that it earns.
 
         `at_once`: how many turns there are. Each pauses by itself, so several need longer pauses."""
-        seconds = 0.0
-
-        def timed() -> T:
-            nonlocal seconds
-            began = time.thread_time()
-            try:
-                return work()
-            finally:
-                seconds = time.thread_time() - began
-
+        timed = Timed(work)
         await turns.acquire()
         try:
             return await run_to_end(self._threads, timed)
         finally:
+            seconds = timed.cpu_seconds
             pause = at_once * (REST_FACTOR * seconds + PAUSE_FACTOR * max(0, seconds - quick_seconds))
             # The timer also keeps this object, so that the pause outlasts the owner's calls.
             asyncio.get_running_loop().call_later(pause, self._end_pause, turns)
