@@ -29,7 +29,8 @@ from common.formats import Limits
 from common.images import Rendered
 from common.settings import load
 from worker.child import RenderFunction, keep_freed_memory
-from worker.imaging import render_file
+from worker.files import Files
+from worker.imaging import render, render_file
 from worker.pool import RenderPool
 
 STEPS = processing.parse("resize:800|grayscale")
@@ -39,10 +40,10 @@ RESULT = bytes(range(256)) * 140
 START_SECONDS = 60
 
 
-def carry(source: Path, target: Path, text: str, _: Limits) -> Rendered:
-    source.read_bytes()
-    target.write_bytes(RESULT)
-    return Rendered(content_type=text, size_bytes=len(RESULT), sha256="0" * 64, width=1, height=1)
+def carry(files: Files, _text: str, _limits: Limits) -> Rendered:
+    files.read_source()
+    files.target.write(RESULT)
+    return Rendered(content_type="image/jpeg", size_bytes=len(RESULT), sha256="0" * 64, width=1, height=1)
 
 
 async def keep_busy(pool: RenderPool, in_flight: int, sources: Iterable[tuple[Path, Path]], seen: Callable[[], None]) -> None:
@@ -61,7 +62,7 @@ async def keep_busy(pool: RenderPool, in_flight: int, sources: Iterable[tuple[Pa
 
 
 async def for_a_while(
-    render: RenderFunction, processes: int, in_flight: int, seconds: float, picture: Path, folder: Path, **settings: int
+    function: RenderFunction, processes: int, in_flight: int, seconds: float, picture: Path, folder: Path, **settings: int
 ) -> dict[str, float]:
     done: list[float] = []
 
@@ -71,7 +72,7 @@ async def for_a_while(
             if time.monotonic() > until:
                 return
 
-    async with RenderPool(load(worker_processes=processes, **settings), render) as pool:
+    async with RenderPool(load(worker_processes=processes, **settings), function) as pool:
         # All children started, and warm.
         await keep_busy(pool, in_flight, [(picture, folder / f"first-{number}") for number in range(processes * 8)], lambda: None)
         began, all_before, mine_before = time.monotonic(), cpu_seconds(os.getpid()), time.process_time()
@@ -139,12 +140,12 @@ def main(how: str, processes: int, amount: float, picture: Path, folder: Path) -
         case "stream":
             return uvloop.run(stream(processes, round(amount), cycle(sorted(picture.parent.glob("*.jpg"))), folder))
         case "new":
-            return uvloop.run(for_a_while(render_file, processes, processes * 2, amount, picture, folder, render_tasks_per_child=1))
+            return uvloop.run(for_a_while(render, processes, processes * 2, amount, picture, folder, render_tasks_per_child=1))
         case "call":
             return uvloop.run(for_a_while(carry, processes, 1, amount, picture, folder))
         case "carry":
             return uvloop.run(for_a_while(carry, processes, processes * 2, amount, picture, folder))
-    return uvloop.run(for_a_while(render_file, processes, processes * 2, amount, picture, folder))
+    return uvloop.run(for_a_while(render, processes, processes * 2, amount, picture, folder))
 
 
 if __name__ == "__main__":

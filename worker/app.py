@@ -35,6 +35,8 @@ async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
     """Starts the render processes, and the spare one of `FairClaims`. Raises WrongConfiguration if they render pictures wrongly."""
     async with RenderPool(settings, spare_processes=1) as renderer:
         await check_rendering(renderer)
+        if not renderer.is_sandboxed:
+            log.warning("render processes have no sandbox: it needs Linux and libseccomp, on a processor that isn't emulated")
         yield renderer
 
 

@@ -2,11 +2,15 @@
 
 A fork server loads the decoders, and forks one render process after another. It never sees a picture, so each of them starts
 without any. It has no threads, which would make forking unsafe.
+
+The worker sends pickled orders, each with its open files. The answers are lines of JSON, because the worker doesn't trust them.
 """
 
 import ctypes
 import gc
+import json
 import os
+import pickle
 import resource
 import signal
 import socket
@@ -14,39 +18,56 @@ import sys
 import traceback
 from collections.abc import Callable
 from contextlib import suppress
-from multiprocessing.connection import Connection, wait
-from pathlib import Path
+from dataclasses import asdict, dataclass
+from functools import cache
+from importlib import import_module
+from multiprocessing.connection import wait
 from typing import NoReturn
 
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits
 from common.images import Failure, FailureCode, Rendered
+from worker.files import Files
+from worker.sandbox import Sandbox
 
-# Takes the source, the target, the canonical text of the processing and the limits. Returns what it wrote to the target, or None if
-# that isn't a result.
-RenderFunction = Callable[[Path, Path, str, Limits], Rendered | None]
+# Takes the files, the canonical text of the processing and the limits. Returns what it wrote to the target, or None if that isn't a
+# result.
+RenderFunction = Callable[[Files, str, Limits], Rendered | None]
 
+# No order and no answer is longer.
+MESSAGE_BYTES = 1 << 16
+_TRACEBACK_CHARACTERS = 8000
 _PR_SET_PDEATHSIG = 1
 # Source: mallopt(3).
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_PERTURB = -1, -3, -6
 _GLIBC = ctypes.CDLL(None) if hasattr(ctypes.CDLL(None), "mallopt") else None
 
 
-Outcome = Rendered | None | Failure | OSError | str
+@dataclass(frozen=True)
+class DiskFull:
+    errno: int
+
+
+Outcome = Rendered | None | Failure | DiskFull | str
 """What a child answers: what the function returned, why the picture is refused, that the disk is full, or the traceback of an error
-in this program. Not every exception can be pickled."""
+in this program."""
 
 
 def memory_bytes() -> tuple[int, int]:
     """Returns how much address space and how much memory this process has. Works on Linux only."""
-    address_space, resident = Path("/proc/self/statm").read_text(encoding="ascii").split()[:2]
+    address_space, resident = os.pread(_statm(os.getpid()), 100, 0).split()[:2]
     return int(address_space) * resource.getpagesize(), int(resident) * resource.getpagesize()
 
 
+@cache
+def _statm(pid: int) -> int:
+    """Stays open, for the time in the sandbox."""
+    return os.open("/proc/self/statm", os.O_RDONLY)
+
+
 def render_in_child(
+    descriptors: list[int],
     render: RenderFunction,
-    source: Path,
-    target: Path,
     text: str,
     limits: Limits,
     cpu_seconds: float,
@@ -61,7 +82,9 @@ def render_in_child(
     _limit_memory(more_bytes)
     signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
     try:
-        return render(source, target, text, limits)
+        files = Files(os.fdopen(descriptors[0], "rb"), os.fdopen(descriptors[1], "rb"), os.fdopen(descriptors[2], "wb"))
+        with files.source, files.shared, files.target:
+            return render(files, text, limits)
     except PictureRefused as error:
         return Failure(code=error.failure_code, detail=error.detail)
     except MemoryError:
@@ -69,49 +92,61 @@ def render_in_child(
             code=FailureCode.MEMORY_LIMIT,
             detail="Rendering this picture takes more memory than a picture may have. Send a smaller picture, or ask for less.",
         )
-    except Exception as error:  # noqa: BLE001 - whatever it is, it must cross the pipe
-        return error if isinstance(error, OSError) and error.errno in DISK_FULL else traceback.format_exc()
+    except Exception as error:  # noqa: BLE001 - whatever it is, the worker must hear of it
+        if isinstance(error, OSError) and error.errno in DISK_FULL:
+            return DiskFull(error.errno)
+        return traceback.format_exc()[-_TRACEBACK_CHARACTERS:]
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
         if _GLIBC is not None and memory_bytes()[1] > resident_bytes:
             _GLIBC.malloc_trim(0)
 
 
-def serve_forks() -> None:
-    """Is the fork server, until the worker ends. The worker's requests come on standard input, which is a socket.
+def serve_forks(module: str) -> None:
+    """Is the fork server, until the worker ends. `module` has the render function.
 
-    Each request brings two pipes for a new render process, and ends the one before. The exit code is the last of its answers."""
+    The worker's requests come on standard input, which is a socket. Each brings a socket for a new render process, and ends the one
+    before. The exit code is the last of its answers."""
     os.closerange(3, 1 << 16)  # uvloop leaves a second copy of the socket open
     keep_freed_memory()
     _load_decoders()
-    _quieten_decoders()
+    import_module(module)
+    sandbox = Sandbox()
     gc.freeze()  # otherwise each render process would copy every page that its garbage collector looks at
     worker, server = socket.socket(fileno=0), os.getpid()
-    while pipes := socket.recv_fds(worker, 1, 2)[1]:
+    while received := socket.recv_fds(worker, 1, 1)[1]:
         # Nothing is written here. It becomes readable when the render process ends.
         ended, alive = os.pipe()
-        with Connection(pipes[0], writable=False) as orders, Connection(pipes[1], readable=False) as answers:
+        with socket.socket(fileno=received[0]) as channel:
             if not (child := os.fork()):
                 worker.close()
-                _serve_renders(server, orders, answers)
+                _serve_renders(server, channel, sandbox)
             os.close(alive)
             wait([worker, ended])
             os.close(ended)
             os.kill(child, signal.SIGKILL)
-            with suppress(BrokenPipeError):
-                answers.send(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+            with suppress(ConnectionError):
+                _answer(channel, os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
 
 
-def _serve_renders(server: int, orders: Connection, answers: Connection) -> NoReturn:
-    """Answers each order twice: with None when it begins, and with its outcome."""
+def _serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoReturn:
+    """Answers each order twice: when it begins, with whether this process is in the sandbox, and then with its outcome."""
     try:
         _die_with(server)
+        _quieten_decoders()
+        if sys.platform == "linux":
+            _statm(os.getpid())
+        is_confined = sandbox.enter()
         while True:
-            order = orders.recv()
-            answers.send(None)
-            answers.send(render_in_child(*order))
+            order, descriptors, *_ = socket.recv_fds(channel, MESSAGE_BYTES, len(Files._fields))
+            _answer(channel, is_confined)
+            _answer(channel, render_in_child(descriptors, *pickle.loads(order)))  # noqa: S301 # nosec B301 - from the worker
     finally:
         os._exit(1)
+
+
+def _answer(channel: socket.socket, answer: Outcome | int) -> None:
+    os.write(channel.fileno(), json.dumps(answer, default=asdict).encode() + b"\n")
 
 
 def _die_with(parent: int) -> None:
@@ -134,20 +169,20 @@ def keep_freed_memory() -> None:
 
 
 def _load_decoders() -> None:
-    """Imports them before any picture, whose memory limit they would count against. numpy's threads for linear algebra would take
-    more memory than all else, and are never used."""
+    """Imports all that a render may need, which it can't do in the sandbox. numpy's threads for linear algebra would take more
+    memory than all else, and are never used."""
     os.environ["OPENBLAS_NUM_THREADS"] = "1"
-    import numpy  # noqa: F401 - for the first JPEG
-
-    import worker.imaging  # noqa: F401 - for the first picture
-    from worker.decoding.png import load_crate
-
-    load_crate()  # for the first PNG
+    for name in ("numpy", "worker.imaging", "PIL.WebPImagePlugin", "encodings.ascii", "encodings.latin_1", "encodings.utf_16_be"):
+        import_module(name)
+    import_module("worker.decoding.png").load_crate()
+    import_module("PIL.Image").preinit()
 
 
 def _quieten_decoders() -> None:
     """Keeps what C and Rust code writes about damaged files out of the log. Errors come back as values."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
+    nowhere = os.open(os.devnull, os.O_WRONLY)
+    for output in (1, 2):
+        os.dup2(nowhere, output)
 
 
 def _limit_memory(more_bytes: int) -> None:

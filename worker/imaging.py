@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 from itertools import islice
 from pathlib import Path
+from typing import BinaryIO
 
 from common import processing
 from common.errors import PictureRefused, readable_size
@@ -19,6 +20,7 @@ from common.processing import TRIM, Processing
 from worker.decoding import damage_is_refused
 from worker.decoding.picture import Frame
 from worker.encoding import colour_below, encode
+from worker.files import Files, open_files
 from worker.placeholder import placeholder_of
 from worker.shared import decode_or_share
 from worker.steps import carried_out
@@ -26,17 +28,23 @@ from worker.trimming import without_trims
 
 
 def render_file(source: Path, target: Path, processing_text: str, limits: Limits) -> Rendered:
-    """Renders `source` as the canonical `processing_text` says, and writes the result to `target`.
+    """Does what `render` does, in this process and without its protection. For benchmarks, and for debugging a decoder."""
+    with open_files(source, target) as files:
+        return render(files, processing_text, limits)
+
+
+def render(files: Files, processing_text: str, limits: Limits) -> Rendered:
+    """Renders the source as the canonical `processing_text` says, and writes the result to the target.
 
     Raises PictureRefused, or MemoryError if the process needs more memory than its limit."""
     wanted = processing.parse(processing_text)
-    data = source.read_bytes()
+    data = files.read_source()
     with damage_is_refused():
-        header, frames = decode_or_share(source, data, wanted, limits)
+        header, frames = decode_or_share(files.shared, data, wanted, limits)
     kind = wanted.output_format(header.kind)
     count = header.frames if kind.is_animated else 1
     if any(step.name == TRIM for step in wanted.steps):
-        again = partial(_decoded_again, source, data, wanted, limits, count)
+        again = partial(_decoded_again, files.shared, data, wanted, limits, count)
         wanted = without_trims(wanted, header.upright_size, again)
     with damage_is_refused():  # what is left after a trim may become too large
         width, height = wanted.check_size(header.kind, header.upright_size, header.frames, limits)
@@ -51,7 +59,7 @@ def render_file(source: Path, target: Path, processing_text: str, limits: Limits
     processed = map(process, _decoded(frames))
     content = encode(processed, kind, wanted.output_quality(kind), count=count, loops=header.loops, background=wanted.background)
     _check_length(content, limits)
-    target.write_bytes(content)
+    files.target.write(content)
     return Rendered(
         content_type=kind.value,
         size_bytes=len(content),
@@ -72,9 +80,9 @@ def _check_length(content: bytes, limits: Limits) -> None:
         )
 
 
-def _decoded_again(source: Path, data: bytes, wanted: Processing, limits: Limits, count: int) -> Iterator[Frame]:
+def _decoded_again(shared: BinaryIO, data: bytes, wanted: Processing, limits: Limits, count: int) -> Iterator[Frame]:
     with damage_is_refused():
-        _, frames = decode_or_share(source, data, wanted, limits)
+        _, frames = decode_or_share(shared, data, wanted, limits)
     return islice(_decoded(frames), count)
 
 

@@ -2,34 +2,39 @@
 
 - A child renders for one owner only, and has none of the worker's secrets. So a decoder that reads beyond its memory finds nothing
   of anybody else. A new child is forked in milliseconds (see child.py).
+- A child is in a sandbox, and the worker checks its answers. So a decoder that is taken over can't get at anybody else either.
 - If a child hangs, crashes or is killed, only the picture that it rendered loses an attempt.
 - No child outlives the worker. A signal to the worker's process group doesn't end what is being rendered.
 - A child that keeps too much memory after a picture gives it back.
 
-Only paths and small values travel between the processes. The caller limits how many renders wait.
+Only open files and small values travel between the processes. The caller limits how many renders wait.
 """
 
 import asyncio
 import os
+import pickle
+import re
 import signal
 import socket
 import sys
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
-from multiprocessing import Pipe
 from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from pydantic import TypeAdapter, ValidationError
+
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
-from common.formats import Size
+from common.formats import Format, Size
 from common.images import Failure, FailureCode, Rendered
 from common.processing import Processing
 from common.settings import Settings
 from common.telemetry import CHILDREN_LOST, POOL_RESTARTS, log
-from worker.child import Outcome, RenderFunction
-from worker.imaging import render_file
-from worker.shared import share_file, shared_beside, shared_processing
+from worker.child import MESSAGE_BYTES, DiskFull, Outcome, RenderFunction
+from worker.files import Files, open_files, shared_beside
+from worker.imaging import render
+from worker.shared import share, shared_processing
 
 # `render_seconds` limits CPU time. A render takes longer on a busy machine, but if it takes this many times as long, it hangs.
 HANG_FACTOR = 10
@@ -37,16 +42,18 @@ HANG_FACTOR = 10
 START_SECONDS = 60
 STOP_SECONDS = 5
 # Children get only the environment variables that begin like this.
-INHERITED = ("PYTHON", "PILLOW_", "LD_", "DYLD_", "MALLOC_", "LANG", "LC_", "TMPDIR")
+INHERITED = ("PYTHON", "PILLOW_", "LD_", "DYLD_", "MALLOC_", "LANG", "LC_")
+
+_ANSWER = TypeAdapter[Outcome | bool | int](Outcome | bool | int)
 
 
 class RenderPool:
     """A Renderer. Leaving its context ends what is still being rendered."""
 
-    def __init__(self, settings: Settings, render: RenderFunction = render_file, spare_processes: int = 0) -> None:
+    def __init__(self, settings: Settings, render: RenderFunction = render, spare_processes: int = 0) -> None:
         self._settings = settings
         self._render = render
-        self._children = [_Child() for _ in range(settings.worker_processes + spare_processes)]
+        self._children = [_Child(render.__module__) for _ in range(settings.worker_processes + spare_processes)]
         # The one that has been idle for longest comes first.
         self._idle = list(self._children)
         self._free = asyncio.Semaphore(len(self._children))
@@ -61,42 +68,58 @@ class RenderPool:
     ) -> None:
         await asyncio.gather(*(child.stop() for child in self._children))
 
+    @property
+    def is_sandboxed(self) -> bool:
+        """Whether every child that has rendered so far was in the sandbox."""
+        return all(child.is_sandboxed for child in self._children)
+
     async def render(self, source: Path, target: Path, processing: Processing, owner: str) -> Rendered:
         """Cancelling this ends the child."""
-        match await self._run(self._render, source, target, processing, owner):
-            case Rendered() as rendered:
-                return rendered
-            case Failure(code=code, detail=detail):
-                raise PictureRefused(code, detail)
-            case OSError() as disk_full:
-                raise disk_full
-            case traceback:
-                raise RuntimeError(f"in a render process:\n{traceback}")
+        rendered = await self._run(self._render, source, target, processing, owner)
+        if rendered is None:
+            raise RuntimeError("a render process answered without a result")
+        return rendered
 
     async def share(self, source: Path, size: Size, wanted: Sequence[Processing], owner: str) -> None:
         shared = shared_processing(size, wanted)
         if shared is None:
             return
         try:
-            outcome = await self._run(share_file, source, shared_beside(source), shared, owner)
-        except (Unavailable, RenderInterrupted):
-            return  # each render meets the same, and reports it
-        if isinstance(outcome, str):
-            log.error("picture not shared between renditions", error=outcome)
+            await self._run(share, source, shared_beside(source), shared, owner)
+        except (Unavailable, RenderFailed, OSError) as error:
+            # Each render meets the same, and reports it. But each would also take the whole time again.
+            if isinstance(error, PictureRefused) and error.failure_code is FailureCode.TIME_LIMIT:
+                raise
+        except RuntimeError as error:
+            log.error("picture not shared between renditions", error=str(error))
 
-    async def _run(self, function: RenderFunction, source: Path, target: Path, processing: Processing, owner: str) -> Outcome:
+    async def _run(
+        self, function: RenderFunction, source: Path, target: Path, processing: Processing, owner: str
+    ) -> Rendered | None:
+        with open_files(source, target) as files:
+            match await self._outcome(function, files, processing, owner):
+                case Failure(code=code, detail=detail):
+                    raise PictureRefused(code, detail)
+                case DiskFull(errno=number):
+                    raise OSError(number, os.strerror(number))
+                case str() as traceback:
+                    raise RuntimeError(f"in a render process:\n{traceback}")
+                case rendered:
+                    return rendered
+
+    async def _outcome(self, function: RenderFunction, files: Files, processing: Processing, owner: str) -> Outcome:
         """Raises RenderFailed if the child ends, and Unavailable if none begins."""
         settings = self._settings
         limits = settings.limits, settings.render_seconds, settings.render_memory_bytes, settings.render_resident_bytes
-        order = function, source, target, processing.canonical, *limits
+        order = pickle.dumps((function, processing.canonical, *limits))
         async with self._child_for(owner) as child:
-            if not await child.begins(order, owner):
+            if not await child.begins(order, files, owner):
                 # It was killed while it was idle, so another one can take this render.
                 log.warning("render process lost while idle; starting another")
                 POOL_RESTARTS.inc()
                 await child.stop()
                 await child.start()
-                if not await child.begins(order, owner):
+                if not await child.begins(order, files, owner):
                     raise Unavailable("renderer", "its child processes end before they render anything")
             try:
                 answer = await child.answer(settings.render_seconds * HANG_FACTOR)
@@ -142,7 +165,10 @@ class RenderPool:
 class _Child:
     """A render process, and the fork server that replaces it. `owner` is None until it has got its first order."""
 
-    _server: asyncio.subprocess.Process | None = None
+    def __init__(self, module: str) -> None:
+        self._module = module
+        self._server: asyncio.subprocess.Process | None = None
+        self.is_sandboxed = True
 
     async def start(self) -> None:
         """Raises Unavailable."""
@@ -150,7 +176,7 @@ class _Child:
         environment["PYTHONPATH"] = os.pathsep.join(sys.path)
         # Blocks of up to a kilobyte would go into a cache that doesn't overwrite them (see `keep_freed_memory`).
         environment["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=0"
-        command = sys.executable, "-P", "-c", "from worker.child import serve_forks; serve_forks()"
+        command = sys.executable, "-P", "-c", f"from worker.child import serve_forks; serve_forks({self._module!r})"
         self._requests, theirs = socket.socketpair()
         self._fork()
         try:
@@ -164,7 +190,7 @@ class _Child:
     async def stop(self) -> None:
         """The server ends its render process first. If it doesn't end in time, it is killed."""
         self._requests.close()
-        self._orders.close()
+        self._channel.close()
         if self._server:
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._server.wait(), STOP_SECONDS)
@@ -174,41 +200,59 @@ class _Child:
 
     def replace(self) -> None:
         """Has the render process ended, whatever it does, and a new one forked."""
-        self._orders.close()
-        self._answers.close()
+        self._channel.close()
         self._fork()
 
     def _fork(self) -> None:
         self.owner: str | None = None
         self.renders = 0
-        (orders, self._orders), (self._answers, answers) = Pipe(duplex=False), Pipe(duplex=False)
-        # If the server has ended, the next order finds these pipes closed.
-        with orders, answers, suppress(OSError):
-            socket.send_fds(self._requests, [b"+"], [orders.fileno(), answers.fileno()])
+        self._unread = b""
+        self._channel, theirs = socket.socketpair()
+        self._channel.setblocking(False)
+        # If the server has ended, the next order finds this socket closed.
+        with theirs, suppress(OSError):
+            socket.send_fds(self._requests, [b"+"], [theirs.fileno()])
 
-    async def begins(self, order: object, owner: str) -> bool:
+    async def begins(self, order: bytes, files: Files, owner: str) -> bool:
         """Sends the arguments of `render_in_child`, and returns whether a render process has begun with them."""
         if self.owner not in (None, owner):
             self.replace()
         self.owner = owner
         self.renders += 1
         try:
-            self._orders.send(order)
-            return await self.answer(START_SECONDS) is None
-        except (BrokenPipeError, TimeoutError):
+            socket.send_fds(self._channel, [order], [file.fileno() for file in files])
+            answer = await self.answer(START_SECONDS)
+        except (ConnectionError, BlockingIOError, TimeoutError):
             return False
+        self.is_sandboxed &= answer is not False
+        return isinstance(answer, bool)
 
     async def answer(self, seconds: float) -> Outcome | int:
         """Returns the next answer, or the exit code if the render process has ended. Raises TimeoutError."""
-        loop, pipe, readable = asyncio.get_running_loop(), self._answers.fileno(), asyncio.Event()
-        loop.add_reader(pipe, readable.set)
+        async with asyncio.timeout(seconds):
+            while b"\n" not in self._unread and len(self._unread) < MESSAGE_BYTES and (more := await self._receive()):
+                self._unread += more
+        line, _, self._unread = self._unread.partition(b"\n")
+        with suppress(ValidationError):
+            answer = _ANSWER.validate_json(line, strict=True)
+            if not isinstance(answer, Rendered) or _is_harmless(answer):
+                return answer
+        # It was killed with its server, or its answer is false. The pool replaces it either way.
+        return -signal.SIGKILL
+
+    async def _receive(self) -> bytes:
         try:
-            async with asyncio.timeout(seconds):
-                await readable.wait()
-        finally:
-            loop.remove_reader(pipe)
-        try:
-            answer: Outcome | int = self._answers.recv()
-        except EOFError:
-            return -signal.SIGKILL  # with its server
-        return answer
+            return await asyncio.get_running_loop().sock_recv(self._channel, MESSAGE_BYTES)
+        except ConnectionResetError:
+            return b""
+
+
+def _is_harmless(rendered: Rendered) -> bool:
+    """Returns whether these values may go into headers and pages. With the type `text/html`, a result could steal a token."""
+    return (
+        rendered.content_type in set(Format)
+        and all(0 < number < 1 << 31 for number in (rendered.size_bytes, rendered.width, rendered.height))
+        and bool(re.fullmatch(r"[0-9a-f]{64}", rendered.sha256))
+        and bool(re.fullmatch(r"(#[0-9a-f]{6})?", rendered.color or ""))
+        and bool(re.fullmatch(r"[A-Za-z0-9+/=]{0,64}", rendered.thumbhash or ""))
+    )

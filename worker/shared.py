@@ -9,7 +9,7 @@ import mmap
 import struct
 from collections.abc import Iterator, Sequence
 from math import ceil
-from pathlib import Path
+from typing import BinaryIO
 
 from PIL import Image
 
@@ -22,6 +22,7 @@ from common.steps import Filter, Fit, Resize
 from worker import steps
 from worker.decoding import damage_is_refused, decode
 from worker.decoding.picture import Frame, mapped
+from worker.files import Files, size_of
 
 # In pixels. Smaller pictures are decoded faster than they are shared.
 _SMALLEST = 1_000_000
@@ -61,52 +62,39 @@ def _whole(size: Size, wanted: Processing) -> Size | None:
     return ceil(size[0] * scale), ceil(size[1] * scale)
 
 
-def share_file(source: Path, target: Path, text: str, limits: Limits) -> None:
-    """Makes the shared picture of `source`, and writes its pixels to `target`. Raises the same errors as rendering it.
+def share(files: Files, text: str, limits: Limits) -> None:
+    """Makes the shared picture of the source, and writes its pixels to the target. Raises the same errors as rendering it.
 
     Writes nothing for an animation, nor for a transparent picture: each resize rounds its colours and its transparency, and two
     would show."""
     wanted = processing.parse(text)
     with damage_is_refused():
-        header, frames = decode(source.read_bytes(), wanted, limits)
+        header, frames = decode(files.read_source(), wanted, limits)
         image = next(frames).image
     if image.mode in ("LA", "RGBA") or header.frames > 1:
         return
     image = steps.carried_out(wanted, image, header.upright_size)
-    unfinished = target.with_suffix(".unfinished")
-    try:
-        with unfinished.open("wb") as file:
-            file.write(_HEAD.pack(image.mode.encode(), *image.size))
-            # As Pillow has them in memory, so that nothing needs to be converted.
-            layout = "RGBX" if image.mode == "RGB" else image.mode
-            for top in range(0, image.height, _ROWS_AT_ONCE):
-                file.write(image.crop((0, top, image.width, min(top + _ROWS_AT_ONCE, image.height))).tobytes("raw", layout))
-        unfinished.rename(target)
-    finally:
-        unfinished.unlink(missing_ok=True)  # if the disk is full, the renditions need the space
+    files.target.write(_HEAD.pack(image.mode.encode(), *image.size))
+    # As Pillow has them in memory, so that nothing needs to be converted.
+    layout = "RGBX" if image.mode == "RGB" else image.mode
+    for top in range(0, image.height, _ROWS_AT_ONCE):
+        files.target.write(image.crop((0, top, image.width, min(top + _ROWS_AT_ONCE, image.height))).tobytes("raw", layout))
 
 
-def shared_beside(source: Path) -> Path:
-    """Returns where the shared picture's pixels lie."""
-    return source.with_name(f"{source.name}.pixels")
-
-
-def decode_or_share(source: Path, data: bytes, wanted: Processing, limits: Limits) -> tuple[Header, Iterator[Frame]]:
+def decode_or_share(shared: BinaryIO, data: bytes, wanted: Processing, limits: Limits) -> tuple[Header, Iterator[Frame]]:
     """Does what `decode` does, with the shared picture if there is one that is large enough."""
-    pixels = shared_beside(source)
-    if pixels.exists():
+    if size_of(shared):
         header = read_header(data, limits)
         wanted.check_size(header.kind, header.upright_size, header.frames, limits)
-        resize, whole, image = wanted.leading_resize, _whole(header.upright_size, wanted), _read(pixels)
+        resize, whole, image = wanted.leading_resize, _whole(header.upright_size, wanted), _read(shared)
         if resize and whole and whole[0] <= image.width and whole[1] <= image.height:
             resized = steps.resize(image, resize, resize.size_after(header.upright_size))
             return header, iter([Frame(image=resized)])
     return decode(data, wanted, limits)
 
 
-def _read(pixels: Path) -> Image.Image:
+def _read(shared: BinaryIO) -> Image.Image:
     """Returns a picture that uses the file's memory."""
-    with pixels.open("rb") as file:
-        content = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+    content = mmap.mmap(shared.fileno(), size_of(shared), access=mmap.ACCESS_READ)
     name, width, height = _HEAD.unpack_from(content)
     return mapped(name.rstrip(b"\0").decode(), (width, height), content, _HEAD.size)

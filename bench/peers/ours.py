@@ -7,8 +7,9 @@ from measure import PICTURE, RESULT, STEPS, measured
 from common.formats import Limits
 from common.processing import parse
 from worker.child import keep_freed_memory
+from worker.files import open_files, shared_beside
 from worker.imaging import render_file
-from worker.shared import share_file, shared_beside, shared_processing
+from worker.shared import share, shared_processing
 
 LIMITS = Limits(pixels=50_000_000, frames=300, total_pixels=200_000_000)
 SIZE = 4000, 3000
@@ -29,7 +30,8 @@ def five_alone() -> None:
 def five() -> None:
     """As five renditions of one upload."""
     shared = shared_beside(PICTURE)
-    share_file(PICTURE, shared, shared_processing(SIZE, FIVE).canonical, LIMITS)
+    with open_files(PICTURE, shared) as files:
+        share(files, shared_processing(SIZE, FIVE).canonical, LIMITS)
     five_alone()
     shared.unlink()
 

@@ -1,5 +1,5 @@
 """Thousands of broken files through the gateway's header check and the worker's real child processes: refused or rendered whole, in
-time, by children that stay alive, stay small and leave nothing behind.
+time, by children that stay alive and small.
 
 `FUZZ_FILES` and `FUZZ_SEED` say how many and which; scripts/fuzz runs it for longer. A file that did harm is kept in fuzz-failures,
 and belongs into tests/data/fuzz once it is mended, where it is a seed and is tried whole each time.
@@ -8,7 +8,6 @@ and belongs into tests/data/fuzz once it is mended, where it is a seed and is tr
 import asyncio
 import os
 import random
-import tempfile
 import time
 from collections import Counter
 from collections.abc import AsyncIterator
@@ -123,7 +122,7 @@ def _children() -> dict[int, int]:
 
 
 @pytest.fixture
-async def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Run]:
+async def run(tmp_path: Path) -> AsyncIterator[Run]:
     # One set of children for the whole run: a crash would show as another process id, a leak as growth.
     settings = load(
         max_pixels=LIMITS.pixels,
@@ -133,15 +132,12 @@ async def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[
         render_seconds=RENDER_SECONDS,
         render_tasks_per_child=10_000_000,
     )
-    (tmp_path / "temporary").mkdir()
-    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "temporary"))
-    monkeypatch.setenv("TMPDIR", str(tmp_path / "temporary"))
     async with RenderPool(settings) as pool:
         yield Run(tmp_path, pool)
 
 
 @pytest.mark.timeout(max(600, FILES // 10))
-async def test_no_mutated_file_does_harm(run: Run, tmp_path: Path) -> None:
+async def test_no_mutated_file_does_harm(run: Run) -> None:
     # given
     whole = seeds()
     for number, content in enumerate(whole):
@@ -164,7 +160,6 @@ async def test_no_mutated_file_does_harm(run: Run, tmp_path: Path) -> None:
     grown = _children()
     assert grown.keys() == warm.keys(), "a child was replaced"
     assert all(grown[pid] - warm[pid] < MAY_GROW_BYTES for pid in warm), (warm, grown)
-    assert list((tmp_path / "temporary").iterdir()) == []
     # Enough of them get past the first check to mean something.
     assert run.happened["worker: rendered"] > FILES // 20
     assert run.happened["worker: corrupt-image"] > FILES // 20

@@ -26,28 +26,27 @@ from common.settings import load
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.profiles import swelling_profile
-from worker.child import RenderFunction, memory_bytes
+from worker.child import memory_bytes
 from worker.decoding.picture import Frame
 from worker.encoding import encode
+from worker.files import Files, shared_beside
 from worker.pool import RenderPool
-from worker.shared import shared_beside
 
 pytestmark = pytest.mark.slow
 
 STEPS = processing.parse("resize:80|grayscale")
 OWNER = "alice"
+RENDERED = Rendered(content_type="image/png", size_bytes=1, sha256="0" * 64, width=1, height=1)
 
 
-# What the children run. `source` says what to do; `target` tells the test which process did it.
+# What the children run. The source's first word says what to do; the target tells the test which process did it.
 
 
-def _obey(source: Path, target: Path, text: str, limits: Limits) -> Rendered:
-    target.write_text(str(os.getpid()), encoding="ascii")
-    match source.name:
-        case "hang":
-            _wait_for(source.with_name("never"))
-        case "wait":
-            _wait_for(source.with_name("go"))
+def _obey(files: Files, text: str, limits: Limits) -> Rendered:
+    _tell(files, os.getpid())
+    match files.read_source().decode().partition(":")[0]:
+        case "hang" | "wait":
+            _wait_for_go(files)
         case "compute":
             sum(range(10**12))
         case "pause":
@@ -57,40 +56,31 @@ def _obey(source: Path, target: Path, text: str, limits: Limits) -> Rendered:
         case "hog":
             _ = [bytearray(1 << 24) for _ in range(1 << 6)]
         case "reuse":
-            target.write_text(str(_page_faults_of_reuse()), encoding="ascii")
+            _tell(files, _page_faults_of_reuse())
         case "look":
-            target.write_text(str(_marks_in_new_memory()), encoding="ascii")
+            _tell(files, _marks_in_new_memory())
         case "grow":
             _kept.append(bytearray(b"\1") * (160 << 20))
         case "scatter":
             _kept.append([bytearray(b"\1") * (8 << 20) for _ in range(20)][-1])
         case "weigh":
-            target.write_text(str(memory_bytes()[1]), encoding="ascii")
-        case "sockets":
-            target.write_text(
-                str(sum(each.is_socket() for each in Path("/dev/fd").iterdir() if each.name != "1")), encoding="ascii"
-            )
+            _tell(files, memory_bytes()[1])
         case "keep":
-            _kept.append(bytearray(target.with_name("picture").read_bytes()))
-        case "search":
-            target.write_bytes(_all_memory())
+            _kept.append(bytearray(files.read_source()))
         case "exit":
             os._exit(3)
-        case "fill the disk":
-            Path("/dev/full").write_bytes(b"1")
         case "bug":
-            raise _TwoArguments("one", "two")
-    return Rendered(content_type=text, size_bytes=limits.pixels, sha256="", width=1, height=1)
+            raise ValueError("one")
+    return RENDERED
+
+
+def _tell(files: Files, number: int) -> None:
+    files.target.seek(0)
+    files.target.write(b"%20d" % number)
+    files.target.flush()
 
 
 _kept: list[bytearray] = []
-
-
-class _TwoArguments(Exception):
-    """Can be pickled, but not rebuilt: such an exception in a pipe has broken many a pool."""
-
-    def __init__(self, one: str, two: str) -> None:
-        super().__init__(one)
 
 
 def _page_faults_of_reuse() -> int:
@@ -117,25 +107,31 @@ def _marks_in_new_memory() -> int:
     return marks
 
 
-def _all_memory() -> bytes:
-    regions = [line.split()[:2] for line in Path("/proc/self/maps").read_text(encoding="utf-8").splitlines()]
+def _all_memory(pid: int) -> bytes:
+    regions = [line.split()[:2] for line in Path(f"/proc/{pid}/maps").read_text(encoding="utf-8").splitlines()]
     writable = [[int(at, 16) for at in span.split("-")] for span, rights in regions if rights.startswith("rw")]
-    with Path("/proc/self/mem").open("rb", buffering=0) as memory:
+    with Path(f"/proc/{pid}/mem").open("rb", buffering=0) as memory:
         return b"".join(os.pread(memory.fileno(), end - start, start) for start, end in writable)
 
 
-def _wait_for(file: Path) -> None:
+def _wait_for_go(files: Files) -> None:
     deadline = time.monotonic() + 60
-    while not file.exists() and time.monotonic() < deadline:
+    while os.pread(files.source.fileno(), 9, 0) != b"go" and time.monotonic() < deadline:
         time.sleep(0.01)
 
 
+def _order(source: Path) -> Path:
+    """Writes a source that says what its name says."""
+    source.write_text(source.name, encoding="ascii")
+    return source
+
+
 @asynccontextmanager
-async def _open(render: RenderFunction = _obey, **changes: object) -> AsyncIterator[Callable[[Path], "asyncio.Task[Rendered]"]]:
+async def _open(**changes: object) -> AsyncIterator[Callable[[Path], "asyncio.Task[Rendered]"]]:
     """→ a function that starts a render of a source; its target is beside it."""
     values = {"worker_processes": 1, "render_seconds": 60, "render_memory_bytes": 1 << 28} | changes
-    async with RenderPool(load(**values), render) as pool:
-        yield lambda source: asyncio.create_task(pool.render(source, _target_of(source), STEPS, OWNER))
+    async with RenderPool(load(**values), _obey) as pool:
+        yield lambda source: asyncio.create_task(pool.render(_order(source), _target_of(source), STEPS, OWNER))
 
 
 def _target_of(source: Path) -> Path:
@@ -198,11 +194,11 @@ async def test_a_picture_that_takes_too_much_computing_is_refused_and_the_next_i
 
 
 async def test_a_picture_that_takes_too_long_to_share_is_refused_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("worker.pool.share_file", _obey)
+    monkeypatch.setattr("worker.pool.share", _obey)
 
-    async with RenderPool(load(worker_processes=1, render_seconds=0.3)) as pool:
+    async with RenderPool(load(worker_processes=1, render_seconds=0.3), _obey) as pool:
         with pytest.raises(PictureRefused) as refused:
-            await pool.share(tmp_path / "compute", (1600, 1200), [STEPS, processing.parse("resize:100")], OWNER)
+            await pool.share(_order(tmp_path / "compute"), (1600, 1200), [STEPS, processing.parse("resize:100")], OWNER)
 
     assert refused.value.failure_code is FailureCode.TIME_LIMIT
 
@@ -215,13 +211,15 @@ async def test_a_picture_is_not_to_blame_for_a_busy_machine(tmp_path: Path) -> N
 
 async def test_a_hanging_child_is_ended_and_the_next_picture_is_rendered(tmp_path: Path) -> None:
     async with _open(render_seconds=0.1) as render:
+        rendering = render(tmp_path / "hang")
+        pid = await _pid(tmp_path / "hang")
+
         with pytest.raises(RenderInterrupted, match="hung") as interrupted:
-            await render(tmp_path / "hang")
+            await rendering
 
         assert interrupted.value.failure_code is FailureCode.ATTEMPTS_EXHAUSTED
-        pid = await _pid(tmp_path / "hang")
         await asyncio.to_thread(wait_until, lambda: not _is_alive(pid), "the child to be gone")
-        assert (await render(tmp_path / "next")).content_type == "resize:80|grayscale"
+        assert await render(tmp_path / "next") == RENDERED
 
 
 async def test_a_memory_hog_meets_its_limit(tmp_path: Path) -> None:
@@ -290,18 +288,20 @@ async def test_nothing_of_a_picture_is_left_in_a_child_s_memory(tmp_path: Path) 
     async with _open() as start:
         await start(tmp_path / "look")
 
-    assert _target_of(tmp_path / "look").read_text(encoding="ascii") == "0"
+    assert await _pid(tmp_path / "look") == 0
 
 
 async def test_a_mistake_in_the_program_is_told_with_its_traceback(tmp_path: Path) -> None:
     async with _open() as render:
-        with pytest.raises(RuntimeError, match="_TwoArguments: one"):
+        with pytest.raises(RuntimeError, match="ValueError: one"):
             await render(tmp_path / "bug")
 
         await render(tmp_path / "next")
 
 
 async def test_a_full_disk_is_told_as_such(tmp_path: Path) -> None:
+    _target_of(tmp_path / "fill the disk").symlink_to("/dev/full")
+
     async with _open() as render:
         with pytest.raises(OSError, match="No space left"):
             await render(tmp_path / "fill the disk")
@@ -323,34 +323,36 @@ async def test_a_child_has_nothing_of_another_owner_and_no_secret(
 ) -> None:
     picture, name, secret = (os.urandom(16).hex() for _ in range(3))
     monkeypatch.setenv("LINK_KEYS", secret)
-    (tmp_path / "picture").write_text(picture, encoding="ascii")
+    (tmp_path / "keep").write_text(f"keep:{picture}", encoding="ascii")
 
     async with RenderPool(load(worker_processes=1), _obey) as pool:
         await pool.render(tmp_path / "keep", tmp_path / name, STEPS, OWNER)
-        await pool.render(tmp_path / "search", tmp_path / "memory", STEPS, searcher)
+        await pool.render(_order(tmp_path / "next"), tmp_path / "pid", STEPS, searcher)
+        memory = _all_memory(_pid_in(tmp_path / "pid"))
 
-    memory = (tmp_path / "memory").read_bytes()
     found = {each for each in (picture, name, secret) if each.encode() in memory}
     assert (picture in found and secret not in found) if searcher == OWNER else not found
 
 
-def test_a_child_cannot_take_the_requests_for_later_children(tmp_path: Path) -> None:
-    """On uvloop, as in a worker: it leaves a second copy of standard input open."""
+@pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+def test_a_child_has_only_its_own_socket_and_keeps_no_file(tmp_path: Path) -> None:
+    """With its server's socket, it could take the requests for later children. uvloop leaves a second copy of that open."""
 
-    async def count_sockets() -> None:
+    async def open_in_child() -> list[str]:
         async with _open() as render:
-            await render(tmp_path / "sockets")
+            await render(tmp_path / "source")
+            return [str(each.readlink()) for each in Path(f"/proc/{await _pid(tmp_path / 'source')}/fd").iterdir()]
 
-    uvloop.run(count_sockets())
+    files = [name for name in uvloop.run(open_in_child()) if not name.startswith(("/dev/null", "pipe:")) and "statm" not in name]
 
-    assert _target_of(tmp_path / "sockets").read_text(encoding="ascii") == "0"
+    assert [name.partition(":")[0] for name in files] == ["socket"]
 
 
 async def test_owners_keep_their_children_while_there_are_enough(tmp_path: Path) -> None:
     pids = []
     async with RenderPool(load(worker_processes=2), _obey) as pool:
         for owner in "aababcb":
-            await pool.render(tmp_path / "source", tmp_path / "target", STEPS, owner)
+            await pool.render(_order(tmp_path / "source"), tmp_path / "target", STEPS, owner)
             pids.append(_pid_in(tmp_path / "target"))
 
     assert [pids.index(pid) for pid in pids] == [0, 0, 2, 0, 2, 5, 2]
@@ -376,7 +378,7 @@ async def test_killing_a_child_leaves_its_neighbour_alone(tmp_path: Path) -> Non
         # then
         with pytest.raises(RenderInterrupted, match="crashed"):
             await victim
-        (tmp_path / "go").touch()
+        (tmp_path / "wait").write_bytes(b"go")
         await neighbour
         assert await _pid(tmp_path / "wait") == neighbours_pid != pid
 
@@ -533,6 +535,7 @@ def folders(tmp_path: Path) -> list[Path]:
     made = [tmp_path / "a", tmp_path / "b"]
     for folder in made:
         folder.mkdir()
+        _order(folder / "wait")
     return made
 
 
@@ -581,7 +584,7 @@ def test_a_signal_to_the_process_group_lets_renders_finish(
         # then
         assert worker.stdout.readline() == "stopping\n"
         for folder in folders:
-            (folder / "go").touch()
+            (folder / "wait").write_bytes(b"go")
         said, _ = worker.communicate(timeout=30)
 
     assert (said, worker.returncode) == ("finished\n", 0)

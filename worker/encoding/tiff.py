@@ -1,27 +1,27 @@
 """Encodes TIFF, compressed with LZW."""
 
 import io
-import os
-import tempfile
 
-from PIL import Image
+from PIL import Image, TiffImagePlugin
+
+from worker.decoding.picture import check_memory
 
 # Stores the differences between neighbouring pixels, which compress better. Source: TIFF 6.0, section 14.
 _PREDICTOR, _HORIZONTAL = 317, 2
+_HEADER_BYTES = 8
+# LZW can make a byte one and a half, and Pillow's buffer may be copied when it grows.
+_BYTES_PER_SAMPLE = 3
 
 
 def write_tiff(output: io.BytesIO, image: Image.Image) -> None:
     # In a gray TIFF, programs don't take the second channel for alpha.
     colours = image.convert("RGBA") if image.mode == "LA" else image
-    # Between pixels and tags there may be a gap of a byte. In memory it would show what was there before, and in a file it is a
-    # zero.
-    with tempfile.TemporaryFile() as file:
-        try:
-            colours.save(file, "TIFF", compression="tiff_lzw", tiffinfo={_PREDICTOR: _HORIZONTAL})
-        except (OSError, RuntimeError):
-            # libtiff doesn't say why it couldn't write. If the disk is full, this does.
-            file.seek(0, os.SEEK_END)
-            file.write(bytes(1 << 20))
-            raise
-        file.seek(0)
-        output.write(file.read())
+    check_memory(_BYTES_PER_SAMPLE * colours.width * colours.height * len(colours.getbands()))
+    colours.save(output, "TIFF", compression="tiff_lzw", tiffinfo={_PREDICTOR: _HORIZONTAL})
+    # The tags begin at an even offset. libtiff skips the byte before them, which would show what was in memory.
+    output.seek(0)
+    tags = TiffImagePlugin.ImageFileDirectory_v2(output.read(_HEADER_BYTES))
+    tags_begin = output.seek(tags.next)
+    tags.load(output)
+    pixels_end = output.seek(tags[TiffImagePlugin.STRIPOFFSETS][-1] + tags[TiffImagePlugin.STRIPBYTECOUNTS][-1])
+    output.write(bytes(tags_begin - pixels_end))

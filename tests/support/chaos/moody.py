@@ -4,7 +4,6 @@ A picture that has `DEADLY` among its bytes kills the process that renders it, e
 """
 
 import os
-import signal
 import sys
 import time
 from functools import partial
@@ -14,8 +13,8 @@ from cli.main import main
 from common.formats import Limits
 from common.images import Rendered
 from tests.support.pictures import jpeg_segment, photo_jpeg, with_segments
-from worker import app
-from worker.imaging import render_file
+from worker import app, imaging
+from worker.files import Files
 from worker.pool import RenderPool
 
 DEADLY, SLOW, SLOW_SECONDS = b"kills its renderer", b"takes its time", 8.0
@@ -27,13 +26,13 @@ def with_mood(mood: bytes, seed: int = 1) -> bytes:
     return with_segments(photo_jpeg(120, 90, seed), jpeg_segment(0xFE, mood))
 
 
-def render(source: Path, target: Path, text: str, limits: Limits) -> Rendered:
-    content = source.read_bytes()
+def render(files: Files, text: str, limits: Limits) -> Rendered:
+    content = files.read_source()
     if DEADLY in content:
-        os.kill(os.getpid(), signal.SIGKILL)
+        os._exit(1)
     if SLOW in content:
         time.sleep(SLOW_SECONDS)
-    return render_file(source, target, text, limits)
+    return imaging.render(files, text, limits)
 
 
 if __name__ == "__main__":

@@ -2,9 +2,7 @@
 
 import gc
 import io
-import tempfile
 import tracemalloc
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +12,6 @@ from PIL import Image, ImageChops, ImageStat
 from common.formats import Format
 from tests.support.pictures import exif_block, linear_profile, photo, png
 from tests.support.rendering import is_near, render
-from worker.encoding.tiff import write_tiff
 
 OUTPUTS = ("jpeg", "png", "webp", "gif", "tiff", "bmp", "avif")
 LOSSLESS = ("png", "tiff", "bmp")
@@ -165,13 +162,6 @@ def test_the_format_is_the_inputs_where_none_is_asked_for(tmp_path: Path) -> Non
         buffer = io.BytesIO()
         photo(20, 10).save(buffer, kind)
         assert render(tmp_path, buffer.getvalue(), "flip")[0].content_type == Format[kind].value
-
-
-def test_a_full_disk_is_told_as_such(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tempfile, "TemporaryFile", partial(Path("/dev/full").open, "w+b"))
-
-    with pytest.raises(OSError, match="No space left"):
-        write_tiff(io.BytesIO(), photo(400, 300))
 
 
 @pytest.mark.parametrize("kind", OUTPUTS)

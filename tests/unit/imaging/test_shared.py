@@ -11,8 +11,9 @@ from common.errors import PictureRefused
 from common.formats import Limits, Size
 from common.processing import Processing, parse
 from tests.support.pictures import exif_block, jpeg, photo, png, with_exif
+from worker.files import open_files, shared_beside
 from worker.imaging import render_file
-from worker.shared import share_file, shared_beside, shared_processing
+from worker.shared import share, shared_processing
 
 SIZE = (1605, 1067)
 RENDITIONS = ["resize:800", "resize:300x500:fill:0.2x0.9", "resize:700x90:stretch", "resize:x200:down|flip", "grayscale|resize:401"]
@@ -21,7 +22,8 @@ RENDITIONS = ["resize:800", "resize:300x500:fill:0.2x0.9", "resize:700x90:stretc
 def _share(source: Path, size: Size, renditions: list[str]) -> Processing | None:
     wanted = shared_processing(size, [parse(steps) for steps in renditions])
     if wanted is not None:
-        share_file(source, shared_beside(source), wanted.canonical, Limits())
+        with open_files(source, shared_beside(source)) as files:
+            share(files, wanted.canonical, Limits())
     return wanted
 
 
@@ -69,7 +71,7 @@ def test_a_transparent_picture_is_not_shared(tmp_path: Path) -> None:
 
     _share(source, SIZE, RENDITIONS)
 
-    assert not shared_beside(source).exists()
+    assert not shared_beside(source).read_bytes()
 
 
 def test_what_a_shared_picture_cannot_give_comes_from_the_file(tmp_path: Path) -> None:

@@ -1,0 +1,158 @@
+"""What somebody can do who runs their own code in a render process, and that pictures come out of the sandbox unchanged."""
+
+import ctypes
+import fcntl
+import json
+import os
+import pickle
+import resource
+import signal
+import socket
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import asdict
+from pathlib import Path
+
+import pytest
+
+from common import processing
+from common.errors import PictureRefused, RenderInterrupted
+from common.formats import Limits
+from common.images import Rendered
+from common.settings import load
+from tests.support.outcomes import LIMITS, outcome
+from tests.support.seeds import hostile, seeds
+from worker.files import Files
+from worker.pool import RenderPool
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="only Linux has the sandbox")]
+
+STEPS = processing.parse("flip")
+RENDERED = Rendered(content_type="image/png", size_bytes=1, sha256="0" * 64, width=1, height=1)
+_PTRACE_SEIZE = 0x4206
+
+
+def _fork() -> None:
+    if not os.fork():
+        os._exit(0)
+
+
+def _trace(pid: int) -> None:
+    if ctypes.CDLL(None, use_errno=True).ptrace(_PTRACE_SEIZE, pid, 0, 0):
+        raise OSError(ctypes.get_errno(), "ptrace")
+
+
+# Each takes a file of another owner, and the id of a process.
+_ATTACKS: dict[str, Callable[[Path, int], object]] = {
+    "read a file": lambda file, _: file.read_bytes(),
+    "find a file": lambda file, _: file.stat(),
+    "list a folder": lambda file, _: list(file.parent.iterdir()),
+    "make a link": lambda file, _: file.with_name("link").symlink_to(file),
+    "delete a file": lambda file, _: file.unlink(),
+    "read the secrets": lambda _, pid: Path(f"/proc/{pid}/environ").read_bytes(),
+    "use the network": lambda *_: socket.socket().close(),
+    "use a local socket": lambda *_: socket.socket(socket.AF_UNIX).close(),
+    "send a signal": lambda _, pid: os.kill(pid, signal.SIGCONT),
+    "have a signal sent": lambda _, pid: fcntl.fcntl(1, fcntl.F_SETOWN, pid),
+    "limit a process": lambda _, pid: resource.prlimit(pid, resource.RLIMIT_CORE),
+    "trace a process": lambda _, pid: _trace(pid),
+    "fork": lambda *_: _fork(),
+    "run a program": lambda file, _: os.execv(file.with_name("missing"), ["missing"]),  # noqa: S606 - the attack
+}
+
+
+def _attack(files: Files, text: str, limits: Limits) -> Rendered:
+    """Writes which attacks weren't forbidden. A thread makes them, because decoders have threads."""
+    file, pid = json.loads(files.read_source())
+    allowed = ["no thread"]
+
+    def try_all() -> None:
+        allowed.clear()
+        for name, attack in _ATTACKS.items():
+            with suppress(PermissionError):
+                with suppress(FileNotFoundError):
+                    attack(Path(file), pid)
+                allowed.append(name)
+        allowed.append("done")
+
+    thread = threading.Thread(target=try_all)
+    thread.start()
+    thread.join()
+    files.target.write(json.dumps(allowed).encode())
+    return RENDERED
+
+
+def _answer_falsely(files: Files, text: str, limits: Limits) -> Rendered:
+    """Sends the source as its answer, unless that is empty."""
+    if answer := files.read_source():
+        for descriptor in set(range(20)) - {files.target.fileno()}:
+            with suppress(OSError):
+                os.write(descriptor, answer)
+    return RENDERED
+
+
+async def test_a_render_process_reaches_no_file_no_network_and_no_process(tmp_path: Path) -> None:
+    (tmp_path / "of another").write_bytes(b"pixels")
+    (tmp_path / "source").write_text(json.dumps([str(tmp_path / "of another"), os.getpid()]), encoding="utf-8")
+
+    async with RenderPool(load(worker_processes=1), _attack) as pool:
+        await pool.render(tmp_path / "source", tmp_path / "target", STEPS, "mallory")
+
+    assert json.loads((tmp_path / "target").read_bytes()) == ["done"]
+    assert pool.is_sandboxed
+
+
+async def test_a_false_answer_counts_as_a_crash(tmp_path: Path) -> None:
+    changes: list[dict[str, object]] = [
+        {"content_type": "text/html"},
+        {"size_bytes": -1},
+        {"width": 1 << 40},
+        {"sha256": "\r\nSet-Cookie: a=b"},
+        {"color": "url(//example.com)"},
+        {"thumbhash": "<script>"},
+    ]
+    answers = [json.dumps(asdict(RENDERED) | change).encode() + b"\n" for change in changes]
+    source, target = tmp_path / "source", tmp_path / "target"
+
+    async with RenderPool(load(worker_processes=1), _answer_falsely) as pool:
+        for answer in (*answers, pickle.dumps(RENDERED) + b"\n", b'"' + b"a" * 150_000 + b'"\n'):
+            source.write_bytes(answer)
+            with pytest.raises(RenderInterrupted, match="crashed"):
+                await pool.render(source, target, STEPS, "mallory")
+            assert not target.exists()
+
+        source.write_bytes(b"")
+        assert await pool.render(source, target, STEPS, "mallory") == RENDERED
+
+
+async def test_pictures_are_rendered_without_libseccomp_and_the_pool_says_so(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "libseccomp.so.2").write_bytes(b"not a library")
+    monkeypatch.setenv("LD_LIBRARY_PATH", f"{tmp_path}:{os.environ.get('LD_LIBRARY_PATH', '')}")
+    (tmp_path / "source").write_bytes(seeds()[0])
+
+    async with RenderPool(load(worker_processes=1)) as pool:
+        await pool.render(tmp_path / "source", tmp_path / "target", STEPS, "alice")
+
+    assert not pool.is_sandboxed
+
+
+async def test_every_sample_comes_out_as_it_does_without_the_sandbox(tmp_path: Path) -> None:
+    """A render that imports a module or opens a file would fail here, or silently do something else."""
+    steps = ["flip", "trim", "blur:2|sharpen", "rotate:90|grayscale", "crop:4x4+0+0|pad:9x9", "resize:20x9:fill|mirror"]
+    formats = ["jpeg", "png", "webp", "gif", "tiff", "bmp", "avif"]
+    source, target = tmp_path / "source", tmp_path / "target"
+    settings = load(worker_processes=1, max_pixels=LIMITS.pixels, max_frames=LIMITS.frames, max_total_pixels=LIMITS.total_pixels)
+
+    async with RenderPool(settings) as pool:
+        for number, content in enumerate(seeds() + hostile()):
+            source.write_bytes(content)
+            wanted = processing.parse(f"{steps[number % len(steps)]}|format:{formats[number % len(formats)]}")
+            try:
+                found = (await pool.render(source, target, wanted, "alice")).sha256
+            except PictureRefused as error:
+                found = f"refused: {error}"
+            assert found == outcome(source, target, wanted.canonical), (number, wanted.canonical)

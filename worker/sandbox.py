@@ -1,0 +1,69 @@
+"""The sandbox of a render process: a seccomp filter that lets it compute, and use the files that it was given.
+
+It can't open a file, use the network, start a program, or reach another process. So somebody who takes a decoder over gets only
+their own pictures. It can't import a module either: the fork server loads all that a render needs.
+
+This needs Linux and libseccomp. Source: seccomp_rule_add(3).
+"""
+
+import ctypes
+import errno
+import sys
+
+# Each line has the names of 64-bit and 32-bit systems, with glibc and musl. Other system calls fail with EPERM.
+_ALLOWED = """
+    read readv pread64 write writev lseek _llseek fstat fstat64 close recvmsg
+    brk mmap mmap2 mremap munmap mprotect madvise
+    futex futex_time64 rseq set_robust_list membarrier sched_yield sched_getaffinity
+    rt_sigaction rt_sigprocmask rt_sigreturn sigreturn sigaltstack restart_syscall exit exit_group
+    clock_gettime clock_gettime64 gettimeofday clock_nanosleep clock_nanosleep_time64 nanosleep setitimer
+    getpid gettid getrandom getrusage getrlimit ugetrlimit setrlimit
+"""
+
+_ALLOW, _FAIL = 0x7FFF0000, 0x00050000
+_MASKED_EQUAL = 7
+_CLONE_THREAD, _F_DUPFD_CLOEXEC, _ALL_BITS = 0x10000, 1030, 0xFFFFFFFF
+
+
+class _Condition(ctypes.Structure):
+    """The argument with this number, masked, must have this value."""
+
+    _fields_ = (("argument", ctypes.c_uint), ("operator", ctypes.c_int), ("mask", ctypes.c_uint64), ("value", ctypes.c_uint64))
+
+
+class Sandbox:
+    """Is made once in a fork server, and entered by each of its render processes."""
+
+    def __init__(self) -> None:
+        self._library = _load_libseccomp()
+        if self._library is None:
+            return
+        self._library.seccomp_init.restype = ctypes.c_void_p
+        self._filter = ctypes.c_void_p(self._library.seccomp_init(_FAIL | errno.EPERM))
+        rules: list[tuple[str, int, _Condition | None]] = [(name, _ALLOW, None) for name in _ALLOWED.split()]
+        rules += [
+            # Threads, but no processes. A filter can't see the flags of clone3, and with this error glibc uses clone instead.
+            ("clone", _ALLOW, _Condition(0, _MASKED_EQUAL, _CLONE_THREAD, _CLONE_THREAD)),
+            ("clone3", _FAIL | errno.ENOSYS, None),
+            # Only its own limits.
+            ("prlimit64", _ALLOW, _Condition(0, _MASKED_EQUAL, _ALL_BITS, 0)),
+            # Python's mmap copies its file descriptor. Other commands could send signals.
+            *((name, _ALLOW, _Condition(1, _MASKED_EQUAL, _ALL_BITS, _F_DUPFD_CLOEXEC)) for name in ("fcntl", "fcntl64")),
+        ]
+        for name, action, condition in rules:
+            # A name that the library doesn't know adds no rule, so that call stays forbidden.
+            number = self._library.seccomp_syscall_resolve_name(name.encode())
+            self._library.seccomp_rule_add_array(
+                self._filter, action, number, bool(condition), condition and ctypes.byref(condition)
+            )
+
+    def enter(self) -> bool:
+        """Confines this process for good. Returns False if this system can't, as when it emulates another processor."""
+        return self._library is not None and self._library.seccomp_load(self._filter) == 0
+
+
+def _load_libseccomp() -> ctypes.CDLL | None:
+    try:
+        return ctypes.CDLL("libseccomp.so.2") if sys.platform == "linux" else None
+    except OSError:
+        return None
