@@ -10,7 +10,8 @@ from operator import itemgetter
 
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
-from common.processing import TRIM, Processing
+from common.processing import MAX_SIDE, TRIM, Processing
+from common.steps import Pad, Resize
 
 DECODING = 20
 WITH_SIMD = {"resize": 5, "blur": 15, "sharpen": 25}
@@ -65,14 +66,28 @@ def check_cost(processing: Processing, given: Format, size: Size, frames: int, l
 
 
 def result_bytes(processing: Processing, given: Format, size: Size, frames: int) -> int:
-    """Returns about how large the result's file may become. `size`: the output's, in pixels. `frames`: the upload's."""
+    """Returns about how large the result's file may become. `size`, in pixels, and `frames` are the upload's."""
+    width, height = _largest_size(processing, size)
     output = processing.output_format(given)
     per_pixel = BYTES_PER_PIXEL[output]
     if output in LOSSY:
         per_pixel += BYTES_OF_QUALITY * max(0, processing.output_quality(output) - 85)
     if output in KEEP_ALPHA and given is not Format.JPEG and processing.background is None:
         per_pixel += 1
-    return int(size[0] * size[1] * (frames if output.is_animated else 1) * per_pixel)
+    return int(width * height * (frames if output.is_animated else 1) * per_pixel)
+
+
+def _largest_size(processing: Processing, size: Size) -> Size:
+    """A trim can leave any aspect ratio. A resize after it may then fill its box, and a side that it doesn't name has no limit."""
+    is_trimmed = False
+    for step, untrimmed in processing.sizes(size):
+        is_trimmed |= step.name == TRIM
+        if is_trimmed and isinstance(step, Resize):
+            width, height = step.width or MAX_SIDE, step.height or MAX_SIDE
+            size = (min(width, size[0]), min(height, size[1])) if step.down else (width, height)
+        else:
+            size = untrimmed if isinstance(step, Pad) else step.size_after(size)
+    return size
 
 
 def _weight(size: Size) -> float:

@@ -78,7 +78,16 @@ class Processing:
 
         Raises InvalidProcessing, which names the step, if that isn't possible or is over a limit."""
         output = self.output_format(given)
-        kept = frames if output.is_animated else 1
+        size = self.check_steps(size, frames if output.is_animated else 1, limits)
+        if max(size) > output.max_side or size[0] * size[1] > output.max_pixels:
+            raise InvalidProcessing(
+                f"format:{output.label}: a side may have {output.max_side} pixels and the whole {output.max_pixels}, and the "
+                f"picture has {size[0]} × {size[1]}. Make it smaller, or choose another format."
+            )
+        return size
+
+    def check_steps(self, size: Size, kept: int, limits: Limits) -> Size:
+        """Does what `check_size` does for `kept` frames, without the limits of the output's format."""
         for step, (width, height) in self.sizes(size):
             if width > MAX_SIDE or height > MAX_SIDE or width * height > limits.pixels:
                 raise InvalidProcessing(
@@ -91,11 +100,6 @@ class Processing:
                     f"all frames together may have {limits.total_pixels}. Ask for smaller ones."
                 )
             size = width, height
-        if max(size) > output.max_side or size[0] * size[1] > output.max_pixels:
-            raise InvalidProcessing(
-                f"format:{output.label}: a side may have {output.max_side} pixels and the whole {output.max_pixels}, and the "
-                f"picture has {size[0]} × {size[1]}. Make it smaller, or choose another format."
-            )
         return size
 
 

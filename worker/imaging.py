@@ -43,10 +43,10 @@ def render(files: Files, processing_text: str, limits: Limits) -> Rendered:
         header, frames = decode_or_share(files.shared, data, wanted, limits)
     kind = wanted.output_format(header.kind)
     count = header.frames if kind.is_animated else 1
-    if any(step.name == TRIM for step in wanted.steps):
-        again = partial(_decoded_again, files.shared, data, wanted, limits, count)
-        wanted = without_trims(wanted, header.upright_size, again)
     with damage_is_refused():  # what is left after a trim may become too large
+        if any(step.name == TRIM for step in wanted.steps):
+            again = partial(_decoded_again, files.shared, data, wanted, limits, count)
+            wanted = without_trims(wanted, header.upright_size, again, count, limits)
         width, height = wanted.check_size(header.kind, header.upright_size, header.frames, limits)
     placeholders: list[tuple[str, str]] = []
 
@@ -81,9 +81,7 @@ def _check_length(content: bytes, limits: Limits) -> None:
 
 
 def _decoded_again(shared: BinaryIO, data: bytes, wanted: Processing, limits: Limits, count: int) -> Iterator[Frame]:
-    with damage_is_refused():
-        _, frames = decode_or_share(shared, data, wanted, limits)
-    return islice(_decoded(frames), count)
+    return islice(decode_or_share(shared, data, wanted, limits)[1], count)
 
 
 def _decoded(frames: Iterator[Frame]) -> Iterator[Frame]:

@@ -6,7 +6,7 @@ from typing import Any
 
 from PIL import Image, ImageChops
 
-from common.formats import Size
+from common.formats import Limits, Size
 from common.formats.header import Box
 from common.processing import TRIM, Processing
 from common.steps import Crop, Filter, Step
@@ -14,9 +14,9 @@ from worker.decoding.picture import Frame
 from worker.steps import carried_out
 
 
-def without_trims(wanted: Processing, size: Size, frames: Callable[[], Iterator[Frame]]) -> Processing:
+def without_trims(wanted: Processing, size: Size, frames: Callable[[], Iterator[Frame]], count: int, limits: Limits) -> Processing:
     """Returns the processing with a crop in place of each `trim`. `size` is that of the upright original, and `frames` returns its
-    frames anew with each call."""
+    `count` frames anew with each call. Raises InvalidProcessing if a step can't be done with what a trim leaves."""
     steps: list[Step] = []
     size_now = size
     for step in wanted.steps:
@@ -26,7 +26,7 @@ def without_trims(wanted: Processing, size: Size, frames: Callable[[], Iterator[
         elif isinstance(step, Crop):
             step = _clipped(step, size_now)
         steps.append(step)
-        size_now = step.size_after(size_now)
+        size_now = replace(wanted, steps=(step,)).check_steps(size_now, count, limits)
     return replace(wanted, steps=tuple(steps))
 
 

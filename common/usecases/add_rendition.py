@@ -30,9 +30,9 @@ def expected_bytes(steps: Processing, kind: Format, size: tuple[int, int], frame
 
     Raises InvalidProcessing if the processing isn't possible, is over a limit, or takes too long."""
     frames = max(1, frames)
-    result_size = steps.check_size(kind, size, frames, policy.limits)
+    steps.check_size(kind, size, frames, policy.limits)
     check_cost(steps, kind, size, frames, policy.render_seconds)
-    return min(result_bytes(steps, kind, result_size, frames), policy.limits.result_bytes)
+    return min(result_bytes(steps, kind, size, frames), policy.limits.result_bytes)
 
 
 def further_rendition(upload: Image, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy) -> Image:

@@ -47,3 +47,14 @@ def test_no_picture_becomes_much_larger_than_expected(tmp_path: Path, steps: str
     rendered, _ = render(tmp_path, content, steps)
 
     assert rendered.size_bytes < 1.35 * result_bytes(parse(steps), given, size, 1)
+
+
+@pytest.mark.parametrize("steps", ["trim|resize:100", "trim|rotate:90|resize:x100", "trim|resize:100x100|flip"])
+def test_a_trim_cannot_make_a_result_larger_than_expected(tmp_path: Path, steps: str) -> None:
+    strip = Image.new("RGB", (500, 3), "white")
+    strip.putpixel((250, 1), (0, 0, 0))
+
+    rendered, _ = render(tmp_path, png(strip), f"{steps}|format:bmp")
+
+    assert (rendered.width, rendered.height) == (100, 100)
+    assert rendered.size_bytes < 1.35 * result_bytes(parse(f"{steps}|format:bmp"), Format.PNG, strip.size, 1)

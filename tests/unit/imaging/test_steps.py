@@ -209,8 +209,9 @@ def test_trimming_cuts_off_what_has_the_colour_of_the_corner(
     assert (rendered.width, rendered.height) == done.size == size
 
 
-def test_what_is_left_after_a_trim_may_be_too_much_to_enlarge(tmp_path: Path) -> None:
+@pytest.mark.parametrize("steps", ["trim|resize:800", "trim|resize:7000|trim", "trim|resize:9|pad:9x9"])
+def test_what_is_left_after_a_trim_may_be_too_much_to_enlarge(tmp_path: Path, steps: str) -> None:
     column = Image.new("L", (600, 600), 255)
     column.paste(0, (300, 0, 301, 600))
 
-    assert refusal(tmp_path, png(column), "trim|resize:800").failure_code is FailureCode.LIMIT_EXCEEDED
+    assert refusal(tmp_path, png(column), steps).failure_code is FailureCode.LIMIT_EXCEEDED
