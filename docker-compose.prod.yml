@@ -323,6 +323,8 @@ services:
       KC_HEALTH_ENABLED: "true"
       # One node: no cluster to look for.
       KC_CACHE: local
+      # Login pages that one browser may have open. Keycloak keeps each in memory, and with the default of 300 a stranger can fill that.
+      KC_SPI_AUTHENTICATION_SESSIONS__INFINISPAN__AUTH_SESSIONS_LIMIT: 5
       JAVA_OPTS_KC_HEAP: -Xms128m -Xmx512m
     volumes:
       - secrets-keycloak:/run/secrets:ro

@@ -7,6 +7,7 @@ import io
 import json
 import os
 import subprocess
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
@@ -21,6 +22,7 @@ from tests.browser.conftest import started_browser
 from tests.browser.test_keycloak import log_in
 from tests.browser.test_page import file, row, send
 from tests.support.docker_engine import ROOT, ProductionStack, docker, engine_answers
+from tests.support.logins import code_after, cookies_of, login_page
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 
@@ -138,6 +140,26 @@ def test_the_administrator_logs_in_to_the_web_page_on_any_port(stack: Production
         log_in(page, "administrator", stack.secret("administrator_password"))
         send(page, file("in-containers.jpg"))
         expect(row(page, "in-containers.jpg")).to_contain_text("3 pictures")
+
+
+def test_keycloak_remembers_only_five_login_pages_of_a_browser(stack: ProductionStack) -> None:
+    gateway, login = str(stack.http.base_url).rstrip("/"), ("administrator", stack.secret("administrator_password"))
+    with httpx.Client(base_url=stack.keycloak, timeout=60) as keycloak:
+        pages = [login_page(keycloak, gateway)]
+        # Keycloak tells the oldest by whole seconds.
+        second = int(time.time())
+        wait_until(lambda: int(time.time()) > second, "the next second")
+        pages += [login_page(keycloak, gateway, cookies_of(pages[0])) for _ in range(5)]
+
+        assert not code_after(keycloak, pages[0], *login)
+        assert code_after(keycloak, pages[-1], *login)
+
+
+def test_the_workers_render_in_the_sandbox(stack: ProductionStack) -> None:
+    log = stack.compose("logs", "worker")
+
+    assert "image completed" in log
+    assert "no sandbox" not in log
 
 
 def test_a_page_shows_three_pictures_of_one_upload_from_links(stack: ProductionStack, pictures: list[bytes]) -> None:

@@ -58,6 +58,7 @@ KNOWN = {
         "KC_HEALTH_ENABLED",
         "KC_HTTP_ENABLED",
         "KC_CACHE",
+        "KC_SPI_AUTHENTICATION_SESSIONS__INFINISPAN__AUTH_SESSIONS_LIMIT",
         "KC_DB",
         "KC_DB_URL",
         "KC_DB_USERNAME",

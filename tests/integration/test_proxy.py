@@ -1,0 +1,103 @@
+"""The nginx configuration of docs/deployment.md, in a real nginx and before the real Keycloak."""
+
+import os
+import re
+import ssl
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import httpx
+import pytest
+import trustme
+
+from tests.support.logins import code_after, login_page
+from tests.support.polling import wait_until
+from tests.support.sockets import free_port
+
+pytestmark = pytest.mark.slow
+
+ROOT = Path(__file__).parents[2]
+NGINX = ROOT / "scripts/nginx"
+REALM = "/realms/ImageProcessor"
+
+
+def _configuration(folder: Path, port: int, keycloak_url: str) -> str:
+    blocks = "".join(re.findall(r"```nginx\n(.*?)```", (ROOT / "docs/deployment.md").read_text(encoding="utf-8"), re.DOTALL))
+    for written, here in {
+        "listen 443": f"listen 127.0.0.1:{port}",
+        r"/etc/ssl/\S+;": f"{folder}/server.pem;",
+        "/var/cache/nginx": str(folder),
+        r"http://127\.0\.0\.1:8080": keycloak_url.replace("localhost", "127.0.0.1"),
+        r"minio\.internal": "127.0.0.1",
+    }.items():
+        blocks = re.sub(written, here, blocks)
+    temporary = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    log = f"log_format cache $upstream_cache_status; access_log {folder}/cache.log cache;"
+    user = "user root;" if os.getuid() == 0 else ""
+    return f"{user} daemon off; pid {folder}/pid; error_log stderr; events {{}} http {{ {log} {temporary} {blocks} }}"
+
+
+@pytest.fixture
+def proxy(tmp_path: Path, keycloak_url: str) -> Iterator[httpx.Client]:
+    """A client of Keycloak's proxy."""
+    found = subprocess.run([NGINX, "-v"], capture_output=True, text=True, check=False)
+    if found.returncode:
+        (pytest.fail if os.environ.get("CI") else pytest.skip)(found.stderr)
+    authority, trust, port = trustme.CA(), ssl.create_default_context(), free_port()
+    authority.configure_trust(trust)
+    authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(tmp_path / "server.pem")
+    (tmp_path / "nginx.conf").write_text(_configuration(tmp_path, port, keycloak_url), encoding="utf-8")
+    with subprocess.Popen([NGINX, "-c", tmp_path / "nginx.conf"]) as nginx:
+        try:
+            wait_until((tmp_path / "pid").exists, "nginx to listen")
+            with httpx.Client(
+                base_url=f"https://127.0.0.1:{port}", verify=trust, headers={"Host": "keycloak.example.com"}
+            ) as client:
+                yield client
+        finally:
+            nginx.terminate()
+
+
+def _files_of(page: httpx.Response) -> list[str]:
+    return [urlsplit(url).path for url in re.findall(r'(?:href|src)="([^"]*/resources/[^"]*)"', page.text)]
+
+
+def test_a_login_gets_through_with_all_files_of_its_page(proxy: httpx.Client) -> None:
+    page = login_page(proxy)
+
+    assert {proxy.get(path).status_code for path in _files_of(page)} == {200}
+    assert code_after(proxy, page, "user", "password")
+
+
+def test_the_files_of_the_login_page_come_from_the_cache(proxy: httpx.Client, tmp_path: Path) -> None:
+    path = _files_of(login_page(proxy))[0]
+
+    for number in range(3):
+        proxy.get(f"{path}?{number}", headers={"Cache-Control": "no-cache", "Accept-Encoding": f"made-up-{number}"})
+
+    wait_until(lambda: (tmp_path / "cache.log").read_text(encoding="ascii").split()[-3:] == ["MISS", "HIT", "HIT"], "two hits")
+
+
+def test_what_a_login_does_not_need_never_reaches_keycloak(proxy: httpx.Client) -> None:
+    files = _files_of(login_page(proxy))[0].split("/")[2]
+    paths = [
+        f"{REALM}/protocol/saml",
+        f"{REALM}/protocol/openid-connect/..;/saml",
+        f"{REALM}/protocol/openid-connect/%2e%2e/saml",
+        f"{REALM}/localization/made-up",
+        f"{REALM}/account/",
+        "/realms/master/protocol/openid-connect/token",
+        "/admin/",
+        "/resources/ImageProcessor/login/made-up",
+        f"/resources/{files}/login/made-up/css/styles.css",
+    ]
+
+    answers = {path: proxy.get(path) for path in paths}
+
+    assert [path for path, answer in answers.items() if answer.status_code not in (400, 404) or "nginx" not in answer.text] == []
+
+
+def test_a_flood_of_logins_is_refused(proxy: httpx.Client) -> None:
+    assert any(proxy.get(f"{REALM}/.well-known/openid-configuration").status_code == 429 for _ in range(100))
