@@ -13,7 +13,6 @@ Only open files and small values travel between the processes. The caller limits
 import asyncio
 import os
 import pickle
-import re
 import signal
 import socket
 import sys
@@ -23,14 +22,13 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from pydantic import TypeAdapter, ValidationError
-
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
-from common.formats import Format, Size
+from common.formats import Size
 from common.images import Failure, FailureCode, Rendered
 from common.processing import Processing
 from common.settings import Settings
 from common.telemetry import CHILDREN_LOST, POOL_RESTARTS, log
+from worker.answers import parse_answer, take_result
 from worker.child import MESSAGE_BYTES, DiskFull, Outcome, RenderFunction
 from worker.files import Files, open_files, shared_beside
 from worker.imaging import render
@@ -43,8 +41,6 @@ START_SECONDS = 60
 STOP_SECONDS = 5
 # Children get only the environment variables that begin like this.
 INHERITED = ("PYTHON", "PILLOW_", "LD_", "DYLD_", "MALLOC_", "LANG", "LC_")
-
-_ANSWER = TypeAdapter[Outcome | bool | int](Outcome | bool | int)
 
 
 class RenderPool:
@@ -78,7 +74,7 @@ class RenderPool:
         rendered = await self._run(self._render, source, target, processing, owner)
         if rendered is None:
             raise RuntimeError("a render process answered without a result")
-        return rendered
+        return await asyncio.to_thread(take_result, rendered, target, self._settings.max_result_bytes)
 
     async def share(self, source: Path, size: Size, wanted: Sequence[Processing], owner: str) -> None:
         shared = shared_processing(size, wanted)
@@ -233,26 +229,13 @@ class _Child:
             while b"\n" not in self._unread and len(self._unread) < MESSAGE_BYTES and (more := await self._receive()):
                 self._unread += more
         line, _, self._unread = self._unread.partition(b"\n")
-        with suppress(ValidationError):
-            answer = _ANSWER.validate_json(line, strict=True)
-            if not isinstance(answer, Rendered) or _is_harmless(answer):
-                return answer
-        # It was killed with its server, or its answer is false. The pool replaces it either way.
-        return -signal.SIGKILL
+        try:
+            return parse_answer(line)
+        except ValueError:
+            return -signal.SIGKILL  # with its server, or now, for its false answer
 
     async def _receive(self) -> bytes:
         try:
             return await asyncio.get_running_loop().sock_recv(self._channel, MESSAGE_BYTES)
         except ConnectionResetError:
             return b""
-
-
-def _is_harmless(rendered: Rendered) -> bool:
-    """Returns whether these values may go into headers and pages. With the type `text/html`, a result could steal a token."""
-    return (
-        rendered.content_type in set(Format)
-        and all(0 < number < 1 << 31 for number in (rendered.size_bytes, rendered.width, rendered.height))
-        and bool(re.fullmatch(r"[0-9a-f]{64}", rendered.sha256))
-        and bool(re.fullmatch(r"(#[0-9a-f]{6})?", rendered.color or ""))
-        and bool(re.fullmatch(r"[A-Za-z0-9+/=]{0,64}", rendered.thumbhash or ""))
-    )

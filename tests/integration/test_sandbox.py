@@ -2,6 +2,7 @@
 
 import ctypes
 import fcntl
+import hashlib
 import json
 import os
 import pickle
@@ -86,10 +87,23 @@ def _attack(files: Files, text: str, limits: Limits) -> Rendered:
 
 def _answer_falsely(files: Files, text: str, limits: Limits) -> Rendered:
     """Sends the source as its answer, unless that is empty."""
+    files.target.write(b"1")
+    files.target.flush()
     if answer := files.read_source():
         for descriptor in set(range(20)) - {files.target.fileno()}:
             with suppress(OSError):
                 os.write(descriptor, answer)
+    return RENDERED
+
+
+_targets: list[int] = []
+
+
+def _write_to_all_targets(files: Files, text: str, limits: Limits) -> Rendered:
+    """Keeps each target open, and appends each source to all of them."""
+    _targets.append(os.dup(files.target.fileno()))
+    for target in _targets:
+        os.write(target, files.read_source())
     return RENDERED
 
 
@@ -107,9 +121,7 @@ async def test_a_render_process_reaches_no_file_no_network_and_no_process(tmp_pa
 async def test_a_false_answer_counts_as_a_crash(tmp_path: Path) -> None:
     changes: list[dict[str, object]] = [
         {"content_type": "text/html"},
-        {"size_bytes": -1},
         {"width": 1 << 40},
-        {"sha256": "\r\nSet-Cookie: a=b"},
         {"color": "url(//example.com)"},
         {"thumbhash": "<script>"},
     ]
@@ -124,7 +136,32 @@ async def test_a_false_answer_counts_as_a_crash(tmp_path: Path) -> None:
             assert not target.exists()
 
         source.write_bytes(b"")
-        assert await pool.render(source, target, STEPS, "mallory") == RENDERED
+        await pool.render(source, target, STEPS, "mallory")
+
+
+async def test_a_refusal_has_only_a_short_and_printable_text(tmp_path: Path) -> None:
+    (tmp_path / "source").write_text(json.dumps({"code": "corrupt-image", "detail": "\0\x1b" + "a" * 50_000}) + "\n", "ascii")
+
+    async with RenderPool(load(worker_processes=1), _answer_falsely) as pool:
+        with pytest.raises(PictureRefused) as refused:
+            await pool.render(tmp_path / "source", tmp_path / "target", STEPS, "mallory")
+
+    assert refused.value.detail == "a" * 998
+
+
+async def test_a_result_is_what_the_worker_measures_and_cannot_be_changed_later(tmp_path: Path) -> None:
+    source, first, second = tmp_path / "source", tmp_path / "first", tmp_path / "second"
+
+    async with RenderPool(load(worker_processes=1, max_result_bytes=1 << 20), _write_to_all_targets) as pool:
+        source.write_bytes(b"pixels")
+        rendered = await pool.render(source, first, STEPS, "mallory")
+        source.write_bytes(bytes((1 << 20) + 1))
+        with pytest.raises(RenderInterrupted):
+            await pool.render(source, second, STEPS, "mallory")
+
+    assert first.read_bytes() == b"pixels"
+    assert (rendered.size_bytes, rendered.sha256) == (6, hashlib.sha256(b"pixels").hexdigest())
+    assert not second.exists()
 
 
 async def test_pictures_are_rendered_without_libseccomp_and_the_pool_says_so(
