@@ -11,7 +11,7 @@ from uvicorn.protocols.http.flow_control import FlowControl
 from common.images import Principal
 from gateway.places import Turns
 
-# A connection pauses for this time for every so many chunks in one read, and after each read of a body that nobody needs.
+# A connection pauses for this time for every so many chunks of a request, and after each read of a body that nobody needs.
 PAUSE_SECONDS = 0.001
 CHUNKS_PER_PAUSE = 200
 # The same for bytes that aren't part of a body. A chunk's extensions count towards no other limit.
@@ -42,12 +42,14 @@ class PausingFlow(FlowControl):
     pausing: asyncio.Task[None] | None = None
     # Of the current request.
     _short_reads = 0
+    # The part of a pause that its reads have earned so far.
+    _owed = 0.0
     # Of the current read.
     _chunks = 0
     _body_bytes = 0
 
     def begin_request(self) -> None:
-        self._short_reads = 0
+        self._short_reads, self._owed = 0, 0.0
 
     def count_chunk(self, size_bytes: int) -> None:
         self._chunks += 1
@@ -55,7 +57,8 @@ class PausingFlow(FlowControl):
 
     def end_read(self, size_bytes: int, connection: Sending, *, drops_body: bool, is_unfinished: bool) -> None:
         """Pauses if the read has earned that. `is_unfinished`: more of its last request has to come."""
-        pauses = self._chunks // CHUNKS_PER_PAUSE + (size_bytes - self._body_bytes) // OTHER_BYTES_PER_PAUSE
+        earned = self._chunks / CHUNKS_PER_PAUSE + (size_bytes - self._body_bytes) / OTHER_BYTES_PER_PAUSE
+        pauses, self._owed = divmod(self._owed + earned, 1)
         pauses += drops_body and self._chunks > 0
         if is_unfinished and self._body_bytes < SHORT_READ_BYTES:
             self._short_reads += 1

@@ -254,7 +254,7 @@ async def test_a_webp_whose_transparency_meets_the_memory_limit_is_refused(tmp_p
 @pytest.mark.skipif(sys.platform != "linux", reason="only there memory is limited")
 async def test_a_tiff_that_meets_the_memory_limit_while_it_is_written_is_refused(tmp_path: Path) -> None:
     source = tmp_path / "source"
-    Image.frombytes("RGB", (4700, 4700), os.urandom(3 * 4700 * 4700)).save(source, "BMP")
+    Image.frombytes("RGB", (4500, 4500), os.urandom(3 * 4500 * 4500)).save(source, "BMP")
 
     async with RenderPool(load(worker_processes=1, render_memory_bytes=1 << 28)) as pool:
         with pytest.raises(PictureRefused, match="memory"):
