@@ -250,12 +250,21 @@ class IdempotencyKey:
     fingerprint: str
 
 
+# A rendition takes about this much in the database, however small its picture is. An owner's first ones don't count for that.
+RENDITION_BYTES, FREE_RENDITIONS = 8192, 1000
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Usage:
     """What an owner has stored: how many images, and the bytes of their originals and results together."""
 
     images: int
     stored_bytes: int
+
+    @classmethod
+    def of(cls, *, images: int, renditions: int, picture_bytes: int) -> "Usage":
+        """Very many tiny or failed renditions count for their rows instead, so that a quota also protects the database."""
+        return cls(images=images, stored_bytes=max(picture_bytes, RENDITION_BYTES * (renditions - FREE_RENDITIONS)))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

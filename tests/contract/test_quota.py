@@ -99,3 +99,16 @@ async def test_a_failed_rendition_needs_room_to_be_tried_again(images: ImageStor
         await ask("mirror", "mirror")
     assert (await ask("mirror", None)).failure == FAILURE  # a link tries nothing again
     assert await images.usage("alice") == Usage(images=1, stored_bytes=60)
+
+
+async def test_very_many_tiny_renditions_count_for_their_rows(images: ImageStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("common.images.FREE_RENDITIONS", 1)
+    upload = await failed(images, size_bytes=35)
+    assert await images.usage("alice") == Usage(images=1, stored_bytes=35)
+
+    for steps in ("flip", "mirror"):
+        await images.add_rendition(rendition_of(upload, steps), None, HOUR, 10)
+
+    assert await images.usage("alice") == Usage(images=1, stored_bytes=2 * 8192)
+    with pytest.raises(QuotaExceeded):
+        await images.add(image(size_bytes=35), HOUR, None, 10_000)

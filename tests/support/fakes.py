@@ -138,7 +138,7 @@ class FakeImageStore:
     async def usage(self, owner: str) -> Usage:
         theirs = [row for row in self.rows.values() if row.image.owner == owner and not row.image.deleted]
         uploads = [row.image.size_bytes for row in theirs if row.image.upload_id is None]
-        return Usage(images=len(uploads), stored_bytes=sum(uploads) + sum(map(_result_bytes, theirs)))
+        return Usage.of(images=len(uploads), renditions=len(theirs), picture_bytes=sum(uploads) + sum(map(_result_bytes, theirs)))
 
     async def get(self, image_id: UUID) -> Image | None:
         row = self._seen(image_id)

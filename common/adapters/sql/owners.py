@@ -47,9 +47,9 @@ class OwnerTurns:
 async def usage_of(connection: AsyncConnection, owner: str) -> Usage:
     is_upload = _C.upload_id.is_(None)
     stored = func.sum(case((is_upload, _C.size_bytes), else_=0) + func.coalesce(_C.result_size_bytes, 0))
-    found = await connection.execute(select(func.count().filter(is_upload), stored).where(_C.owner == owner, ~_C.deleted))
-    images, stored_bytes = found.one()
-    return Usage(images=images, stored_bytes=int(stored_bytes or 0))
+    query = select(func.count().filter(is_upload), func.count(), stored).where(_C.owner == owner, ~_C.deleted)
+    images, renditions, picture_bytes = (await connection.execute(query)).one()
+    return Usage.of(images=images, renditions=renditions, picture_bytes=int(picture_bytes or 0))
 
 
 async def check_quota(connection: AsyncConnection, owner: str, more_bytes: int, max_stored_bytes: int | None) -> None:
