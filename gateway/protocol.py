@@ -19,10 +19,9 @@ from common.telemetry import HTTP_REQUESTS, log
 from gateway.places import abandon
 from gateway.problems import BAD_REQUEST, HEADERS_TOO_LARGE, Kind, problem
 from gateway.room import make_room
-from gateway.slow_reads import PausingFlow
+from gateway.slow_reads import SLICE_BYTES, PausingFlow
 
-# Both limits are higher than the middleware's, because its answer explains more. They are checked after each read of the socket, so
-# a request may exceed them for a moment. The headers of pipelined requests count together.
+# Both limits are higher than the middleware's, because its answer explains more. The headers of pipelined requests count together.
 MAX_HEAD_BYTES = 64 * 1024
 MAX_HEADERS = 250
 # In an address. Both are decoded before the token is checked, and thousands of them take milliseconds.
@@ -70,6 +69,8 @@ class LimitedProtocol(HttpToolsProtocol):
         super().__init__(*arguments, **options)
         # Bytes of a head, or of a chunked body's trailers, that the parser is still collecting.
         self._unparsed_bytes = 0
+        # What is left of a read while the connection pauses, and how much of a body with Content-Length is still to come.
+        self._held, self._announced_bytes = b"", 0
         self._short_chunks = 0
         # The latest body of an answer. All of it stays in memory while any of it is unread.
         self._body_bytes = 0
@@ -106,7 +107,7 @@ class LimitedProtocol(HttpToolsProtocol):
 
     @property
     def memory_bytes(self) -> int:
-        size: int = CONNECTION_BYTES + self._unparsed_bytes + HEADER_BYTES * len(self.headers or ())
+        size: int = CONNECTION_BYTES + self._unparsed_bytes + len(self._held) + HEADER_BYTES * len(self.headers or ())
         if self.flow.write_paused:
             size += max(self._body_bytes, self.transport.get_write_buffer_size())
         if (cycle := self._answering) is None:
@@ -216,14 +217,23 @@ class LimitedProtocol(HttpToolsProtocol):
 
     def data_received(self, data: bytes) -> None:
         before = self.memory_bytes
-        self._unparsed_bytes += len(data)
-        super().data_received(data)
-        if self._unparsed_bytes > MAX_HEAD_BYTES:
-            self._refuse(HEADERS_TOO_LARGE, f"The head of a request may have {MAX_HEAD_BYTES} bytes.")
+        data, parsed_bytes = self._held + data, 0
+        while parsed_bytes < len(data) and not self.flow.has_had_enough and not self.transport.is_closing():
+            piece = data[parsed_bytes : parsed_bytes + max(SLICE_BYTES, self._announced_bytes)]
+            parsed_bytes += len(piece)
+            self._unparsed_bytes += len(piece)
+            super().data_received(piece)
+            if self._unparsed_bytes > MAX_HEAD_BYTES:
+                self._refuse(HEADERS_TOO_LARGE, f"The head of a request may have {MAX_HEAD_BYTES} bytes.")
+        self._held = data[parsed_bytes:]
         drops_body = self.is_idle or self.cycle.scope["method"] in ("GET", "HEAD")
         is_unfinished = bool(self._unparsed_bytes or (self.cycle and self.cycle.more_body))
-        self.flow.end_read(len(data), self, drops_body=drops_body, is_unfinished=is_unfinished)
+        self.flow.end_read(parsed_bytes, self, drops_body=drops_body, is_unfinished=is_unfinished)
         self._grown(max(0, self.memory_bytes - before))
+
+    def go_on(self) -> None:
+        if self._held:
+            self.data_received(b"")
 
     def _should_upgrade(self) -> bool:
         """There are no WebSockets here. uvicorn would take milliseconds to find that out from a long header."""
@@ -260,6 +270,7 @@ class LimitedProtocol(HttpToolsProtocol):
             self._stop("A request with a body can't ask for another protocol. Leave out the header Upgrade, and use HTTP/1.1.")
         self._head_timer.cancel()
         self._unparsed_bytes = 0
+        self._announced_bytes = next((int(value) for name, value in self.headers if name == b"content-length"), 0)
         # The address is kept as it came, and decoded.
         self.scope["state"]["head_bytes"] += 3 * len(self.url)
         super().on_headers_complete()
@@ -270,6 +281,7 @@ class LimitedProtocol(HttpToolsProtocol):
 
     def on_body(self, body: bytes) -> None:
         self._unparsed_bytes = 0
+        self._announced_bytes -= len(body)
         self.flow.count_chunk(len(body))
         self._short_chunks += len(body) < SHORT_CHUNK_BYTES
         if self._short_chunks > MAX_SHORT_CHUNKS:

@@ -14,7 +14,10 @@ from gateway.places import Turns
 # A connection pauses for this time for every so many chunks of a request, and after each read of a body that nobody needs.
 PAUSE_SECONDS = 0.001
 CHUNKS_PER_PAUSE = 200
-# The same for bytes that aren't part of a body. A chunk's extensions count towards no other limit.
+# The parser gets so many bytes at a time, and the rest of a read waits once it has earned a pause. Otherwise a client could leave
+# instead of pausing, and come again.
+SLICE_BYTES = 2048
+# The same pause for bytes that aren't part of a body. A chunk's extensions count towards no other limit.
 OTHER_BYTES_PER_PAUSE = 32 * 1024
 # And for each read that brings little of a body and leaves the request unfinished, after the first few. Thousands of connections
 # can drip a byte at a time. An honest client loses nothing: its next read brings all that has come meanwhile.
@@ -32,6 +35,9 @@ class Sending(Protocol):
     @property
     def is_idle(self) -> bool:
         """Whether no request is waiting for its answer."""
+
+    def go_on(self) -> None:
+        """Parses what is left of the last read."""
 
 
 class PausingFlow(FlowControl):
@@ -55,6 +61,11 @@ class PausingFlow(FlowControl):
         self._chunks += 1
         self._body_bytes += size_bytes
 
+    @property
+    def has_had_enough(self) -> bool:
+        """Whether the current read has earned a pause already."""
+        return self._chunks >= CHUNKS_PER_PAUSE
+
     def end_read(self, size_bytes: int, connection: Sending, *, drops_body: bool, is_unfinished: bool) -> None:
         """Pauses if the read has earned that. `is_unfinished`: more of its last request has to come."""
         earned = self._chunks / CHUNKS_PER_PAUSE + (size_bytes - self._body_bytes) / OTHER_BYTES_PER_PAUSE
@@ -75,7 +86,8 @@ class PausingFlow(FlowControl):
             async with self._turns.of(Principal(subject=connection.sender or "")):
                 await asyncio.sleep(seconds)
             self.pausing = None
-            if not self.read_paused and not self._transport.is_closing():
+            connection.go_on()
+            if not self.pausing and not self.read_paused and not self._transport.is_closing():
                 self._transport.resume_reading()
 
         self._transport.pause_reading()

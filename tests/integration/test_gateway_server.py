@@ -25,7 +25,7 @@ from gateway import multipart, protocol, slow_reads
 from gateway.protocol import MAX_HEAD_BYTES, MAX_HEADERS
 from tests.support.gateway import PICTURE
 from tests.support.gateway_server import END, FORM, PART, TOKEN, Client, Server, client, serving, uploaded
-from tests.support.polling import eventually
+from tests.support.polling import eventually, wait_until
 
 LIMIT = 10_485_760
 
@@ -382,6 +382,23 @@ async def test_a_request_that_drips_is_read_with_pauses(server: Server, beginnin
                 return pause.called
 
             await eventually(has_paused, "a pause", 5)
+
+
+@pytest.mark.parametrize(
+    "earlier", [b"", b"POST /health HTTP/1.1\r\nContent-Length: 3000\r\n\r\n" + bytes(3000)], ids=["alone", "second"]
+)
+async def test_the_chunks_of_one_read_are_parsed_only_up_to_a_pause(server: Server, earlier: bytes) -> None:
+    """Otherwise a client could leave instead of pausing, and come again."""
+    counted = Mock(side_effect=slow_reads.PausingFlow.count_chunk)
+    with (
+        patch.object(slow_reads.PausingFlow, "pause_for") as pause,
+        patch.object(slow_reads.PausingFlow, "count_chunk", lambda *arguments: counted(*arguments)),
+    ):
+        async with client(server) as http:
+            http.writer.write(earlier + b"POST /upload HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n" + b"1\r\n-\r\n" * 4000)
+            await asyncio.to_thread(wait_until, lambda: pause.called, "a pause")
+
+    assert counted.call_count < 600
 
 
 async def test_a_long_list_of_protocols_is_not_parsed(server: Server) -> None:
