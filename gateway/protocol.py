@@ -155,7 +155,8 @@ class LimitedProtocol(HttpToolsProtocol):
         if self._answering:
             self._answering.body.clear()
         super().on_response_complete()
-        if self.cycle and self.is_idle and not self.cycle.more_body:
+        # A stranger's chunks would wait for their turn long after the client has left.
+        if self.cycle and self.is_idle and (not self.cycle.more_body or (self._held and not self.sender)):
             self._close_if_last()
 
     def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:

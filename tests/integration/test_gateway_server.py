@@ -401,6 +401,14 @@ async def test_the_chunks_of_one_read_are_parsed_only_up_to_a_pause(server: Serv
     assert counted.call_count < 600
 
 
+async def test_a_stranger_with_very_many_chunks_gets_the_answer_and_no_turn(server: Server) -> None:
+    async with slow_reads.PausingFlow._turns.of(Principal(subject="")), client(server) as http:
+        http.writer.write(b"POST /upload HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n" + b"1\r\n-\r\n" * 4000)
+
+        assert (await http.answer())[0] == 401
+        assert await asyncio.wait_for(_is_cut_off(http), 2)
+
+
 async def test_a_long_list_of_protocols_is_not_parsed(server: Server) -> None:
     with patch("gateway.protocol.HttpToolsProtocol._get_upgrade") as parse:
         async with client(server) as http:
