@@ -19,7 +19,7 @@ from common.telemetry import HTTP_REQUESTS, log
 from gateway.places import abandon
 from gateway.problems import BAD_REQUEST, HEADERS_TOO_LARGE, Kind, problem
 from gateway.room import make_room
-from gateway.slow_reads import SLICE_BYTES, PausingFlow
+from gateway.slow_reads import PausingFlow
 
 # Both limits are higher than the middleware's, because its answer explains more. The headers of pipelined requests count together.
 MAX_HEAD_BYTES = 64 * 1024
@@ -41,6 +41,8 @@ STREAM_BYTES = 128 * 1024
 SHORT_CHUNK_BYTES = 64
 MAX_SHORT_CHUNKS = 4096
 MAX_REQUESTS_AHEAD = 10
+# The parser can't be stopped, so it gets a read in pieces: so many bytes, and then up to where the next chunk may begin.
+PIECE_BYTES = 256
 # On all connections together. Otherwise a flood has its requests parsed much faster than they are answered, and the garbage
 # collector stops everybody to search them again and again.
 MOST_PIPELINED = 100
@@ -155,9 +157,14 @@ class LimitedProtocol(HttpToolsProtocol):
         if self._answering:
             self._answering.body.clear()
         super().on_response_complete()
-        # A stranger's chunks would wait for their turn long after the client has left.
-        if self.cycle and self.is_idle and (not self.cycle.more_body or (self._held and not self.sender)):
+        if self.cycle and self.is_idle and not self.cycle.more_body:
             self._close_if_last()
+        self._close_if_in_vain()
+
+    def _close_if_in_vain(self) -> None:
+        """The chunks of a stranger who has the answer would wait for their turns long after the client has left."""
+        if self._held and self.is_idle and not self.sender:
+            self.transport.close()
 
     def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:
         async def after_reading(scope: Any, receive: Any, send: Any) -> None:
@@ -219,8 +226,9 @@ class LimitedProtocol(HttpToolsProtocol):
     def data_received(self, data: bytes) -> None:
         before = self.memory_bytes
         data, parsed_bytes = self._held + data, 0
-        while parsed_bytes < len(data) and not self.flow.has_had_enough and not self.transport.is_closing():
-            piece = data[parsed_bytes : parsed_bytes + max(SLICE_BYTES, self._announced_bytes)]
+        while parsed_bytes < len(data) and not self.flow.has_had_enough(self) and not self.transport.is_closing():
+            end = data.find(b"\r\n", parsed_bytes + max(PIECE_BYTES, self._announced_bytes))
+            piece = data[parsed_bytes : end if end >= 0 else None]
             parsed_bytes += len(piece)
             self._unparsed_bytes += len(piece)
             super().data_received(piece)
@@ -231,6 +239,7 @@ class LimitedProtocol(HttpToolsProtocol):
         is_unfinished = bool(self._unparsed_bytes or (self.cycle and self.cycle.more_body))
         self.flow.end_read(parsed_bytes, self, drops_body=drops_body, is_unfinished=is_unfinished)
         self._grown(max(0, self.memory_bytes - before))
+        self._close_if_in_vain()
 
     def go_on(self) -> None:
         if self._held:

@@ -14,9 +14,9 @@ from gateway.places import Turns
 # A connection pauses for this time for every so many chunks of a request, and after each read of a body that nobody needs.
 PAUSE_SECONDS = 0.001
 CHUNKS_PER_PAUSE = 200
-# The parser gets so many bytes at a time, and the rest of a read waits once it has earned a pause. Otherwise a client could leave
-# instead of pausing, and come again.
-SLICE_BYTES = 2048
+# The rest of the read waits for that pause. A client could leave instead, and come again. So until its token is checked, it pauses
+# after so many chunks, and one more for each kilobyte in them.
+CHUNKS_OF_A_STRANGER = 30
 # The same pause for bytes that aren't part of a body. A chunk's extensions count towards no other limit.
 OTHER_BYTES_PER_PAUSE = 32 * 1024
 # And for each read that brings little of a body and leaves the request unfinished, after the first few. Thousands of connections
@@ -61,16 +61,16 @@ class PausingFlow(FlowControl):
         self._chunks += 1
         self._body_bytes += size_bytes
 
-    @property
-    def has_had_enough(self) -> bool:
-        """Whether the current read has earned a pause already."""
-        return self._chunks >= CHUNKS_PER_PAUSE
+    def has_had_enough(self, connection: Sending) -> bool:
+        """Returns whether the rest of the current read has to wait."""
+        are_small = self._chunks >= CHUNKS_OF_A_STRANGER + self._body_bytes // 1024
+        return self._chunks >= CHUNKS_PER_PAUSE or (are_small and not connection.sender)
 
     def end_read(self, size_bytes: int, connection: Sending, *, drops_body: bool, is_unfinished: bool) -> None:
         """Pauses if the read has earned that. `is_unfinished`: more of its last request has to come."""
         earned = self._chunks / CHUNKS_PER_PAUSE + (size_bytes - self._body_bytes) / OTHER_BYTES_PER_PAUSE
         pauses, self._owed = divmod(self._owed + earned, 1)
-        pauses += drops_body and self._chunks > 0
+        pauses = max(pauses, self.has_had_enough(connection)) + (drops_body and self._chunks > 0)
         if is_unfinished and self._body_bytes < SHORT_READ_BYTES:
             self._short_reads += 1
             pauses += self._short_reads > FREE_SHORT_READS

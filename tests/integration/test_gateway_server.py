@@ -264,13 +264,10 @@ async def test_a_body_in_tiny_pieces_is_refused_before_it_costs_anything(server:
     assert "larger" in json.loads(body)["detail"]
 
 
-@pytest.mark.parametrize("headers", [[], [TOKEN]], ids=["stranger", "caller"])
-async def test_bodies_in_many_pieces_wait_and_other_uploads_do_not(
-    server: Server, headers: list[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_bodies_in_many_pieces_wait_and_other_uploads_do_not(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(slow_reads, "PAUSE_SECONDS", 60)
     async with client(server) as http:
-        http.head("POST", "/upload", FORM, *headers, "Transfer-Encoding: chunked", "Connection: close", "Expect: 100-continue")
+        http.head("POST", "/upload", FORM, TOKEN, "Transfer-Encoding: chunked", "Connection: close", "Expect: 100-continue")
         await http.answer()
         http.writer.write(b"%x\r\n%s\r\n" % (len(PART), PART) + b"40\r\n%s\r\n" % bytes(64) * 10_000 + b"0\r\n\r\n")
 
@@ -398,7 +395,7 @@ async def test_the_chunks_of_one_read_are_parsed_only_up_to_a_pause(server: Serv
             http.writer.write(earlier + b"POST /upload HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n" + b"1\r\n-\r\n" * 4000)
             await asyncio.to_thread(wait_until, lambda: pause.called, "a pause")
 
-    assert counted.call_count < 600
+    assert counted.call_count < 100
 
 
 async def test_a_stranger_with_very_many_chunks_gets_the_answer_and_no_turn(server: Server) -> None:
@@ -407,6 +404,16 @@ async def test_a_stranger_with_very_many_chunks_gets_the_answer_and_no_turn(serv
 
         assert (await http.answer())[0] == 401
         assert await asyncio.wait_for(_is_cut_off(http), 2)
+
+
+async def test_a_client_that_has_forgotten_its_token_can_send_all_of_a_chunked_body(server: Server) -> None:
+    async with client(server) as http:
+        http.head("POST", "/upload", FORM, "Transfer-Encoding: chunked")
+        http.writer.write(b"1000\r\n%s\r\n" % bytes(4096) * 1000 + b"0\r\n\r\n")
+        await http.writer.drain()
+
+        assert (await http.answer())[0] == 401
+        assert await http.is_closed()
 
 
 async def test_a_long_list_of_protocols_is_not_parsed(server: Server) -> None:
