@@ -139,6 +139,7 @@ class LimitedProtocol(HttpToolsProtocol):
     def _drop_requests(self) -> None:
         """Frees their memory at once. uvicorn would leave that to the garbage collector, and tell only the last of a pipeline."""
         self.pipeline.clear()
+        self._held = b""
         for cycle in filter(None, (self._answering, self.cycle)):
             cycle.disconnected |= not cycle.response_complete
             cycle.body.clear()

@@ -21,8 +21,10 @@ def login_page(keycloak: httpx.Client, gateway_url: str = "http://localhost:3000
 
 
 def cookies_of(page: httpx.Response) -> str:
-    """Browsers send secure cookies to localhost, but httpx doesn't."""
-    return "; ".join(header.partition(";")[0] for header in page.headers.get_list("Set-Cookie"))
+    """Returns what the browser has after this page. Browsers send secure cookies to localhost, but httpx doesn't."""
+    earlier = filter(None, page.request.headers["Cookie"].split("; "))
+    cookies = [*earlier, *(header.partition(";")[0] for header in page.headers.get_list("Set-Cookie"))]
+    return "; ".join({cookie.partition("=")[0]: cookie for cookie in cookies}.values())
 
 
 def code_after(keycloak: httpx.Client, page: httpx.Response, user: str, password: str) -> str | None:
