@@ -60,7 +60,8 @@ class ImageStore(Protocol):
     ) -> Sequence[Image]:
         """Returns up to `limit` uploads older than `before`, newest first, each as `get` does. None means every owner, every
         status, from the newest on, or every name. `name`: a part of the file name, in capitals or not. If they have PAGE_ROWS
-        renditions together or more, it may return fewer."""
+        renditions together or more, it may return fewer. One that is deleted meanwhile may be there with `deleted` set, and
+        without its further renditions."""
 
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Image]:
         """Returns up to `limit` rows of failed renditions before that row, newest first."""

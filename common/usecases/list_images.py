@@ -38,4 +38,4 @@ async def list_images(
     items = found[:limit]
     # The store ends a page early if its images have very many renditions.
     goes_on = len(found) > limit or sum(image.rendition_count for image in found) >= PAGE_ROWS
-    return Page(items=items, last=items[-1].id if goes_on else None)
+    return Page(items=[image for image in items if not image.deleted], last=items[-1].id if goes_on else None)

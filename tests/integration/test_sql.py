@@ -3,19 +3,26 @@
 import asyncio
 import sqlite3
 import time
+from collections.abc import Sequence
 from contextlib import closing
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
+from unittest.mock import Mock
 from urllib.parse import urlsplit
 
 import asyncpg
 import pytest
 from prometheus_client import REGISTRY
-from sqlalchemy import exc
+from sqlalchemy import exc, update
+from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.migrate import upgrade
+from common.adapters.sql.rows import IMAGES
 from common.errors import Unavailable, WrongConfiguration
+from common.images import Image, Principal
 from common.settings import Settings
+from common.usecases.list_images import list_images
 from tests.support.builders import image, several
 from tests.support.databases import OTHERS, execute, opened, poll, postgres_database, transaction
 from tests.support.sockets import Server, free_port, silence
@@ -252,3 +259,24 @@ async def test_a_deletion_locks_renditions_in_the_same_order_as_workers(database
             locked = await worker.fetchval("SELECT id FROM images WHERE id = $1 FOR UPDATE SKIP LOCKED", second.id)
         assert await deleting is not None
     assert locked == second.id
+
+
+async def test_an_image_that_is_deleted_while_it_is_listed_is_left_out_and_the_list_goes_on(
+    sqlite_url: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with opened(sqlite_url) as store:
+        older, newer = [await store.add(several("flip", "mirror"), HOUR) for _ in range(2)]
+        whole = store._whole
+
+        async def after_the_deletion(connection: AsyncConnection, uploads: Sequence[Image]) -> list[Image]:
+            await connection.execute(update(IMAGES).where(IMAGES.c.id.in_([row.id for row in newer.rows])).values(deleted=True))
+            return await whole(connection, uploads)
+
+        monkeypatch.setattr(store, "_whole", after_the_deletion)
+        listing = partial(list_images, Mock(images=store), Principal(subject=older.owner), owner=None, status=None, limit=1)
+
+        first = await listing(after=None)
+        second = await listing(after=first.last)
+
+    assert first.items == []
+    assert [each.id for each in second.items] == [older.id]

@@ -1,6 +1,7 @@
 """The ImageStore, which is also Upkeep and EventLog. Each method is one statement in its own transaction, or a few in one."""
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from datetime import timedelta
 from functools import cache
 from pathlib import Path
@@ -186,7 +187,7 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
                 some, found = found[:5], found[5:]
                 whole = {image.id: image for image in await self._whole(connection, some)}
                 # One that was deleted just now stays, so that the page isn't taken for the last one.
-                images += [whole.get(image.id, image) for image in some]
+                images += [whole.get(image.id) or replace(image, deleted=True) for image in some]
         return images
 
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Image]:
