@@ -13,6 +13,7 @@ from common.images import Failure, FailureCode, Rendered
 from worker.child import Outcome
 
 _ANSWER = TypeAdapter[Outcome | bool | int](Outcome | bool | int)
+_SHORT_BASE64 = r"([A-Za-z0-9+/]{4}){0,15}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"
 _DETAIL_CHARACTERS = 1000
 _PIECE_BYTES = 1 << 20
 
@@ -34,7 +35,7 @@ def _is_harmless(rendered: Rendered) -> bool:
         rendered.content_type in set(Format)
         and all(0 < side < 1 << 31 for side in (rendered.width, rendered.height))
         and bool(re.fullmatch(r"(#[0-9a-f]{6})?", rendered.color or ""))
-        and bool(re.fullmatch(r"[A-Za-z0-9+/=]{0,64}", rendered.thumbhash or ""))
+        and bool(re.fullmatch(_SHORT_BASE64, rendered.thumbhash or ""))
     )
 
 

@@ -29,7 +29,7 @@ async function readPage(after) {
   return read(`${IMAGES}?${query}`, { signal: reading.signal })
 }
 
-// Reads the list from its beginning. What is being uploaded stays on top, and what was there already is only updated.
+// Reads the list anew. Uploads stay on top, and known rows are only updated.
 export async function readList() {
   const page = await readPage().catch((error) => {
     // Somebody typed on, and a newer list is on its way.
@@ -124,15 +124,16 @@ async function send(file, row) {
   }
 }
 
-export async function tell({ type, data }) {
+export async function tell({ data }) {
   const id = data.image_id ?? data.id
-  if (type === "image.deleted") {
+  // Once an image is deleted, all its events have only its id.
+  if (!data.image_id && !data.renditions) {
     rows.get(id)?.element.remove()
     rows.delete(id)
     afterChange()
     return
   }
-  update(type.startsWith("rendition.") ? await read(imagePath(id)) : data)
+  update(data.image_id ? await read(imagePath(id)) : data)
 }
 
 export function update(image) {
@@ -197,6 +198,6 @@ export async function remove({ image, element }) {
   say(`${image.filename} is deleted.`)
   // The focus goes on from where it was.
   ;(element?.nextElementSibling ?? element?.previousElementSibling)?.querySelector("a").focus()
-  await tell({ type: "image.deleted", data: image })
+  await tell({ data: { id: image.id } })
   return true
 }

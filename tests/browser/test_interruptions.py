@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
 from playwright.sync_api import Page, Route, expect
@@ -85,6 +86,26 @@ def test_an_event_that_comes_before_the_answer_adds_no_second_row(page: Page, st
     held[0].fulfill(status=202, json=early if is_the_same else stack.upload(user, PHOTO, name).json())
     expect(row(page, name).filter(has_text="1 picture")).to_have_count(rows)
     expect(row(page, name)).to_have_count(rows)
+
+
+@pytest.mark.parametrize(("kind", "key"), [("image.completed", "id"), ("rendition.completed", "image_id")])
+def test_an_event_of_an_image_that_is_gone_does_not_hold_up_later_ones(page: Page, stack: Stack, kind: str, key: str) -> None:
+    def with_that_event_first(route: Route) -> None:
+        if "json" not in route.request.headers["accept"]:
+            route.fulfill(status=502)
+            return
+        found = route.fetch().json()
+        found["items"].insert(0, {"id": found["next"], "type": kind, "data": {key: str(uuid4())}})
+        route.fulfill(json=found)
+
+    page.route("**/api/v1/events*", with_that_event_first)
+    page.goto(stack.url)
+    expect(page.get_by_text("Live updates don't get through")).to_be_visible(timeout=10_000)
+
+    stack.upload(stack.as_user(), PHOTO, f"after-{kind}.jpg")
+
+    expect(row(page, f"after-{kind}.jpg")).to_contain_text("1 picture ·", timeout=15_000)
+    page.unroute_all(behavior="ignoreErrors")
 
 
 def test_leaving_during_an_upload_asks_first(page: Page, stack: Stack) -> None:

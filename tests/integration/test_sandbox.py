@@ -124,6 +124,7 @@ async def test_a_false_answer_counts_as_a_crash(tmp_path: Path) -> None:
         {"width": 1 << 40},
         {"color": "url(//example.com)"},
         {"thumbhash": "<script>"},
+        {"thumbhash": "=A="},
     ]
     answers = [json.dumps(asdict(RENDERED) | change).encode() + b"\n" for change in changes]
     source, target = tmp_path / "source", tmp_path / "target"
