@@ -20,7 +20,7 @@ from common.ports import Blob, Ports
 from common.settings import Settings
 from common.telemetry import RATE_UNKNOWN, log
 from common.usecases.add_rendition import RenditionPolicy
-from common.usecases.fetch_content import Content, first_of, opened, opened_in_parts
+from common.usecases.fetch_content import Content, first_of, opened_in_parts
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent, read_events
 from gateway.events import MAX_STREAMS, EventFeed
@@ -106,7 +106,7 @@ class Gateway:
         async with AsyncExitStack() as opening:
             if self._reading_ahead.has_one_for(caller):
                 await opening.enter_async_context(self._reading_ahead.taken_by(caller))
-                reading = opened(self.ports, content, part, AHEAD_BYTES)
+                reading = opened_in_parts(self.ports, content, part, AHEAD_BYTES)
             else:
                 reading = opened_in_parts(self.ports, content, part)
             async with self.transfer(caller):

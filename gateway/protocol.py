@@ -27,6 +27,8 @@ MAX_HEADERS = 250
 # In an address. Both are decoded before the token is checked, and thousands of them take milliseconds.
 MAX_ESCAPES = 1500
 MAX_PARAMETERS = 100
+# In the paths of a request and those that are pipelined before it. These are decoded even before a request has its turn.
+MAX_PATH_ESCAPES = 300
 HEAD_SECONDS = 15.0
 # A client has to read about 128 KiB of its answer in this time. Half of that is in the system's buffer (common/serving.py).
 UNREAD_SECONDS = 30.0
@@ -250,6 +252,9 @@ class LimitedProtocol(HttpToolsProtocol):
         """There are no WebSockets here. uvicorn would take milliseconds to find that out from a long header."""
         return False
 
+    def _unsupported_upgrade_warning(self) -> None:
+        """Any client could fill the log with it."""
+
     def send_400_response(self, msg: str) -> None:
         self._refuse(BAD_REQUEST, "This is not a valid HTTP/1.1 request (RFC 9112).")
 
@@ -276,6 +281,9 @@ class LimitedProtocol(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         if self.url.count(b"%") > MAX_ESCAPES or self.url.count(b"&") >= MAX_PARAMETERS:
             self._stop(f"An address may have {MAX_PARAMETERS} parameters and {MAX_ESCAPES} percent signs.", HEADERS_TOO_LARGE)
+        paths = [self.url.partition(b"?")[0], *(each.scope["raw_path"] for each, _ in self.pipeline)]
+        if sum(path.count(b"%") for path in paths) > MAX_PATH_ESCAPES:
+            self._stop(f"A path may have {MAX_PATH_ESCAPES} percent signs.", HEADERS_TOO_LARGE)
         # The parser would skip this body, and take it for the next request. Behind a proxy, clients would get each other's answers.
         if self.parser.should_upgrade() and _has_body(self.headers):
             self._stop("A request with a body can't ask for another protocol. Leave out the header Upgrade, and use HTTP/1.1.")

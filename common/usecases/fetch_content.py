@@ -10,7 +10,7 @@ from common.images import Image, Principal
 from common.ports import CHUNK_BYTES, Blob, Bucket, Ports
 from common.usecases.get_image import get_image
 
-PART_BYTES = 256 * 1024
+READS_PER_PART = 4
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -94,20 +94,24 @@ async def opened(ports: Ports, content: Content, part: range | None = None, read
 
 
 @asynccontextmanager
-async def opened_in_parts(ports: Ports, content: Content, part: range | None) -> AsyncIterator[Blob]:
-    """Does what `opened` does, but asks the store for PART_BYTES at a time. All that it is asked for waits in the system's buffers
-    while the client doesn't read. Reading raises ImageNotFound if the image is deleted meanwhile."""
+async def opened_in_parts(ports: Ports, content: Content, part: range | None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
+    """Does what `opened` does, but asks the store for only a few reads at a time. Reading raises ImageNotFound if the image is
+    deleted meanwhile.
+
+    All that the store is asked for waits in the system's buffers while the client doesn't read. If it doesn't fit there, MinIO
+    waits, too, and can't delete the object."""
+    part_bytes = READS_PER_PART * read_bytes
     whole = part or range(content.size_bytes)
     async with AsyncExitStack() as current:
-        is_small = len(whole) <= PART_BYTES
-        first = await current.enter_async_context(opened(ports, content, part if is_small else whole[:PART_BYTES]))
+        is_small = len(whole) <= part_bytes
+        first = await current.enter_async_context(opened(ports, content, part if is_small else whole[:part_bytes], read_bytes))
 
         async def chunks() -> AsyncGenerator[bytes, None]:
             blob = first
-            for start in range(0, len(whole), PART_BYTES):
+            for start in range(0, len(whole), part_bytes):
                 if start:
                     await current.aclose()
-                    blob = await current.enter_async_context(opened(ports, content, whole[start : start + PART_BYTES]))
+                    blob = await current.enter_async_context(opened(ports, content, whole[start : start + part_bytes], read_bytes))
                 async for chunk in blob.chunks:
                     yield chunk
 

@@ -536,6 +536,20 @@ async def test_an_address_that_is_slow_to_decode_is_refused(server: Server, quer
         assert (await http.answer())[0] == expected
 
 
+async def test_the_escapes_in_the_paths_of_pipelined_requests_count_together(server: Server) -> None:
+    """They are decoded as soon as they are read."""
+    request = b"GET /%s HTTP/1.1\r\nHost: gateway\r\n\r\n" % (b"%" * 250)
+    async with client(server) as http:
+        for _ in range(3):
+            http.writer.write(request)
+            assert (await http.answer())[0] == 404
+
+        http.writer.write(request * 3)
+
+        with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
+            await http.answer()
+
+
 async def test_cookies_are_not_parsed(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr("starlette.requests.cookie_parser")
     async with client(server) as http:

@@ -202,6 +202,19 @@ async def test_stalled_downloads_take_little_memory_and_let_others_read_ahead(
         assert whole.read.call_count < 10
 
 
+async def test_a_download_never_keeps_the_object_store_waiting(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """MinIO can't delete an object until it has sent all that it was asked for. A few megabytes fit into the system's buffers."""
+    alice, data = Principal(subject="alice"), bytes(range(251)) * 20_000
+    content = replace(await find_original(world.ports, alice, await world.uploaded()), size_bytes=len(data))
+    world.blobs.objects[content.bucket, content.key] = data
+    monkeypatch.setattr(world.blobs, "open", opening := Mock(wraps=world.blobs.open))
+
+    async with world.app.state.gateway.opened(alice, content, None) as blob:
+        assert b"".join([chunk async for chunk in blob.chunks]) == data
+
+    assert max(len(call.args[2] or data) for call in opening.call_args_list) <= 2 << 20
+
+
 async def test_stalled_downloads_of_one_account_change_nothing_for_another(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     gateway = world.app.state.gateway
     content = replace(await find_original(world.ports, Principal(subject="alice"), await world.uploaded()), size_bytes=1 << 20)
