@@ -83,7 +83,7 @@ function afterChange() {
   find("empty").hidden = isFiltered || Boolean(list.querySelector("li"))
   find("nothing").hidden = !isFiltered || rows.size > 0
   find("reading").hidden = true
-  // Observing it anew tells whether it is still near, also if it hasn't moved.
+  // Observing it anew tells whether it is still near.
   end.unobserve(find("end"))
   if (cursor) end.observe(find("end"))
 }
@@ -124,16 +124,16 @@ async function send(file, row) {
   }
 }
 
-export async function tell({ data }) {
-  const id = data.image_id ?? data.id
-  // Once an image is deleted, all its events have only its id.
-  if (!data.image_id && !data.renditions) {
-    rows.get(id)?.element.remove()
-    rows.delete(id)
+export function tell({ data }) {
+  const row = rows.get(data.image_id ?? data.id)
+  if (data.renditions) update(data)
+  else if (data.name) row?.show({ ...row.image, renditions: { ...row.image.renditions, [data.name]: data } })
+  else if (data.id) {
+    // Only the id is left: it is deleted.
+    row?.element.remove()
+    rows.delete(data.id)
     afterChange()
-    return
   }
-  update(data.image_id ? await read(imagePath(id)) : data)
 }
 
 export function update(image) {
@@ -198,6 +198,6 @@ export async function remove({ image, element }) {
   say(`${image.filename} is deleted.`)
   // The focus goes on from where it was.
   ;(element?.nextElementSibling ?? element?.previousElementSibling)?.querySelector("a").focus()
-  await tell({ data: { id: image.id } })
+  tell({ data: { id: image.id } })
   return true
 }

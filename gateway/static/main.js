@@ -102,7 +102,7 @@ async function start() {
     begin: readList,
     async tell(event) {
       try {
-        await tellList(event)
+        tellList(event)
         await tellDetail(event)
       } catch (error) {
         // Deleted meanwhile.

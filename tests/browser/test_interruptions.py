@@ -88,6 +88,20 @@ def test_an_event_that_comes_before_the_answer_adds_no_second_row(page: Page, st
     expect(row(page, name)).to_have_count(rows)
 
 
+def test_a_further_rendition_is_shown_without_a_request(page: Page, stack: Stack) -> None:
+    """An admin gets everybody's events. With a request for each, one account could keep that page ever further behind."""
+    user, asked = stack.as_user(), list[str]()
+    page.goto(stack.url)
+    image = stack.upload(user, PHOTO, "further.jpg").json()
+    expect(row(page, "further.jpg")).to_contain_text("1 picture ·")
+    page.on("request", lambda request: asked.append(request.url))
+
+    stack.http.put(f"/api/v1/images/{image['id']}/renditions/more", headers=user, json={"processing": "resize:9"})
+
+    expect(row(page, "further.jpg")).to_contain_text("2 pictures")
+    assert not any(url.endswith(image["id"]) for url in asked)
+
+
 @pytest.mark.parametrize(("kind", "key"), [("image.completed", "id"), ("rendition.completed", "image_id")])
 def test_an_event_of_an_image_that_is_gone_does_not_hold_up_later_ones(page: Page, stack: Stack, kind: str, key: str) -> None:
     def with_that_event_first(route: Route) -> None:
