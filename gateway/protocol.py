@@ -48,6 +48,8 @@ PIECE_BYTES = 256
 # On all connections together. Otherwise a flood has its requests parsed much faster than they are answered, and the garbage
 # collector stops everybody to search them again and again.
 MOST_PIPELINED = 100
+# The parser obeys these even after a chunked body, where a proxy doesn't. Source: RFC 9110, section 6.5.1.
+_NEVER_TRAILERS = (b"connection", b"proxy-connection", b"upgrade", b"content-length", b"transfer-encoding")
 
 
 def _has_body(headers: list[tuple[bytes, bytes]]) -> bool:
@@ -184,9 +186,13 @@ class LimitedProtocol(HttpToolsProtocol):
         self._used_at = self.loop.time()
         super()._start_asgi_task(cycle, after_reading)
 
+    @property
+    def _may_be_reused(self) -> bool:
+        return not (self._is_last or self.cycle.more_body or self.flow.pausing)
+
     async def _send(self, cycle: RequestResponseCycle, send: Send, message: Message) -> None:
-        if message["type"] == "http.response.start" and cycle is self.cycle and (cycle.more_body or self.flow.pausing):
-            # A proxy would use this connection for another client, whose request would wait for this one's pauses.
+        if message["type"] == "http.response.start" and cycle is self.cycle and not self._may_be_reused:
+            # A proxy would use it for another client, whose request would wait for this one's pauses, or be lost.
             self._is_last = True
             await send({**message, "headers": [*message["headers"], (b"connection", b"close")]})
             cycle.keep_alive = True  # until the body has been read
@@ -274,6 +280,9 @@ class LimitedProtocol(HttpToolsProtocol):
 
     def on_header(self, name: bytes, value: bytes) -> None:
         super().on_header(name, value)
+        is_trailer = self.headers is not self.scope["headers"]
+        if is_trailer and name.lower() in _NEVER_TRAILERS:
+            self._stop(f"The header {name.decode()} can't come after the body.")
         self.scope["state"]["head_bytes"] += HEADER_BYTES + len(name) + len(value)
         if len(self.headers) > self._headers_left:
             self._stop(f"A request may have {MAX_HEADERS} headers.", HEADERS_TOO_LARGE)
@@ -293,6 +302,8 @@ class LimitedProtocol(HttpToolsProtocol):
         # The address is kept as it came, and decoded.
         self.scope["state"]["head_bytes"] += 3 * len(self.url)
         super().on_headers_complete()
+        # Trailers are collected in this copy, so that they don't become headers of the request.
+        self.headers = list(self.headers)
         if self.pipeline:
             self._pipelined.add(self.cycle)
         # uvicorn would close the connection at the end of the answer, and a client that is still sending its body would lose it.

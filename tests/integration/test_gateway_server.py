@@ -550,6 +550,28 @@ async def test_the_escapes_in_the_paths_of_pipelined_requests_count_together(ser
             await http.answer()
 
 
+@pytest.mark.parametrize("header", ["Proxy-Connection: close", "Connection: Close", "Connection: TE, close"])
+async def test_the_last_answer_on_a_connection_says_so(server: Server, header: str) -> None:
+    """Otherwise a proxy would give the connection to its next client, whose upload would fail."""
+    async with client(server) as http:
+        http.head("GET", "/health", header)
+
+        assert (await http.answer())[1].get("connection") == "close"
+        assert await http.is_closed()
+
+
+@pytest.mark.parametrize(
+    ("trailer", "expected"), [("Connection: close", 400), ("Proxy-Connection: close", 400), ("X-Checksum: 1", 401), (TOKEN, 401)]
+)
+async def test_a_trailer_changes_neither_the_connection_nor_the_headers(server: Server, trailer: str, expected: int) -> None:
+    """The parser would drop all later requests, which a proxy sends for other clients."""
+    async with client(server) as http:
+        head = f"GET /api/v1/images HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n{trailer}\r\n\r\n"
+        http.writer.write(head.encode())
+
+        assert (await http.answer())[0] == expected
+
+
 async def test_cookies_are_not_parsed(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr("starlette.requests.cookie_parser")
     async with client(server) as http:
