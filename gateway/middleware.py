@@ -39,6 +39,8 @@ MAX_ADDRESS_BYTES = 8 * 1024
 PARSED = ("Accept", "Content-Type", "If-Modified-Since", "If-None-Match", "If-Range", "Prefer", "Range")
 MAX_PARSED_BYTES = 2 * 1024
 _PARSED = frozenset(name.lower().encode() for name in PARSED)
+# The answer to a preflight request repeats the names of headers. nginx takes a gateway for broken if an answer's head is too long.
+MAX_REPEATED_BYTES = 1024
 # Of clients without a token, how many may be answered in the same turn of the event loop.
 STRANGERS_AT_ONCE = 2
 # How many may wait for that. If there are more, those that have waited for longest are answered at once, within about a second.
@@ -91,7 +93,8 @@ class Cors(CORSMiddleware):
     def preflight_response(self, request_headers: Headers) -> Response:
         """Tells a page of another origin nothing, which the browser takes for a refusal. Starlette's error isn't a problem."""
         answer = super().preflight_response(request_headers)
-        return answer if answer.status_code == 200 else Response(status_code=204, headers={"Vary": "Origin"})
+        is_short = len(answer.headers.get("Access-Control-Allow-Headers", "")) <= MAX_REPEATED_BYTES
+        return answer if answer.status_code == 200 and is_short else Response(status_code=204, headers={"Vary": "Origin"})
 
 
 class RequestRecord:

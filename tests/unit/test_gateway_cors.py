@@ -177,3 +177,13 @@ async def test_every_origin_where_that_is_set() -> None:
             preflight = await world.http.options("/upload", headers=PREFLIGHT | origin)
             assert preflight.status_code == 200
             assert preflight.headers["Access-Control-Allow-Origin"] == "*"
+
+
+async def test_a_preflight_does_not_repeat_a_very_long_list_of_headers(world: World) -> None:
+    """nginx takes a gateway for broken if the head of an answer has more than 4 KiB."""
+    asked = FROM_PAGE | {"Access-Control-Request-Method": "GET", "Access-Control-Request-Headers": "a" * 5000}
+
+    answer = await world.http.options("/api/v1/images", headers=asked)
+
+    assert "Access-Control-Allow-Origin" not in answer.headers
+    assert sum(map(len, answer.headers.values())) < 1000
