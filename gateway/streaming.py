@@ -30,11 +30,16 @@ class Streamed(Response):
         gone = asyncio.create_task(disconnected(receive))
         try:
             await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})
+            left_bytes, last_byte = int(self.headers["Content-Length"]), b""
             while chunk := await self._next_chunk():
                 if gone.done():
                     return
+                left_bytes -= len(chunk)
+                if not left_bytes:
+                    # With it, a proxy gives the connection to another client. So it waits until this answer needs no more turns.
+                    chunk, last_byte = chunk[:-1], chunk[-1:]
                 await send({"type": "http.response.body", "body": chunk, "more_body": True})
-            await send({"type": "http.response.body", "body": b""})
+            await send({"type": "http.response.body", "body": last_byte})
         finally:
             gone.cancel()
             await asyncio.wait([gone])
