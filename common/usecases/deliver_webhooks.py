@@ -92,8 +92,9 @@ class Deliveries:
         except Exception:  # noqa: BLE001 - an error in this program must not end the worker; the delivery is due again after `hold`
             log.exception("webhook not sent", webhook_id=str(webhook.id))
         finally:
-            self._senders[webhook.id] -= 1
-            self._of_owners[webhook.owner] -= 1
+            # This removes counts of zero, which would stay for every webhook that ever existed.
+            self._senders -= Counter([webhook.id])
+            self._of_owners -= Counter([webhook.owner])
 
     async def _send_next(self, webhook_id: UUID, turn: asyncio.Semaphore, stop: asyncio.Event) -> bool:
         """Returns whether there was anything to send. `turn`: the owner's, to use the database."""
