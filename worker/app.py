@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from datetime import timedelta
@@ -36,7 +37,9 @@ async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
     async with RenderPool(settings, spare_processes=1) as renderer:
         await check_rendering(renderer)
         if not renderer.is_sandboxed:
-            log.warning("render processes have no sandbox: it needs Linux and libseccomp, on a processor that isn't emulated")
+            # On another system, nobody can do anything about it.
+            level = log.warning if sys.platform == "linux" else log.info
+            level("render processes have no sandbox: it needs Linux and libseccomp, on a processor that isn't emulated")
         yield renderer
 
 

@@ -110,10 +110,12 @@ def test_killed_again_and_again_in_the_middle_of_its_work(embedded: Embedded) ->
     embedded.audit()
 
 
-# `flip` ends the whole service, as a picture does for which the machine has too little memory.
+# `flip` ends the whole service, as a picture does for which the machine has too little memory. The sandbox would forbid that.
 DEADLY_FLIP = """
 import os, signal
 from PIL import Image
+from worker.sandbox import Sandbox
+Sandbox.enter = lambda _: False
 def service():
     with open(f"/proc/{os.getppid()}/stat") as fork_server:
         return int(fork_server.read().rpartition(")")[2].split()[1])
