@@ -18,6 +18,10 @@ _DETAIL_CHARACTERS = 1000
 _PIECE_BYTES = 1 << 20
 
 
+def crashed() -> RenderInterrupted:
+    return RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed on this picture. Try it in another format.")
+
+
 def parse_answer(line: bytes) -> Outcome | int:
     """Raises ValueError if it isn't an answer, or could do harm in a header or a page."""
     answer = _ANSWER.validate_json(line, strict=True)
@@ -53,5 +57,5 @@ def take_result(rendered: Rendered, target: Path, most_bytes: int) -> Rendered:
                 size_bytes += ours.write(piece)
     if not 0 < size_bytes <= most_bytes:
         target.unlink()
-        raise RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed on this picture. Try it in another format.")
+        raise crashed()
     return replace(rendered, size_bytes=size_bytes, sha256=digest.hexdigest())

@@ -17,12 +17,12 @@ import socket
 import sys
 import traceback
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import asdict, dataclass
 from functools import cache
 from importlib import import_module
 from multiprocessing.connection import wait
-from typing import NoReturn
+from typing import BinaryIO, NoReturn, cast
 
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits
@@ -82,8 +82,8 @@ def render_in_child(
     _limit_memory(more_bytes)
     signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
     try:
-        files = Files(os.fdopen(descriptors[0], "rb"), os.fdopen(descriptors[1], "rb"), os.fdopen(descriptors[2], "wb"))
-        with files.source, files.shared, files.target:
+        files = Files(*(cast(BinaryIO, os.fdopen(*each)) for each in zip(descriptors, ("rb", "wb", "rb"), strict=False)))
+        with files.source, files.target, files.shared or nullcontext():
             return render(files, text, limits)
     except PictureRefused as error:
         return Failure(code=error.failure_code, detail=error.detail)

@@ -2,17 +2,17 @@
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
 
 class Files(NamedTuple):
-    """`shared` has the pixels that the renditions of `source` begin from (see shared.py). It is empty if there are none."""
+    """`shared` has the pixels that the renditions of `source` begin from (see shared.py). It is None or empty if there are none."""
 
     source: BinaryIO
-    shared: BinaryIO
     target: BinaryIO
+    shared: BinaryIO | None = None
 
     def read_source(self) -> bytes:
         return self.source.read(size_of(self.source))
@@ -33,10 +33,14 @@ def shared_beside(source: Path) -> Path:
 @contextmanager
 def open_files(source: Path, target: Path) -> Iterator[Files]:
     """Removes the target again if the body raises. Raises OSError."""
-    shared = shared_beside(source) if shared_beside(source).exists() else Path(os.devnull)
+    shared = shared_beside(source)
     try:
-        with source.open("rb") as reading, shared.open("rb") as pixels, target.open("wb") as writing:
-            yield Files(reading, pixels, writing)
+        with (
+            source.open("rb") as reading,
+            shared.open("rb") if shared.exists() else nullcontext() as pixels,
+            target.open("wb") as writing,
+        ):
+            yield Files(reading, writing, pixels)
     except BaseException:
         target.unlink(missing_ok=True)
         raise

@@ -80,7 +80,7 @@ def _check_length(content: bytes, limits: Limits) -> None:
         )
 
 
-def _decoded_again(shared: BinaryIO, data: bytes, wanted: Processing, limits: Limits, count: int) -> Iterator[Frame]:
+def _decoded_again(shared: BinaryIO | None, data: bytes, wanted: Processing, limits: Limits, count: int) -> Iterator[Frame]:
     return islice(decode_or_share(shared, data, wanted, limits)[1], count)
 
 

@@ -2,7 +2,8 @@
 
 - A child renders for one owner only, and has none of the worker's secrets. So a decoder that reads beyond its memory finds nothing
   of anybody else. A new child is forked in milliseconds (see child.py).
-- A child is in a sandbox, and the worker checks its answers. So a decoder that is taken over can't get at anybody else either.
+- On Linux, a child is in a sandbox, and the worker checks its answers. So a decoder that is taken over can't read
+  others' pictures either.
 - If a child hangs, crashes or is killed, only the picture that it rendered loses an attempt.
 - No child outlives the worker. A signal to the worker's process group doesn't end what is being rendered.
 - A child that keeps too much memory after a picture gives it back.
@@ -28,7 +29,7 @@ from common.images import Failure, FailureCode, Rendered
 from common.processing import Processing
 from common.settings import Settings
 from common.telemetry import CHILDREN_LOST, POOL_RESTARTS, log
-from worker.answers import parse_answer, take_result
+from worker.answers import crashed, parse_answer, take_result
 from worker.child import MESSAGE_BYTES, DiskFull, Outcome, RenderFunction
 from worker.files import Files, open_files, shared_beside
 from worker.imaging import render
@@ -155,7 +156,7 @@ class RenderPool:
             return PictureRefused(FailureCode.TIME_LIMIT, detail)
         CHILDREN_LOST.labels("crashed").inc()
         log.error("renderer crashed", exit_code=exit_code)
-        return RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed on this picture. Try it in another format.")
+        return crashed()
 
 
 class _Child:
@@ -216,7 +217,7 @@ class _Child:
         self.owner = owner
         self.renders += 1
         try:
-            socket.send_fds(self._channel, [order], [file.fileno() for file in files])
+            socket.send_fds(self._channel, [order], [file.fileno() for file in files if file])
             answer = await self.answer(START_SECONDS)
         except (ConnectionError, BlockingIOError, TimeoutError):
             return False

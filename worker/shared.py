@@ -81,9 +81,9 @@ def share(files: Files, text: str, limits: Limits) -> None:
         files.target.write(image.crop((0, top, image.width, min(top + _ROWS_AT_ONCE, image.height))).tobytes("raw", layout))
 
 
-def decode_or_share(shared: BinaryIO, data: bytes, wanted: Processing, limits: Limits) -> tuple[Header, Iterator[Frame]]:
+def decode_or_share(shared: BinaryIO | None, data: bytes, wanted: Processing, limits: Limits) -> tuple[Header, Iterator[Frame]]:
     """Does what `decode` does, with the shared picture if there is one that is large enough."""
-    if size_of(shared):
+    if shared and size_of(shared):
         header = read_header(data, limits)
         wanted.check_size(header.kind, header.upright_size, header.frames, limits)
         resize, whole, image = wanted.leading_resize, _whole(header.upright_size, wanted), _read(shared)

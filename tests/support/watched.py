@@ -9,8 +9,8 @@ A line a finding. Neither needs a clock on the wall, so that a busy machine rais
 - `computing`: a callback that took more than CPU_SECONDS of the thread's own CPU time, with whose callback it was.
 
 The loop is asyncio's own, whose callbacks can be watched, and not uvloop. Not looked at: imports, as a first use may load what it
-needs; temporary files and /dev/null, whose opening waits for nothing but a folder of this machine; the collection of garbage, which
-would be counted as whosever callback it happens in.
+needs; temporary files, whose opening waits for nothing but a folder of this machine; the collection of garbage, which would be
+counted as whosever callback it happens in.
 """
 
 import asyncio
@@ -69,7 +69,7 @@ class Watch:
 def _waits(event: str, arguments: tuple[Any, ...]) -> bool:
     if event == "socket.connect":
         return bool(arguments[0].gettimeout() != 0)
-    if event == "open" and str(arguments[0]).startswith((TEMPORARY, os.devnull)):
+    if event == "open" and str(arguments[0]).startswith(TEMPORARY):
         return False
     return event in WAITING
 
