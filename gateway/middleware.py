@@ -49,7 +49,7 @@ MOST_STRANGERS = 1000
 SLICE_SECONDS = 0.01
 # Answers that are further apart than this aren't those of a crowd.
 CROWD_SECONDS = 0.1
-# The memory of a usual request's head, as gateway/protocol.py counts it. It is enough for about 30 headers.
+# The memory of a usual request's head, as gateway/parsing.py counts it. It is enough for about 30 headers.
 USUAL_HEAD_BYTES = 6 * 1024
 # A preflight request, a probe or a linked picture waits for its turn for so long at most. Kubernetes gives probes five
 # seconds. With much less, a thousand clients that ask again at once would take all of the callers' time.

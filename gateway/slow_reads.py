@@ -46,6 +46,8 @@ class PausingFlow(FlowControl):
     # The connections of a caller pause one after the other, and so do all without a token. So it doesn't help to open more.
     _turns: ClassVar[Turns] = Turns()
     pausing: asyncio.Task[None] | None = None
+    # What is left of the last read. Nothing more is read until it has been parsed.
+    held = b""
     # Of the current request.
     _short_reads = 0
     # The part of a pause that its reads have earned so far.
@@ -87,13 +89,23 @@ class PausingFlow(FlowControl):
                 await asyncio.sleep(seconds)
             self.pausing = None
             connection.go_on()
-            if not self.pausing and not self.read_paused and not self._transport.is_closing():
-                self._transport.resume_reading()
+            self._read_if_free()
 
         self._transport.pause_reading()
         self.pausing = asyncio.create_task(pause())
 
+    def hold(self, rest: bytes) -> None:
+        had_rest, self.held = bool(self.held), rest
+        if rest:
+            self._transport.pause_reading()
+        elif had_rest:
+            self._read_if_free()
+
     def resume_reading(self) -> None:
-        if self.pausing:
-            self.read_paused = False
-        super().resume_reading()
+        was_paused, self.read_paused = self.read_paused, False
+        if was_paused:
+            self._read_if_free()
+
+    def _read_if_free(self) -> None:
+        if not (self.pausing or self.held or self.read_paused or self._transport.is_closing()):
+            self._transport.resume_reading()

@@ -21,8 +21,8 @@ from common.errors import Unauthorized
 from common.images import Principal
 from common.ports import Blob
 from common.serving import server_config
-from gateway import multipart, protocol, slow_reads
-from gateway.protocol import MAX_HEAD_BYTES, MAX_HEADERS
+from gateway import multipart, parsing, protocol, slow_reads
+from gateway.parsing import MAX_HEAD_BYTES, MAX_HEADERS
 from tests.support.gateway import PICTURE
 from tests.support.gateway_server import END, FORM, PART, TOKEN, Client, Server, client, serving, uploaded
 from tests.support.polling import eventually, wait_until
@@ -318,8 +318,7 @@ async def test_nonsense_after_an_upload_is_not_answered_in_its_place(server: Ser
         http.head("POST", "/upload", FORM, TOKEN, f"Content-Length: {len(body)}")
         http.writer.write(body + b"nonsense\r\n\r\n")
 
-        # It may have been taken, so 400 would be wrong.
-        assert await _is_cut_off(http)
+        assert [(await http.answer())[0] for _ in range(2)] == [202, 400]
 
 
 UPGRADE = ["Connection: Upgrade", "Upgrade: h2c"]
@@ -417,7 +416,7 @@ async def test_a_client_that_has_forgotten_its_token_can_send_all_of_a_chunked_b
 
 
 async def test_a_long_list_of_protocols_is_not_parsed(server: Server) -> None:
-    with patch("gateway.protocol.HttpToolsProtocol._get_upgrade") as parse:
+    with patch.object(protocol.LimitedProtocol, "_get_upgrade") as parse:
         async with client(server) as http:
             http.head("GET", "/health", *UPGRADE)
 
@@ -426,14 +425,46 @@ async def test_a_long_list_of_protocols_is_not_parsed(server: Server) -> None:
     parse.assert_not_called()
 
 
-async def test_requests_may_be_sent_ahead_but_not_without_end(server: Server) -> None:
-    request = b"GET /health HTTP/1.1\r\nHost: gateway\r\n\r\n"
+async def test_requests_that_are_sent_ahead_are_answered_in_order(server: Server) -> None:
+    body = PART + PICTURE + END
+    upload = f"POST /upload HTTP/1.1\r\n{FORM}\r\n{TOKEN}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
     async with client(server) as http:
-        http.writer.write(request * 10)
-        assert [(await http.answer())[0] for _ in range(10)] == [200] * 10
+        http.writer.write((HIDDEN + upload + b"\r\nGET /nothing HTTP/1.1\r\n\r\n") * 20)
 
-        http.writer.write(request * 5000)
-        assert await _is_cut_off(http)
+        assert [(await http.answer())[0] for _ in range(60)] == [200, 202, 404] * 20
+
+
+async def test_a_request_behind_a_chunked_body_does_not_cost_the_answer(server: Server) -> None:
+    body = PART + PICTURE + END
+    async with client(server) as http:
+        http.head("POST", "/upload", FORM, TOKEN, "Transfer-Encoding: chunked")
+        http.writer.write(b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body) + HIDDEN)
+
+        status, headers, _ = await http.answer()
+
+        assert (status, headers.get("connection")) == (202, "close")
+        assert await http.is_closed()
+
+
+async def test_an_empty_line_does_not_keep_a_connection_open(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(protocol.LimitedProtocol, "timeout_keep_alive", property(lambda _: 0.5, lambda *_: None), raising=False)
+    async with client(server) as http:
+        http.head("GET", "/health")
+        await http.answer()
+
+        http.writer.write(b"\r\n")
+
+        assert await http.is_closed()
+
+
+async def test_malformed_requests_do_not_fill_the_log_with_warnings(server: Server) -> None:
+    with patch("logging.Logger.warning") as warn:
+        async with client(server) as http:
+            http.writer.write(b"nonsense\r\n\r\n")
+
+            assert (await http.answer())[0] == 400
+
+    warn.assert_not_called()
 
 
 async def test_many_large_bodies_on_one_connection_are_no_head(server: Server) -> None:
@@ -449,7 +480,7 @@ async def test_many_large_bodies_on_one_connection_are_no_head(server: Server) -
 async def test_a_client_that_never_asks_is_not_waited_for(
     server: Server, beginning: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(protocol, "HEAD_SECONDS", 0.05)
+    monkeypatch.setattr(parsing, "HEAD_SECONDS", 0.05)
     async with client(server) as http:
         http.writer.write(beginning)
 
@@ -536,18 +567,12 @@ async def test_an_address_that_is_slow_to_decode_is_refused(server: Server, quer
         assert (await http.answer())[0] == expected
 
 
-async def test_the_escapes_in_the_paths_of_pipelined_requests_count_together(server: Server) -> None:
-    """They are decoded as soon as they are read."""
-    request = b"GET /%s HTTP/1.1\r\nHost: gateway\r\n\r\n" % (b"%" * 250)
+@pytest.mark.parametrize(("escapes", "expected"), [(300, 404), (301, 431)])
+async def test_a_path_that_is_slow_to_decode_is_refused(server: Server, escapes: int, expected: int) -> None:
     async with client(server) as http:
-        for _ in range(3):
-            http.writer.write(request)
-            assert (await http.answer())[0] == 404
+        http.head("GET", "/" + "%" * escapes)
 
-        http.writer.write(request * 3)
-
-        with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
-            await http.answer()
+        assert (await http.answer())[0] == expected
 
 
 @pytest.mark.parametrize("header", ["Proxy-Connection: close", "Connection: Close", "Connection: TE, close"])

@@ -15,7 +15,7 @@ from common.images import EventType, Image, Principal
 from common.serving import server_config
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent
-from gateway.protocol import MOST_PIPELINED, LimitedProtocol
+from gateway.protocol import LimitedProtocol
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running
 from tests.support.polling import eventually
 
@@ -162,51 +162,38 @@ async def test_requests_that_wait_count_by_their_size(clients: Clients, data: by
     assert 0 < sum(len(data) for each in crowd if not each.is_closing()) < MEMORY_BYTES
 
 
-async def test_the_headers_of_a_pipeline_count_together(clients: Clients) -> None:
-    assert clients.send(head(USAGE, {f"h{number}": "" for number in range(90)}) * 4).is_closing()
+PIPELINED = head(USAGE, ALICE)
 
 
-def pipeline_flood(clients: Clients, monkeypatch: pytest.MonkeyPatch, requests: bytes) -> list[Mock]:
-    """Returns the connections that stay open. None of them is closed for its memory."""
-    monkeypatch.setattr(LimitedProtocol, "max_memory_bytes", 1000 * MEMORY_BYTES)
-    crowd = [clients.send(requests) for _ in range(2 * MOST_PIPELINED)]
-    return [each for each in crowd if not each.is_closing()]
+@pytest.mark.parametrize("first_read", [1, *range(len(PIPELINED) - 5, len(PIPELINED) + 2)])
+async def test_a_pipelined_request_waits_unparsed(clients: Clients, first_read: int) -> None:
+    """Otherwise a flood has its requests parsed much faster than they are answered."""
+    requests = PIPELINED * 3
+    transport = clients.send(requests[:first_read])
 
+    transport.connection.data_received(requests[first_read:])
 
-@pytest.mark.parametrize("crowd", [BOB, {}], ids=["caller", "strangers"])
-@pytest.mark.parametrize("times", [2, 6])
-async def test_few_pipelined_requests_wait_on_all_connections(
-    clients: Clients, monkeypatch: pytest.MonkeyPatch, crowd: dict[str, str], times: int
-) -> None:
-    staying = pipeline_flood(clients, monkeypatch, head(USAGE, crowd) * times)
-
-    assert sum(len(each.connection.pipeline) for each in staying) == MOST_PIPELINED
-
-
-async def test_a_client_that_waits_for_its_answers_is_served_among_pipelines(
-    clients: Clients, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    pipeline_flood(clients, monkeypatch, head(USAGE, BOB) * 6)
-    clients.take_the_head = False
-    transport = await clients.ask(USAGE, ALICE)
-    assert not transport.connection.is_idle
-
-    transport.connection.data_received(head(USAGE, ALICE))
-
+    assert transport.connection.flow.held == PIPELINED * 2
     assert not transport.is_closing()
 
 
-@pytest.mark.parametrize("has_left", [False, True], ids=["answered", "client has left"])
-async def test_pipelined_requests_that_wait_no_more_make_room(
-    clients: Clients, monkeypatch: pytest.MonkeyPatch, has_left: bool
-) -> None:
-    for each in pipeline_flood(clients, monkeypatch, head("/health", {}) * 2):
-        if has_left:
-            each.connection.connection_lost(None)
-        else:
-            await each.is_stuck.wait()
+async def test_nothing_more_is_read_while_a_pipelined_request_waits(clients: Clients) -> None:
+    transport = clients.send(PIPELINED * 2)
+    transport.resume_reading.reset_mock()
 
-    assert not clients.send(head(USAGE, ALICE) * 10).is_closing()
+    transport.connection.flow.pause_reading()
+    transport.connection.flow.resume_reading()
+
+    assert transport.pause_reading.called
+    assert not transport.resume_reading.called
+
+
+async def test_pipelines_of_others_do_not_close_a_connection(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(LimitedProtocol, "max_memory_bytes", 1000 * MEMORY_BYTES)
+    for _ in range(200):
+        clients.send(head(USAGE, {}) * 6)
+
+    assert not clients.send(PIPELINED * 3).is_closing()
 
 
 @pytest.mark.parametrize("has_waited", [False, True])
