@@ -183,12 +183,14 @@ data:
   rabbitmq.conf: |
     # The container's limit is 1 GiB, whatever the node has.
     vm_memory_high_watermark.absolute = 600MiB
+    # Messages stay in memory until this log is full. With the default of 512 MB, half a million of them reach the mark.
+    raft.wal_max_size_bytes = 64000000
     disk_free_limit.absolute = 256MiB
 kind: ConfigMap
 metadata:
   labels:
     app.kubernetes.io/part-of: image-processor
-  name: rabbitmq-hbh7gf2696
+  name: rabbitmq-77hbf8dmk2
   namespace: image-processor-dev
 ---
 apiVersion: v1
@@ -1011,7 +1013,7 @@ spec:
       terminationGracePeriodSeconds: 60
       volumes:
       - configMap:
-          name: rabbitmq-hbh7gf2696
+          name: rabbitmq-77hbf8dmk2
         name: config
       - emptyDir:
           sizeLimit: 64Mi

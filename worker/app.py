@@ -65,6 +65,7 @@ async def run_worker(
 
 
 async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyncio.Event) -> None:
+    claims = FairClaims(settings.worker_processes)
     async with asyncio.TaskGroup() as tasks:
         policy = DispatchPolicy(stale_after=timedelta(seconds=settings.stale_seconds), retry=retry_policy(settings))
 
@@ -72,27 +73,29 @@ async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyn
             await notice_lost_messages(ports)
             await dispatch_due(ports, policy)
 
+        async def measure_for_claims() -> None:
+            claims.surplus_messages = await measure(ports)
+
         tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, dispatch))
         # In a task of its own, so that an object store that is away delays deletions only.
         tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, lambda: finish_due_deletions(ports)))
         tasks.create_task(Deliveries(ports, delivery_policy(settings)).run(stop))
-        tasks.create_task(_repeat(stop, settings.measure_interval_seconds, lambda: measure(ports)))
+        tasks.create_task(_repeat(stop, settings.measure_interval_seconds, measure_for_claims))
         upkeep, pause = upkeep_policy(settings), partial(_pause, stop)
         often = min(LONGEST_TICK_SECONDS, settings.sweep_interval_seconds / 2)
         doing_chores = tasks.create_task(_repeat(stop, often, lambda: do_chores(ports, upkeep, pause)))
         try:
-            await _consume(settings, ports, renderer, stop)
+            await _consume(settings, ports, renderer, claims, stop)
         finally:
             stop.set()
             # A sweep may take longer than a worker has to stop. Like a crash, this does no harm.
             doing_chores.cancel()
 
 
-async def _consume(settings: Settings, ports: Ports, renderer: Renderer, stop: asyncio.Event) -> None:
+async def _consume(settings: Settings, ports: Ports, renderer: Renderer, claims: FairClaims, stop: asyncio.Event) -> None:
     lease = timedelta(seconds=settings.lease_seconds)
     stale_after = timedelta(seconds=settings.stale_seconds)
     policy = ProcessPolicy(lease=lease, retry=retry_policy(settings), patience=lease, stale_after=stale_after)
-    claims = FairClaims(settings.worker_processes)
 
     async def handle(job: Job) -> None:
         await process_image(ports, renderer, policy, job, claims)

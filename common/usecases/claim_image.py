@@ -12,6 +12,9 @@ renders for an owner who has none of them. So one owner's pictures never hold up
 
 A worker that claims another image than its message names leaves the claimed image's own message in a queue. Whoever receives that
 one claims another image that waits. If an automatic retry uses it up instead, `notice_lost_messages` makes up for it.
+
+An image that is deleted while it waits leaves its message behind. Behind slow pictures, such messages could fill the broker's
+memory. So a busy worker drops messages while the queues have far more than there are images.
 """
 
 import asyncio
@@ -52,6 +55,9 @@ MOVED_BYTES_PER_SECOND = 100e6
 LONGEST_IDLE_SECONDS = 0.25
 # How many owners are remembered whose images don't wait.
 MOST_OWNERS = 10_000
+# So many surplus messages may stay. They take about 10 MB of the broker's memory. Each worker drops for itself, so together they
+# drop more than they have to.
+ALLOWED_SURPLUS = 10_000
 
 
 class FairClaims:
@@ -62,6 +68,8 @@ class FairClaims:
         self.capacity = processes + 2
         """How many jobs the worker has to run at once. One fetches or stores a picture while all processes render, and one is for
         the spare process."""
+        self.surplus_messages = 0
+        """How many more messages the queues have than there are unfinished images."""
         self._entrance = asyncio.Lock()
         # How many images are being claimed or processed.
         self._at_work = 0
@@ -87,13 +95,18 @@ class FairClaims:
     @asynccontextmanager
     async def claimed(self, images: ImageStore, job: Job, lease: timedelta) -> AsyncIterator[Image | None]:
         """Does what `claim` does, and yields the image while it is processed. Until the worker has room, this claims only for the
-        spare process."""
-        image = None
+        spare process. Yields None for a surplus message."""
+        image, is_dropped = None, False
         async with self._entrance:
             while not self._has_room() and (image := await self._claim_for_spare(images, job, lease)) is None:
+                if is_dropped := await self._drop_if_surplus(images, job, lease):
+                    break
                 if not self._has_room():
                     left = self._next_look - self._clock()
                     await self._next_change(left if left > 0 else self._look_seconds)
+        if is_dropped:
+            yield None
+            return
         self._at_work += 1
         try:
             if image is None:
@@ -115,6 +128,14 @@ class FairClaims:
     def _has_room(self) -> bool:
         """While pictures are slow, there is room only if a process has nothing to do. Nobody can overtake a claimed image."""
         return self._at_work < self._processes + (self._last_seconds <= SLOW_SECONDS)
+
+    async def _drop_if_surplus(self, images: ImageStore, job: Job, lease: timedelta) -> bool:
+        if self.surplus_messages <= ALLOWED_SURPLUS or job.alone:
+            return False
+        self.surplus_messages -= 1
+        # As in `claim`, this claims nothing, and makes sure that another message leads to the named image.
+        await images.claim(job.image_id, lease, timedelta(0))
+        return True
 
     async def _claim_for_spare(self, images: ImageStore, job: Job, lease: timedelta) -> Image | None:
         """Claims an image of an owner who has none here, if the spare process could begin with it at once."""

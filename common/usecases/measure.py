@@ -10,8 +10,11 @@ from common.telemetry import BACKLOG, DISPATCH_LAG_SECONDS, OLDEST_SECONDS, QUEU
 QUEUES = [*Priority, "dead"]
 
 
-async def measure(ports: Ports) -> None:
-    """Sets the metrics once. If a service is away, its metrics become NaN, so that nobody takes an old number for a new one."""
+async def measure(ports: Ports) -> int:
+    """Sets the metrics once. If a service is away, its metrics become NaN, so that nobody takes an old number for a new one.
+
+    Returns how many more messages the queues have than there are unfinished images, or 0 if that isn't known."""
+    unfinished = None
     try:
         backlog = await ports.upkeep.backlog()
     except Unavailable as error:
@@ -22,6 +25,7 @@ async def measure(ports: Ports) -> None:
             BACKLOG.labels(status).set(math.nan)
             OLDEST_SECONDS.labels(status).set(math.nan)
     else:
+        unfinished = sum(backlog.images.values())
         DISPATCH_LAG_SECONDS.set(backlog.overdue_seconds)
         UNDELIVERED_SECONDS.set(backlog.undelivered_seconds)
         for status in UNFINISHED:
@@ -34,3 +38,4 @@ async def measure(ports: Ports) -> None:
         depths = {}
     for queue in QUEUES:
         QUEUE_DEPTH.labels(queue).set(depths.get(queue, math.nan))
+    return 0 if unfinished is None else max(0, sum(depths.get(queue, 0) for queue in Priority) - unfinished)
