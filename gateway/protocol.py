@@ -74,8 +74,9 @@ class LimitedProtocol(ParsingProtocol):
 
     @property
     def worth(self) -> tuple[bool, float]:
-        """Idle connections go first, and then old ones. But an idle stranger may be a caller who has only just connected."""
-        return not self.is_idle and self.group is not None, self._used_at
+        """Connections that are idle or hold unparsed bytes go first, and then those whose client hasn't read for longest. But an
+        idle stranger may be a caller who has only just connected."""
+        return not self.is_idle and not self.flow.held and self.group is not None, self._used_at
 
     def abort(self) -> None:
         self.transport.abort()
@@ -127,6 +128,7 @@ class LimitedProtocol(ParsingProtocol):
         self._grown(self.memory_bytes)
 
     def resume_writing(self) -> None:
+        self._used_at = self.loop.time()
         if self._unread_timer:
             self._unread_timer.cancel()
         super().resume_writing()

@@ -140,6 +140,28 @@ async def test_too_many_connections_without_a_token_do_not_end_a_linked_picture(
     assert [each.is_closing() for each in crowd] == [True, True, False, False]
 
 
+async def test_within_a_group_an_answer_that_is_being_read_outlasts_later_requests(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    reading, *unread = [await clients.ask(USAGE, BOB) for _ in range(4)]
+
+    reading.connection.resume_writing()
+    reading.connection.pause_writing()
+    clients.send(b"")
+
+    assert [each.is_closing() for each in (reading, *unread)] == [False, True, False, False]
+
+
+async def test_within_a_group_those_that_have_sent_requests_ahead_go_first(clients: Clients) -> None:
+    plain = await clients.ask(USAGE, BOB, unread_bytes=1)
+
+    crowd = [await clients.ask(USAGE, BOB, unread_bytes=1, times=3000) for _ in range(10)]
+
+    assert not plain.is_closing()
+    assert crowd[0].is_closing()
+
+
 LONG = {"Padding": "a" * 30_000}
 LARGE_REQUESTS = {
     "unfinished head": head(USAGE, LONG)[:-2],
