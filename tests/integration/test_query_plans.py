@@ -333,6 +333,41 @@ async def test_an_image_is_found_without_reading_a_backlog_that_the_statistics_d
     assert not many, "\n".join(many)
 
 
+OF_A_BACKLOG: dict[str, Call] = {
+    "next_owners": lambda store: store.next_owners(dict.fromkeys(Priority, "owner-0")),
+    "claim_next": lambda store: store.claim_next(Priority.NORMAL, "owner-0", HOUR),
+    "make_waiting_due": lambda store: store.make_waiting_due(timedelta(0), timedelta(0), 10),
+    "take_due": lambda store: store.take_due(10, HOUR),
+    "take_due, of an owner": lambda store: store.take_due(10, HOUR, after_owner=""),
+}
+
+
+# Source: PostgreSQL's manual, "The Autovacuum Daemon". It looks only once a minute, which is too long for a test.
+_CHANGES_UNTIL_ANALYZE = """
+WITH own (name, setting) AS (SELECT options.* FROM pg_class, pg_options_to_table(reloptions) AS options WHERE relname = 'images'),
+     used AS (SELECT name, coalesce(own.setting, server.setting) AS setting FROM pg_settings AS server LEFT JOIN own USING (name))
+SELECT (SELECT setting::float FROM used WHERE name = 'autovacuum_analyze_threshold')
+     + (SELECT setting::float FROM used WHERE name = 'autovacuum_analyze_scale_factor') * reltuples
+FROM pg_class WHERE relname = 'images'
+"""
+
+
+async def test_the_statistics_soon_know_a_backlog_that_is_a_small_part_of_the_table(empty: str) -> None:
+    of_one_owner = _MANY_ROWS.replace("n % 200", "0").replace("1000, 2000, 3001", "0")
+    await execute(empty, of_one_owner.replace("n % 1000 = 7", "false"))
+    await execute(empty, "VACUUM ANALYZE images")
+    backlog = of_one_owner.replace("1, 100000", "100001, 105000").replace("n % 1000 = 7", "true")
+    await execute(empty, backlog.replace("n - 50000", "102500 - n"))
+    async with asyncpg.create_pool(empty, min_size=1) as pool:
+        if await pool.fetchval(_CHANGES_UNTIL_ANALYZE) < 5000:
+            await pool.execute("ANALYZE images")
+
+    many = []
+    for name, call in OF_A_BACKLOG.items():
+        many += [f"{name}: {each.plan}" for each in await explained(empty, call) if each.rows_read > 100]
+    assert not many, "\n".join(many)
+
+
 # Of the first 20,000, every second is owner-0's. Then come 30,000 of owner-3.
 _MANY_EVENTS = """
 INSERT INTO events (position, id, type, image_id, row_id, owner, created_at)
