@@ -154,12 +154,15 @@ async def test_within_a_group_an_answer_that_is_being_read_outlasts_later_reques
 
 
 async def test_within_a_group_those_that_have_sent_requests_ahead_go_first(clients: Clients) -> None:
-    plain = await clients.ask(USAGE, BOB, unread_bytes=1)
+    sent = []
+    async with clients.world.app.state.gateway.queries.of(Principal(subject="bob")):
+        for times in (1, 3000, 3000, 3000):
+            sent.append(clients.send(head(USAGE, BOB) * times))
+            await eventually(AsyncMock(side_effect=lambda: sent[-1].connection.group), "the token to be checked", 5)
 
-    crowd = [await clients.ask(USAGE, BOB, unread_bytes=1, times=3000) for _ in range(10)]
+        await clients.ask(USAGE, ALICE)
 
-    assert not plain.is_closing()
-    assert crowd[0].is_closing()
+        assert [each.is_closing() for each in sent[:2]] == [False, True]
 
 
 LONG = {"Padding": "a" * 30_000}
