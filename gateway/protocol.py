@@ -2,6 +2,7 @@
 connections may take."""
 
 import asyncio
+import socket
 from functools import partial
 from typing import Any, ClassVar
 
@@ -34,6 +35,8 @@ class LimitedProtocol(ParsingProtocol):
         super().__init__(*arguments, **options)
         # The latest body of an answer. All of it stays in memory while any of it is unread.
         self._body_bytes = 0
+        # What the client can leave in the system's buffer while nothing is read. After a fast upload, that is megabytes.
+        self._buffer_bytes = 0
         self._unread_timer: asyncio.TimerHandle | None = None
         self._task: asyncio.Task[Any] | None = None
         self._used_at = self.loop.time()
@@ -64,6 +67,7 @@ class LimitedProtocol(ParsingProtocol):
     @property
     def memory_bytes(self) -> int:
         size: int = CONNECTION_BYTES + self._unparsed_bytes + len(self.flow.held) + HEADER_BYTES * len(self.headers or ())
+        size += self._buffer_bytes
         if self.flow.write_paused:
             size += max(self._body_bytes, self.transport.get_write_buffer_size())
         if self.cycle:
@@ -94,12 +98,17 @@ class LimitedProtocol(ParsingProtocol):
     def data_received(self, data: bytes) -> None:
         before = self.memory_bytes
         super().data_received(data)
+        self._buffer_bytes = 0
+        if self.flow.is_stalled and not self.transport.is_closing():
+            self._buffer_bytes = self.transport.get_extra_info("socket").getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF)
         self._grown(max(0, self.memory_bytes - before))
 
     def on_response_complete(self) -> None:
         self._used_at = self.loop.time()
         self.cycle.body.clear()
         super().on_response_complete()
+        if not self.flow.is_stalled:
+            self._buffer_bytes = 0
 
     def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:
         async def after_reading(scope: Any, receive: Any, send: Any) -> None:

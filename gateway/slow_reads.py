@@ -50,6 +50,7 @@ class PausingFlow(FlowControl):
     held = b""
     # Of the current request.
     _short_reads = 0
+    _is_body_wanted = False
     # The part of a pause that its reads have earned so far.
     _owed = 0.0
     # Of the current read.
@@ -57,7 +58,12 @@ class PausingFlow(FlowControl):
     _body_bytes = 0
 
     def begin_request(self) -> None:
-        self._short_reads, self._owed = 0, 0.0
+        self._short_reads, self._owed, self._is_body_wanted = 0, 0.0, False
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether it may be long until the next read."""
+        return bool(self.pausing or self.held or (self.read_paused and not self._is_body_wanted))
 
     def count_chunk(self, size_bytes: int) -> None:
         self._chunks += 1
@@ -102,7 +108,8 @@ class PausingFlow(FlowControl):
             self._read_if_free()
 
     def resume_reading(self) -> None:
-        was_paused, self.read_paused = self.read_paused, False
+        """uvicorn calls this whenever the application asks for more of the body."""
+        was_paused, self.read_paused, self._is_body_wanted = self.read_paused, False, True
         if was_paused:
             self._read_if_free()
 

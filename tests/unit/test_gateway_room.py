@@ -30,6 +30,7 @@ class Clients:
         self.world = world
         self.server = ServerState()
         self.take_the_head = True
+        self.receive_buffer_bytes = 0
 
     def send(self, data: bytes, unread_bytes: int = 0) -> Mock:
         """Opens a connection, and returns its transport."""
@@ -45,7 +46,8 @@ class Clients:
 
         transport.write = write
         transport.is_closing = lambda: transport.abort.called or transport.close.called
-        transport.get_extra_info.return_value = None
+        socket = Mock(getsockopt=lambda *_: self.receive_buffer_bytes, getpeername=str, getsockname=str)
+        transport.get_extra_info = {"socket": socket}.get
         transport.get_write_buffer_size = lambda: unread_bytes if transport.is_stuck.is_set() else 0
         connection.connection_made(transport)
         connection.data_received(data)
@@ -185,6 +187,38 @@ async def test_requests_that_wait_count_by_their_size(clients: Clients, data: by
 
     assert not other.is_closing()
     assert 0 < sum(len(data) for each in crowd if not each.is_closing()) < MEMORY_BYTES
+
+
+def post(path: str, headers: dict[str, str]) -> bytes:
+    return head(path, headers | {"Content-Length": "9000000"}).replace(b"GET", b"POST", 1)
+
+
+STALLED = {
+    "pipelined": head(USAGE, BOB) + b"G",
+    "with pauses": head(USAGE, BOB | {"Content-Length": "9000000"}) + b"-",
+    "body not yet wanted": post("/upload", BOB) + bytes(70_000),
+}
+
+
+@pytest.mark.parametrize("data", STALLED.values(), ids=STALLED)
+async def test_the_systems_buffer_counts_while_a_connection_is_not_read(clients: Clients, data: bytes) -> None:
+    clients.receive_buffer_bytes = MEMORY_BYTES // 2
+    other = await clients.ask(USAGE, ALICE, unread_bytes=1)
+
+    crowd = [clients.send(data) for _ in range(2)]
+
+    assert [each.is_closing() for each in (other, *crowd)] == [False, True, False]
+
+
+async def test_the_systems_buffer_does_not_count_for_an_upload_that_is_being_read(clients: Clients) -> None:
+    clients.receive_buffer_bytes = MEMORY_BYTES
+    form = {"Content-Type": "multipart/form-data; boundary=x", "Expect": "100-continue"}
+    upload = clients.send(post("/upload", BOB | form))
+    await eventually(AsyncMock(side_effect=lambda: not upload.connection.cycle.waiting_for_100_continue), "the first read", 5)
+
+    upload.connection.data_received(bytes(70_000))
+
+    assert not upload.is_closing()
 
 
 PIPELINED = head(USAGE, ALICE)
