@@ -5,8 +5,8 @@ The token is checked first, and then the caller's rate, before anything else in 
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
 from typing import Annotated
@@ -36,6 +36,10 @@ READS_AT_ONCE = 4
 CHUNKS_AT_ONCE = 4
 # The same for the object store's threads, while they store or open a file.
 TRANSFERS_AT_ONCE = 16
+# Of a caller's turns for downloads, so many may be for one file. The visitors of one owner's links are one caller, and a crowd for
+# one picture must leave room for the others.
+SAME_CHUNKS_AT_ONCE = 2
+SAME_OPENED_AT_ONCE = 4
 # The same for the threads that parse and write uploads.
 FORMS_AT_ONCE = 2
 # Each read of a file waits for a busy event loop several times. So a few downloads of each caller read this much at a time.
@@ -70,7 +74,9 @@ class Gateway:
         self.reads = Turns(READS_AT_ONCE)
         self.large_resources = PausingTurns(self.pauses, READS_AT_ONCE)
         self.renditions = rendition_policy(settings)
-        self.chunks = Turns(CHUNKS_AT_ONCE)
+        self._chunks = Turns(CHUNKS_AT_ONCE)
+        self._same_chunks = Turns(SAME_CHUNKS_AT_ONCE)
+        self._same_opened = Turns(SAME_OPENED_AT_ONCE)
         self._transfers = Turns(TRANSFERS_AT_ONCE)
         self._forms = PausingTurns(self.pauses, FORMS_AT_ONCE)
         self.links = LinkedPictures(self)
@@ -103,15 +109,26 @@ class Gateway:
     @asynccontextmanager
     async def opened(self, caller: Principal, content: Content, part: range | None) -> AsyncIterator[Blob]:
         """Opens a file for a download. Raises ImageNotFound and Unavailable."""
+        same = Principal(subject=f"{caller.subject} {content.key}")
         async with AsyncExitStack() as opening:
             if self._reading_ahead.has_one_for(caller):
                 await opening.enter_async_context(self._reading_ahead.taken_by(caller))
                 reading = opened_in_parts(self.ports, content, part, AHEAD_BYTES)
             else:
                 reading = opened_in_parts(self.ports, content, part)
-            async with self.transfer(caller):
+            async with self._same_opened.within(self.settings.service_timeout_seconds, same), self.transfer(caller):
                 blob = await opening.enter_async_context(reading)
-            yield blob
+            chunks = await opening.enter_async_context(aclosing(self._in_turns(blob.chunks, same, caller)))
+            yield replace(blob, chunks=chunks)
+
+    async def _in_turns(self, chunks: AsyncIterator[bytes], same: Principal, caller: Principal) -> AsyncGenerator[bytes, None]:
+        """A turn is held while a chunk is read, and not while it is sent."""
+        while True:
+            async with self._same_chunks.of(same), self._chunks.of(caller):
+                chunk = await anext(chunks, b"")
+            if not chunk:
+                return
+            yield chunk
 
     async def read_events(self, caller: Principal, position: UUID) -> list[ToldEvent]:
         """Returns the caller's next events after a position. Raises EventsExpired."""

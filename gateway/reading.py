@@ -89,7 +89,7 @@ async def content_response(
     async with AsyncExitStack() as opening:
         await opening.enter_async_context(gateway.downloads.taken_by(caller))
         blob = await opening.enter_async_context(gateway.opened(caller, content, part))
-        return Streamed(blob.chunks, gateway.chunks.of(caller), opening.pop_all(), status, headers)
+        return Streamed(blob.chunks, opening.pop_all(), status, headers)
 
 
 def head_of(request: Request, content: Content, headers: Mapping[str, str]) -> tuple[int, dict[str, str], range | None]:

@@ -14,24 +14,17 @@ class Streamed(Response):
     Starlette's StreamingResponse would cancel the running read instead. A read in a thread can't be cancelled, and would go on with
     a closed file."""
 
-    def __init__(
-        self,
-        chunks: AsyncIterator[bytes],
-        turn: asyncio.Semaphore,
-        opening: AsyncExitStack,
-        status: int,
-        headers: Mapping[str, str],
-    ) -> None:
-        """`turn` is held while a chunk is read, and not while it is sent. `opening` is closed after the answer."""
+    def __init__(self, chunks: AsyncIterator[bytes], opening: AsyncExitStack, status: int, headers: Mapping[str, str]) -> None:
+        """`opening` is closed after the answer."""
         super().__init__(status_code=status, headers=headers)
-        self._chunks, self._turn, self._opening = chunks, turn, opening
+        self._chunks, self._opening = chunks, opening
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         gone = asyncio.create_task(disconnected(receive))
         try:
             await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})
             left_bytes, last_byte = int(self.headers["Content-Length"]), b""
-            while chunk := await self._next_chunk():
+            async for chunk in self._chunks:
                 if gone.done():
                     return
                 left_bytes -= len(chunk)
@@ -44,11 +37,6 @@ class Streamed(Response):
             gone.cancel()
             await asyncio.wait([gone])
             await self._opening.aclose()
-
-    async def _next_chunk(self) -> bytes:
-        """Returns nothing after the last one."""
-        async with self._turn:
-            return await anext(self._chunks, b"")
 
 
 async def disconnected(receive: Receive) -> None:

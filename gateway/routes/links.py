@@ -17,7 +17,7 @@ from common.usecases.add_rendition import expected_bytes
 from common.usecases.fetch_content import content_of
 from gateway.bodies import describes_json, json_body
 from gateway.dependencies import Caller, Gateway, ImageId, InGateway, gateway_of, image_id_of
-from gateway.links import Link, visitors_of
+from gateway.links import Link
 from gateway.problems import ANY_ORIGIN
 from gateway.reading import add_read, head_of, json_response
 from gateway.renditions import DESCRIBED, resolved
@@ -120,7 +120,7 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
         return Response(memoryview(picture.body)[part.start : part.stop] if part else picture.body, status, headers)
     async with AsyncExitStack() as opening:
         blob = await opening.enter_async_context(gateway.links.opened(content, part))
-        return Streamed(blob.chunks, gateway.chunks.of(visitors_of(content.owner)), opening.pop_all(), status, headers)
+        return Streamed(blob.chunks, opening.pop_all(), status, headers)
 
 
 async def _read(gateway: Gateway, request: Request) -> Link:

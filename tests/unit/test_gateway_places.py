@@ -26,7 +26,7 @@ from common.images import Image, Principal, Usage
 from common.ports import Blob
 from common.serving import OPEN_FILES
 from common.settings import Settings
-from common.usecases.fetch_content import find_content, find_original
+from common.usecases.fetch_content import Content, find_content, find_original
 from common.usecases.get_image import get_image
 from gateway.dependencies import ADMITTED_AT_ONCE, CHUNKS_AT_ONCE, READS_AT_ONCE
 from gateway.events import MAX_STREAMS
@@ -178,6 +178,40 @@ async def test_many_downloads_of_one_caller_read_few_chunks_at_once(monkeypatch:
 
     assert {answer.content for answer in answers} == {b"111"}
     assert 1 <= most <= CHUNKS_AT_ONCE
+
+
+@pytest.mark.parametrize("slow_step", ["open", "read"])
+async def test_a_crowd_for_one_file_leaves_turns_for_the_others_of_its_caller(
+    world: World, monkeypatch: pytest.MonkeyPatch, slow_step: str
+) -> None:
+    alice, gateway, going_on = Principal(subject="alice"), world.app.state.gateway, asyncio.Event()
+    crowded, other = [await find_content(world.ports, alice, await world.completed()) for _ in range(2)]
+
+    async def wait(step: str, key: str) -> None:
+        if (step, key) == (slow_step, crowded.key):
+            await going_on.wait()
+
+    async def chunks(key: str) -> AsyncIterator[bytes]:
+        await wait("read", key)
+        yield b"1"
+
+    @asynccontextmanager
+    async def opened(_: object, key: str, *__: object) -> AsyncIterator[Blob]:
+        await wait("open", key)
+        yield Blob(size_bytes=1, chunks=chunks(key))
+
+    async def download(content: Content) -> list[bytes]:
+        async with gateway.opened(alice, content, None) as blob:
+            return [chunk async for chunk in blob.chunks]
+
+    monkeypatch.setattr(world.blobs, "open", opened)
+    crowd = asyncio.gather(*(download(crowded) for _ in range(30)))
+    await asyncio.sleep(0.01)
+    try:
+        assert await asyncio.wait_for(download(other), 2) == [b"1"]
+    finally:
+        going_on.set()
+        await crowd
 
 
 async def test_stalled_downloads_take_little_memory_and_let_others_read_ahead(
