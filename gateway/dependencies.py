@@ -45,6 +45,7 @@ FORMS_AT_ONCE = 2
 # Each read of a file waits for a busy event loop several times. So a few downloads of each caller read this much at a time.
 AHEAD_BYTES = 512 * 1024
 AHEAD_AT_ONCE = 16
+SAME_AHEAD_AT_ONCE = 5
 # Two accounts and the visitors of their links are four callers. They get all of theirs.
 AHEAD_PLACES = 5 * AHEAD_AT_ONCE
 # How many renditions of an image a request may keep in memory while it waits.
@@ -63,6 +64,7 @@ class Gateway:
         self.uploads = Places(settings.max_concurrent_uploads, "uploads")
         self.downloads = Places(MAX_DOWNLOADS, "downloads")
         self._reading_ahead = Places(AHEAD_PLACES, "downloads", each=AHEAD_AT_ONCE)
+        self._same_ahead = Places(2 * AHEAD_PLACES, "downloads", each=SAME_AHEAD_AT_ONCE)
         self.lists = Places(MAX_LISTS, "lists")
         self.scrapes = Places(MAX_SCRAPES, "requests for metrics")
         self.waits = Places(settings.max_concurrent_waits, "waits")
@@ -111,7 +113,8 @@ class Gateway:
         """Opens a file for a download. Raises ImageNotFound and Unavailable."""
         same = Principal(subject=f"{caller.subject} {content.key}")
         async with AsyncExitStack() as opening:
-            if self._reading_ahead.has_one_for(caller):
+            if self._reading_ahead.has_one_for(caller) and self._same_ahead.has_one_for(same):
+                await opening.enter_async_context(self._same_ahead.taken_by(same))
                 await opening.enter_async_context(self._reading_ahead.taken_by(caller))
                 reading = opened_in_parts(self.ports, content, part, AHEAD_BYTES)
             else:

@@ -249,19 +249,23 @@ async def test_a_download_never_keeps_the_object_store_waiting(world: World, mon
     assert max(len(call.args[2] or data) for call in opening.call_args_list) <= 2 << 20
 
 
-async def test_stalled_downloads_of_one_account_change_nothing_for_another(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("files", "reading_ahead"), [(50, 16), (1, 5)])
+async def test_stalled_downloads_of_one_account_or_one_file_change_nothing_for_another(
+    world: World, monkeypatch: pytest.MonkeyPatch, files: int, reading_ahead: int
+) -> None:
     gateway = world.app.state.gateway
     content = replace(await find_original(world.ports, Principal(subject="alice"), await world.uploaded()), size_bytes=1 << 20)
-    world.blobs.objects[content.bucket, content.key] = bytes(1 << 20)
+    world.blobs.objects |= {(content.bucket, str(number)): bytes(1 << 20) for number in range(files)}
     monkeypatch.setattr(world.blobs, "open", opening := Mock(wraps=world.blobs.open))
 
     async with AsyncExitStack() as downloads:
         for caller in ("alice", "visitors of alice", "bob", "visitors of bob"):
             opening.reset_mock()
-            for _ in range(50):
-                await downloads.enter_async_context(gateway.opened(Principal(subject=caller), content, None))
+            for number in range(50):
+                file = replace(content, key=str(number % files))
+                await downloads.enter_async_context(gateway.opened(Principal(subject=caller), file, None))
 
-            assert sum(call.args[2] is None for call in opening.call_args_list) == 16
+            assert sum(call.args[2] is None for call in opening.call_args_list) == reading_ahead
 
 
 @pytest.mark.parametrize("part", [None, range(7, 900_001)])
