@@ -268,6 +268,8 @@ services:
       MINIO_ROOT_PASSWORD_FILE: /run/secrets/password
       # Without a token, on its port in the network `internal`: how many requests and bytes, and of no object.
       MINIO_PROMETHEUS_AUTH_TYPE: public
+      # Deleted objects take room until then. In the default five minutes, one account could fill the disk in spite of its quota.
+      MINIO_API_DELETE_CLEANUP_INTERVAL: 2s
     volumes:
       - minio:/data
       - secrets-minio:/run/secrets:ro

@@ -759,6 +759,8 @@ spec:
         - --certs-dir
         - /tmp/certs
         env:
+        - name: MINIO_API_DELETE_CLEANUP_INTERVAL
+          value: 2s
         - name: MINIO_ROOT_USER
           value: minioadmin
         - name: MINIO_ROOT_PASSWORD

@@ -118,6 +118,7 @@ ready_rabbitmq() {
 prepare_minio() { build_minio; }
 launch_minio() {
   spawn minio "$STATE/minio/data" MINIO_ROOT_USER=minioadmin MINIO_ROOT_PASSWORD=minioadmin MINIO_UPDATE=off \
+    MINIO_API_DELETE_CLEANUP_INTERVAL=2s \
     "$MINIO" server --address "127.0.0.1:$MINIO_PORT" --console-address "127.0.0.1:$MINIO_CONSOLE_PORT" "$STATE/minio/data"
 }
 ready_minio() { get "http://127.0.0.1:$MINIO_PORT/minio/health/ready" && get "http://127.0.0.1:$MINIO_CONSOLE_PORT/"; }

@@ -32,6 +32,7 @@ KNOWN = {
     "redis": set(),
     "rabbitmq": {"RABBITMQ_DEFAULT_USER", "RABBITMQ_DEFAULT_PASS"},
     "quay.io/minio/minio": {
+        "MINIO_API_DELETE_CLEANUP_INTERVAL",
         "MINIO_ROOT_USER",
         "MINIO_ROOT_PASSWORD",
         "MINIO_ROOT_PASSWORD_FILE",
@@ -95,6 +96,14 @@ def test_every_variable_of_a_compose_file_is_one_that_its_program_reads() -> Non
         else:
             assert not unknown(service["image"], set(variables)), name
     assert looked_at > 50
+
+
+def test_minio_frees_the_room_of_deleted_objects_within_seconds() -> None:
+    """By default it takes five minutes, in which one account can fill the disk, whatever its quota."""
+    in_compose = [service["environment"] for name, service in composed() if name == "minio"]
+    in_cluster = variables_of("dev", pods_named(rendered("dev"), "minio").main)
+
+    assert [each.get("MINIO_API_DELETE_CLEANUP_INTERVAL") for each in (*in_compose, in_cluster)] == ["2s"] * 3
 
 
 def test_a_variable_that_nobody_reads_would_be_found() -> None:

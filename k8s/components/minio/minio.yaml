@@ -45,6 +45,8 @@ spec:
           # A folder of the volume, which may have a lost+found; and certificates are looked for in the home, which this user lacks.
           args: [server, /data/objects, --address, ":9000", --console-address, ":9001", --certs-dir, /tmp/certs]
           env:
+            # Deleted objects take room until then, which no quota counts.
+            - { name: MINIO_API_DELETE_CLEANUP_INTERVAL, value: 2s }
             - { name: MINIO_ROOT_USER, value: minioadmin }
             - name: MINIO_ROOT_PASSWORD
               valueFrom:
