@@ -39,7 +39,7 @@ class LimitedProtocol(ParsingProtocol):
         self._buffer_bytes = 0
         self._unread_timer: asyncio.TimerHandle | None = None
         self._task: asyncio.Task[Any] | None = None
-        self._used_at = self.loop.time()
+        self.used_at = self.loop.time()
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
         super().connection_made(transport)
@@ -77,10 +77,13 @@ class LimitedProtocol(ParsingProtocol):
         return size
 
     @property
-    def worth(self) -> tuple[bool, float]:
-        """Connections that are idle or hold unparsed bytes go first, and then those whose client hasn't read for longest. But an
-        idle stranger may be a caller who has only just connected."""
-        return not self.is_idle and not self.flow.held and self.group is not None, self._used_at
+    def path(self) -> str | None:
+        return self.cycle.scope["path"] if self.group else None
+
+    @property
+    def is_at_work(self) -> bool:
+        """Never for a stranger, because an idle one may be a caller who has only just connected."""
+        return not self.is_idle and not self.flow.is_stalled and self.group is not None
 
     def abort(self) -> None:
         self.transport.abort()
@@ -104,7 +107,7 @@ class LimitedProtocol(ParsingProtocol):
         self._grown(max(0, self.memory_bytes - before))
 
     def on_response_complete(self) -> None:
-        self._used_at = self.loop.time()
+        self.used_at = self.loop.time()
         self.cycle.body.clear()
         super().on_response_complete()
         if not self.flow.is_stalled:
@@ -120,7 +123,7 @@ class LimitedProtocol(ParsingProtocol):
                 await app(scope, receive, partial(self._send, send))
 
         # It counts as a stranger's until its token or link is checked, and must not be the oldest of them.
-        self._used_at = self.loop.time()
+        self.used_at = self.loop.time()
         super()._start_asgi_task(cycle, after_reading)
 
     async def _send(self, send: Send, message: Message) -> None:
@@ -137,7 +140,7 @@ class LimitedProtocol(ParsingProtocol):
         self._grown(self.memory_bytes)
 
     def resume_writing(self) -> None:
-        self._used_at = self.loop.time()
+        self.used_at = self.loop.time()
         if self._unread_timer:
             self._unread_timer.cancel()
         super().resume_writing()

@@ -1,7 +1,7 @@
 """Chooses which connections to close when there are too many, or when they take too much memory."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from typing import Protocol
 
 from common.telemetry import log
@@ -18,8 +18,14 @@ class Connection(Protocol):
         """Whose it is: a caller's, or that of the visitors of one owner's links. None stands for all other clients."""
 
     @property
-    def worth(self) -> tuple[bool, float]:
-        """Within a group, the lowest is closed first."""
+    def path(self) -> str | None:
+        """What it asks for, if it has a group."""
+
+    @property
+    def is_at_work(self) -> bool:
+        """Within a group, those that aren't are closed first."""
+
+    used_at: float
 
     @property
     def memory_bytes(self) -> int: ...
@@ -28,20 +34,18 @@ class Connection(Protocol):
 
 
 def make_room(connections: Iterable[Connection], size_of: Callable[[Connection], int], limit: int, what: str) -> int:
-    """Closes connections until their sizes are well below the limit, always one of the group that has most.
+    """Closes connections until their sizes are well below the limit, always one of the group that has most. Within the group, it is
+    the oldest for the path that has most. So a crowd for one link doesn't end the downloads of another.
 
     Returns the size of those that stay. `what`: the name of the limit, for the log."""
     sizes = {each: size_of(each) for each in connections}
     total = sum(sizes.values())
     if total <= limit * KEPT:
         return total
-    held: Counter[str | None] = Counter()
-    # What its group still has when the connection is the next of them to go.
-    ranks = {}
-    for each in sorted(sizes, key=lambda each: each.worth, reverse=True):
-        group = each.group
-        held[group] += sizes[each] * (1 if group else STRANGERS_FACTOR)
-        ranks[each] = held[group]
+    weights = {each: size * (1 if each.group else STRANGERS_FACTOR) for each, size in sizes.items()}
+    # In each order, the last one is the first to go.
+    of_path = _sums(sorted(sizes, key=lambda each: each.used_at, reverse=True), weights, lambda each: (each.group, each.path))
+    ranks = _sums(sorted(sizes, key=lambda each: (not each.is_at_work, of_path[each])), weights, lambda each: each.group)
     staying = sorted(ranks, key=ranks.__getitem__)
     while total > limit * KEPT:
         closed = staying.pop()
@@ -49,3 +53,13 @@ def make_room(connections: Iterable[Connection], size_of: Callable[[Connection],
         closed.abort()
     log.warning("connections closed to make room", limit=what, closed=len(sizes) - len(staying))
     return total
+
+
+def _sums(order: list[Connection], sizes: dict[Connection, int], key: Callable[[Connection], Hashable]) -> dict[Connection, int]:
+    """Returns for each connection the size of itself and of all before it with the same key."""
+    held: Counter[Hashable] = Counter()
+    sums = {}
+    for each in order:
+        held[kind := key(each)] += sizes[each]
+        sums[each] = held[kind]
+    return sums

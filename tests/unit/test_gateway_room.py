@@ -167,6 +167,18 @@ async def test_within_a_group_those_that_have_sent_requests_ahead_go_first(clien
         assert [each.is_closing() for each in sent[:2]] == [False, True]
 
 
+async def test_a_crowd_for_one_link_does_not_end_the_download_of_another(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    images = [await clients.world.get("/api/v1/images/{}", await clients.world.completed()) for _ in range(2)]
+    quiet, crowded = (image.json()["result"]["url"] for image in images)
+    visitor = await clients.ask(quiet, {})
+
+    crowd = [await clients.ask(f"{crowded}?{number}", {}) for number in range(10)]
+
+    assert not visitor.is_closing()
+    assert sum(not each.is_closing() for each in crowd) <= 3
+
+
 LONG = {"Padding": "a" * 30_000}
 LARGE_REQUESTS = {
     "unfinished head": head(USAGE, LONG)[:-2],
