@@ -2,7 +2,9 @@
 connections may take."""
 
 import asyncio
-import socket
+import fcntl
+import sys
+import termios
 from functools import partial
 from typing import Any, ClassVar
 
@@ -22,6 +24,13 @@ CONNECTION_BYTES = 8 * 1024
 REQUEST_BYTES = 40 * 1024
 # What a download holds beside the bytes that it has written.
 STREAM_BYTES = 128 * 1024
+# How often the system's buffer is measured while a connection isn't read. After a fast upload, a client can leave megabytes there.
+BUFFER_SECONDS = 0.5
+
+
+def _buffered_bytes(transport: asyncio.Transport) -> int:
+    """Returns how much has arrived and isn't read yet."""
+    return int.from_bytes(fcntl.ioctl(transport.get_extra_info("socket").fileno(), termios.FIONREAD, bytes(4)), sys.byteorder)
 
 
 class LimitedProtocol(ParsingProtocol):
@@ -35,8 +44,8 @@ class LimitedProtocol(ParsingProtocol):
         super().__init__(*arguments, **options)
         # The latest body of an answer. All of it stays in memory while any of it is unread.
         self._body_bytes = 0
-        # What the client can leave in the system's buffer while nothing is read. After a fast upload, that is megabytes.
         self._buffer_bytes = 0
+        self._buffer_timer: asyncio.TimerHandle | None = None
         self._unread_timer: asyncio.TimerHandle | None = None
         self._task: asyncio.Task[Any] | None = None
         self.used_at = self.loop.time()
@@ -101,17 +110,21 @@ class LimitedProtocol(ParsingProtocol):
     def data_received(self, data: bytes) -> None:
         before = self.memory_bytes
         super().data_received(data)
-        self._buffer_bytes = 0
-        if self.flow.is_stalled and not self.transport.is_closing():
-            self._buffer_bytes = self.transport.get_extra_info("socket").getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF)
+        if self.flow.is_stalled and not self._buffer_timer:
+            self._buffer_timer = self.loop.call_later(BUFFER_SECONDS, self._measure_buffer)
         self._grown(max(0, self.memory_bytes - before))
+
+    def _measure_buffer(self) -> None:
+        before, self._buffer_bytes, self._buffer_timer = self._buffer_bytes, 0, None
+        if self.flow.is_stalled and not self.transport.is_closing():
+            self._buffer_bytes = _buffered_bytes(self.transport)
+            self._buffer_timer = self.loop.call_later(BUFFER_SECONDS, self._measure_buffer)
+            self._grown(max(0, self._buffer_bytes - before))
 
     def on_response_complete(self) -> None:
         self.used_at = self.loop.time()
         self.cycle.body.clear()
         super().on_response_complete()
-        if not self.flow.is_stalled:
-            self._buffer_bytes = 0
 
     def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:
         async def after_reading(scope: Any, receive: Any, send: Any) -> None:
@@ -152,8 +165,8 @@ class LimitedProtocol(ParsingProtocol):
         super().shutdown()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        if self._unread_timer:
-            self._unread_timer.cancel()
+        for timer in filter(None, (self._unread_timer, self._buffer_timer)):
+            timer.cancel()
         self._drop_request()
         super().connection_lost(exc)
         # It refers to this object, and would keep it with all its headers.

@@ -446,6 +446,18 @@ async def test_a_request_behind_a_chunked_body_does_not_cost_the_answer(server: 
         assert await http.is_closed()
 
 
+async def test_what_waits_in_the_systems_buffer_is_measured(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(protocol, "BUFFER_SECONDS", 0.01)
+    monkeypatch.setattr(protocol.LimitedProtocol, "max_memory_bytes", 80_000)
+    async with client(server) as http:
+        http.writer.write(f"GET /api/v1/events HTTP/1.1\r\n{TOKEN}\r\n\r\nG".encode())
+        assert (await http.answer())[0] == 200
+
+        http.writer.write(bytes(60_000))
+
+        await eventually(AsyncMock(side_effect=http.writer.is_closing), "the connection to be closed", 5)
+
+
 async def test_an_empty_line_does_not_keep_a_connection_open(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(protocol.LimitedProtocol, "timeout_keep_alive", property(lambda _: 0.5, lambda *_: None), raising=False)
     async with client(server) as http:

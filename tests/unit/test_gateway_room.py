@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
@@ -15,6 +16,7 @@ from common.images import EventType, Image, Principal
 from common.serving import server_config
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent
+from gateway.dependencies import ADMITTED_AT_ONCE
 from gateway.protocol import LimitedProtocol
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running
 from tests.support.polling import eventually
@@ -30,7 +32,6 @@ class Clients:
         self.world = world
         self.server = ServerState()
         self.take_the_head = True
-        self.receive_buffer_bytes = 0
 
     def send(self, data: bytes, unread_bytes: int = 0) -> Mock:
         """Opens a connection, and returns its transport."""
@@ -46,8 +47,7 @@ class Clients:
 
         transport.write = write
         transport.is_closing = lambda: transport.abort.called or transport.close.called
-        socket = Mock(getsockopt=lambda *_: self.receive_buffer_bytes, getpeername=str, getsockname=str)
-        transport.get_extra_info = {"socket": socket}.get
+        transport.get_extra_info.return_value = None
         transport.get_write_buffer_size = lambda: unread_bytes if transport.is_stuck.is_set() else 0
         connection.connection_made(transport)
         connection.data_received(data)
@@ -73,6 +73,7 @@ def head(path: str, headers: dict[str, str]) -> bytes:
 @pytest.fixture
 async def clients(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Clients]:
     monkeypatch.setattr(LimitedProtocol, "max_memory_bytes", MEMORY_BYTES)
+    monkeypatch.setattr("gateway.protocol._buffered_bytes", lambda _: 0)
     async with running() as world:
         clients = Clients(world)
         yield clients
@@ -206,31 +207,44 @@ def post(path: str, headers: dict[str, str]) -> bytes:
 
 
 STALLED = {
+    "body not yet wanted": post("/upload", BOB) + bytes(70_000),
     "pipelined": head(USAGE, BOB) + b"G",
     "with pauses": head(USAGE, BOB | {"Content-Length": "9000000"}) + b"-",
-    "body not yet wanted": post("/upload", BOB) + bytes(70_000),
 }
 
 
+@pytest.mark.parametrize("is_full", [True, False])
 @pytest.mark.parametrize("data", STALLED.values(), ids=STALLED)
-async def test_the_systems_buffer_counts_while_a_connection_is_not_read(clients: Clients, data: bytes) -> None:
-    clients.receive_buffer_bytes = MEMORY_BYTES // 2
+async def test_what_comes_into_the_systems_buffer_counts_while_a_connection_is_not_read(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch, data: bytes, is_full: bool
+) -> None:
+    monkeypatch.setattr("gateway.protocol.BUFFER_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.slow_reads.PAUSE_SECONDS", 60)
+    monkeypatch.setattr("gateway.protocol._buffered_bytes", buffered := Mock(return_value=0))
     other = await clients.ask(USAGE, ALICE, unread_bytes=1)
 
-    crowd = [clients.send(data) for _ in range(2)]
+    gateway, bob = clients.world.app.state.gateway, Principal(subject="bob")
+    async with AsyncExitStack() as turns:
+        for _ in range(ADMITTED_AT_ONCE):
+            await turns.enter_async_context(gateway.admissions.of(bob))
+        crowd = [clients.send(data) for _ in range(2)]
+        await eventually(AsyncMock(side_effect=lambda: buffered.call_count > 2), "a second look", 5)
+        buffered.reset_mock()
+        buffered.return_value = MEMORY_BYTES // 2 * is_full
+        await eventually(AsyncMock(side_effect=lambda: buffered.call_count > 2), "further looks", 5)
 
-    assert [each.is_closing() for each in (other, *crowd)] == [False, True, False]
+        assert not other.is_closing()
+        assert sum(each.is_closing() for each in crowd) == is_full
 
 
 async def test_the_systems_buffer_does_not_count_for_an_upload_that_is_being_read(clients: Clients) -> None:
-    clients.receive_buffer_bytes = MEMORY_BYTES
     form = {"Content-Type": "multipart/form-data; boundary=x", "Expect": "100-continue"}
     upload = clients.send(post("/upload", BOB | form))
     await eventually(AsyncMock(side_effect=lambda: not upload.connection.cycle.waiting_for_100_continue), "the first read", 5)
 
     upload.connection.data_received(bytes(70_000))
 
-    assert not upload.is_closing()
+    assert not upload.connection.flow.is_stalled
 
 
 PIPELINED = head(USAGE, ALICE)
