@@ -92,7 +92,7 @@ class LimitedProtocol(ParsingProtocol):
     @property
     def is_at_work(self) -> bool:
         """Never for a stranger, because an idle one may be a caller who has only just connected."""
-        return not self.is_idle and not self.flow.is_stalled and self.group is not None
+        return (not self.is_idle or self.flow.write_paused) and not self.flow.is_stalled and self.group is not None
 
     def abort(self) -> None:
         self.transport.abort()

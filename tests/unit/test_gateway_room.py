@@ -156,6 +156,18 @@ async def test_within_a_group_an_answer_that_is_being_read_outlasts_later_reques
     assert [each.is_closing() for each in (reading, *unread)] == [False, True, False, False]
 
 
+async def test_within_a_group_an_answer_that_is_not_read_yet_is_not_idle(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    reading = await clients.ask("/api/v1/images", BOB)
+
+    async with clients.world.app.state.gateway.queries.of(Principal(subject="bob")):
+        crowd = [clients.send(head(USAGE, BOB)) for _ in range(3)]
+        await eventually(AsyncMock(side_effect=lambda: all(each.connection.group for each in crowd)), "the tokens' checks", 5)
+        clients.send(b"")
+
+    assert [each.is_closing() for each in (reading, *crowd)] == [False, True, False, False]
+
+
 async def test_within_a_group_those_that_have_sent_requests_ahead_go_first(clients: Clients) -> None:
     sent = []
     async with clients.world.app.state.gateway.queries.of(Principal(subject="bob")):
