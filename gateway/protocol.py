@@ -2,9 +2,9 @@
 connections may take."""
 
 import asyncio
-import fcntl
+import socket
 import sys
-import termios
+from contextlib import suppress
 from functools import partial
 from typing import Any, ClassVar
 
@@ -26,11 +26,16 @@ REQUEST_BYTES = 40 * 1024
 STREAM_BYTES = 128 * 1024
 # How often the system's buffer is measured while a connection isn't read. After a fast upload, a client can leave megabytes there.
 BUFFER_SECONDS = 0.5
+_SO_MEMINFO = 55
 
 
 def _buffered_bytes(transport: asyncio.Transport) -> int:
-    """Returns how much has arrived and isn't read yet."""
-    return int.from_bytes(fcntl.ioctl(transport.get_extra_info("socket").fileno(), termios.FIONREAD, bytes(4)), sys.byteorder)
+    """Returns the memory of what has arrived and isn't read yet, or 0 if the system doesn't tell. FIONREAD would leave out all that
+    comes after urgent data. Source: SK_MEMINFO_RMEM_ALLOC in sock_diag(7)."""
+    if sys.platform == "linux":
+        with suppress(OSError):  # an emulated Linux may not know it
+            return int(transport.get_extra_info("socket").getsockopt(socket.SOL_SOCKET, _SO_MEMINFO))
+    return 0
 
 
 class LimitedProtocol(ParsingProtocol):
