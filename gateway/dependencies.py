@@ -36,18 +36,18 @@ READS_AT_ONCE = 4
 CHUNKS_AT_ONCE = 4
 # The same for the object store's threads, while they store or open a file.
 TRANSFERS_AT_ONCE = 16
-# Of a caller's turns for downloads, so many may be for one file. The visitors of one owner's links are one caller, and a crowd for
-# one picture must leave room for the others.
-SAME_CHUNKS_AT_ONCE = 2
-SAME_OPENED_AT_ONCE = 4
 # The same for the threads that parse and write uploads.
 FORMS_AT_ONCE = 2
 # Each read of a file waits for a busy event loop several times. So a few downloads of each caller read this much at a time.
 AHEAD_BYTES = 512 * 1024
 AHEAD_AT_ONCE = 16
-SAME_AHEAD_AT_ONCE = 5
 # Two accounts and the visitors of their links are four callers. They get all of theirs.
 AHEAD_PLACES = 5 * AHEAD_AT_ONCE
+# Of what a caller's downloads get, so much may be for one file. The visitors of one owner's links are one caller, and a crowd for
+# one picture must leave room for the others.
+SAME_CHUNKS_AT_ONCE = 2
+SAME_OPENED_AT_ONCE = 4
+SAME_AHEAD_AT_ONCE = 5
 # How many renditions of an image a request may keep in memory while it waits.
 KEPT_RENDITIONS = 8
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
@@ -64,6 +64,7 @@ class Gateway:
         self.uploads = Places(settings.max_concurrent_uploads, "uploads")
         self.downloads = Places(MAX_DOWNLOADS, "downloads")
         self._reading_ahead = Places(AHEAD_PLACES, "downloads", each=AHEAD_AT_ONCE)
+        # These never run out, so only `each` limits them.
         self._same_ahead = Places(2 * AHEAD_PLACES, "downloads", each=SAME_AHEAD_AT_ONCE)
         self.lists = Places(MAX_LISTS, "lists")
         self.scrapes = Places(MAX_SCRAPES, "requests for metrics")
