@@ -66,7 +66,7 @@ async def process_image(ports: Ports, renderer: Renderer, policy: ProcessPolicy,
     async with claims.claimed(ports.images, job, policy.lease) as image:
         if image is None:
             PROCESSED.labels("not-claimed").inc()
-            log.info("job not claimed: the image is gone, final or claimed by another worker")
+            log.info("job not claimed: the image is gone, final, claimed by another worker, or has enough other messages")
         elif image.image_id == job.image_id:
             await _process_all(ports, renderer, policy, image, claims)
         else:
