@@ -106,6 +106,15 @@ def test_minio_frees_the_room_of_deleted_objects_within_seconds() -> None:
     assert [each.get("MINIO_API_DELETE_CLEANUP_INTERVAL") for each in (*in_compose, in_cluster)] == ["2s"] * 3
 
 
+@pytest.mark.parametrize("path", ["compose/rabbitmq.conf", "k8s/components/infrastructure/rabbitmq.conf"])
+def test_rabbitmq_empties_its_log_long_before_its_memory_is_full(path: str) -> None:
+    """Messages stay in memory until the log is full, and take several times its size there. At the mark, nobody can publish."""
+    given = dict(re.findall(r"^([\w.]+) = (.+)$", (ROOT / path).read_text(), re.MULTILINE))
+    mark_bytes = int(given["vm_memory_high_watermark.absolute"].removesuffix("MiB")) << 20
+
+    assert int(given.get("raft.wal_max_size_bytes", 512_000_000)) * 8 < mark_bytes
+
+
 def test_a_variable_that_nobody_reads_would_be_found() -> None:
     assert unknown("image-processor-api:0.1.0", {"LOG_LEVEL", "LOG_LEVEl", "MINIO_ENDPOINT_FILE"}) == {
         "LOG_LEVEl",
