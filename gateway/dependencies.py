@@ -16,7 +16,7 @@ from fastapi import Depends, Path, Request
 
 from common.errors import ImageNotFound, Unauthorized, Unavailable
 from common.images import Image, Principal
-from common.ports import CHUNK_BYTES, Blob, Ports
+from common.ports import Blob, Ports
 from common.settings import Settings
 from common.telemetry import RATE_UNKNOWN, log
 from common.usecases.add_rendition import RenditionPolicy
@@ -39,15 +39,15 @@ TRANSFERS_AT_ONCE = 16
 # The same for the threads that parse and write uploads.
 FORMS_AT_ONCE = 2
 # Each read of a file waits for a busy event loop several times. So a few downloads of each caller read this much at a time.
-# Those that need only one read anyway leave these places to others.
 AHEAD_BYTES = 512 * 1024
-AHEAD_AT_ONCE = 16
+AHEAD_AT_ONCE = 20
 # Two accounts and the visitors of their links are four callers. They get all of theirs.
 AHEAD_PLACES = 5 * AHEAD_AT_ONCE
-# Of what a caller's downloads get, so much may be for one file. The visitors of one owner's links are one caller, and a crowd for
-# one picture must leave room for the others.
+# Of what a caller's downloads get, so much may be for one file or link. The visitors of one owner's links are one caller, and a
+# crowd for one link must leave room for the others.
 SAME_CHUNKS_AT_ONCE = 2
 SAME_OPENED_AT_ONCE = 4
+SAME_AHEAD_AT_ONCE = 16
 # How many renditions of an image a request may keep in memory while it waits.
 KEPT_RENDITIONS = 8
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
@@ -64,6 +64,8 @@ class Gateway:
         self.uploads = Places(settings.max_concurrent_uploads, "uploads")
         self.downloads = Places(MAX_DOWNLOADS, "downloads")
         self._reading_ahead = Places(AHEAD_PLACES, "downloads", each=AHEAD_AT_ONCE)
+        # These never run out, so only `each` limits them.
+        self._same_ahead = Places(2 * AHEAD_PLACES, "downloads", each=SAME_AHEAD_AT_ONCE)
         self.lists = Places(MAX_LISTS, "lists")
         self.scrapes = Places(MAX_SCRAPES, "requests for metrics")
         self.waits = Places(settings.max_concurrent_waits, "waits")
@@ -108,11 +110,12 @@ class Gateway:
         return self._transfers.within(self.settings.service_timeout_seconds, caller)
 
     @asynccontextmanager
-    async def opened(self, caller: Principal, content: Content, part: range | None) -> AsyncIterator[Blob]:
-        """Opens a file for a download. Raises ImageNotFound and Unavailable."""
-        same = Principal(subject=f"{caller.subject} {content.key}")
+    async def opened(self, caller: Principal, content: Content, part: range | None, link: str | None = None) -> AsyncIterator[Blob]:
+        """Opens a file for a download. `link`: the name of the link that shows it. Raises ImageNotFound and Unavailable."""
+        same = Principal(subject=f"{caller.subject} {link or content.key}")
         async with AsyncExitStack() as opening:
-            if len(part or range(content.size_bytes)) > CHUNK_BYTES and self._reading_ahead.has_one_for(caller):
+            if self._reading_ahead.has_one_for(caller) and self._same_ahead.has_one_for(same):
+                await opening.enter_async_context(self._same_ahead.taken_by(same))
                 await opening.enter_async_context(self._reading_ahead.taken_by(caller))
                 reading = opened_in_parts(self.ports, content, part, AHEAD_BYTES)
             else:

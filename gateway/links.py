@@ -41,7 +41,7 @@ KEPT_BYTES = 64 * 1024 * 1024
 OVERHEAD_BYTES = 8192
 # Large pictures of one owner that are sent at the same time. Other clients wait. Three owners get as many places as that.
 READ_AT_ONCE = MAX_DOWNLOADS // 4
-# So many of them may be the same picture.
+# So many of them may be for the same link.
 SAME_AT_ONCE = READ_AT_ONCE * 4 // 5
 LONGEST_TURN_SECONDS = 60.0
 # Looks at the rows and small pictures for all links together, so that strangers leave the services to callers with a token.
@@ -62,6 +62,11 @@ class Link:
     picks_format: bool
     accept: str
     expires_at: datetime | None
+
+    @property
+    def name(self) -> str:
+        """The same for all files that the link can show, however its address is spelled."""
+        return f"{self.image_id} {self.steps.canonical} {self.picks_format}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +100,7 @@ class LinkedPictures:
         self._waits = Places(gateway.settings.max_concurrent_waits, "linked pictures")
         self._downloads = Places(MAX_DOWNLOADS, "linked pictures")
         self._turns = Turns(READ_AT_ONCE)
-        self._picture_turns = Turns(SAME_AT_ONCE)
+        self._link_turns = Turns(SAME_AT_ONCE)
         # Looks outlast their clients, so each owner's queue needs a limit.
         self._additions = GroupTurns(ADDED_AT_ONCE, max(1, gateway.settings.max_concurrent_waits // 2))
         self._reading = GroupTurns(LOOKS_AT_ONCE, gateway.settings.max_concurrent_waits)
@@ -184,16 +189,16 @@ class LinkedPictures:
                     await picture.changed.wait()
 
     @asynccontextmanager
-    async def opened(self, content: Content, part: range | None) -> AsyncIterator[Blob]:
+    async def opened(self, link: Link, content: Content, part: range | None) -> AsyncIterator[Blob]:
         """Opens a picture that is too large to be kept. Clients that want pictures of the same owner wait for each other.
 
         Raises ImageNotFound, and Unavailable if it takes too long."""
         visitors = visitors_of(content.owner)
         async with (
-            self._picture_turns.within(LONGEST_TURN_SECONDS, Principal(subject=content.key)),
+            self._link_turns.within(LONGEST_TURN_SECONDS, Principal(subject=link.name)),
             self._turns.within(LONGEST_TURN_SECONDS, visitors),
             self._downloads.taken_by(visitors),
-            self._gateway.opened(visitors, content, part) as blob,
+            self._gateway.opened(visitors, content, part, link.name) as blob,
         ):
             yield blob
 

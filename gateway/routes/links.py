@@ -119,7 +119,7 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
         # Not a copy, because a thousand answers may wait for their turn.
         return Response(memoryview(picture.body)[part.start : part.stop] if part else picture.body, status, headers)
     async with AsyncExitStack() as opening:
-        blob = await opening.enter_async_context(gateway.links.opened(content, part))
+        blob = await opening.enter_async_context(gateway.links.opened(link, content, part))
         return Streamed(blob.chunks, opening.pop_all(), status, headers)
 
 

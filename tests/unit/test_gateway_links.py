@@ -8,7 +8,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from io import BytesIO
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 from uuid import UUID
 
 import httpx
@@ -22,6 +22,7 @@ from common.processing import parse
 from common.settings import DEVELOPMENT_LINK_KEY
 from common.usecases.fetch_content import find_original
 from gateway import links
+from gateway.dependencies import AHEAD_BYTES
 from tests.support.gateway import ALICE, BOB, MOMENT, PICTURE, RESULT, World, running, slug
 from tests.support.pictures import photo
 from tests.support.polling import eventually
@@ -377,6 +378,10 @@ async def test_a_crowd_gets_a_large_picture_one_after_another(monkeypatch: pytes
         assert {(answer.status_code, answer.content) for answer in await asyncio.gather(*asking)} == {(200, content)}
 
 
+def any_link() -> links.Link:
+    return links.Link(uuid7(), parse("flip"), picks_format=True, accept="", expires_at=None)
+
+
 async def test_a_crowd_waits_and_is_not_refused_while_links_of_other_owners_are_not_read(world: World) -> None:
     content = await find_original(world.ports, Principal(subject="alice"), await world.uploaded())
     opened = world.app.state.gateway.links.opened
@@ -386,25 +391,30 @@ async def test_a_crowd_waits_and_is_not_refused_while_links_of_other_owners_are_
             for number in range(links.READ_AT_ONCE):
                 key = f"{owner}/{number}"
                 world.blobs.objects[content.bucket, key] = PICTURE
-                await unread.enter_async_context(opened(replace(content, owner=owner, key=key), None))
+                await unread.enter_async_context(opened(any_link(), replace(content, owner=owner, key=key), None))
 
         with pytest.raises(TimeoutError):
-            await asyncio.wait_for(unread.enter_async_context(opened(content, None)), 0.05)
+            await asyncio.wait_for(unread.enter_async_context(opened(any_link(), content, None)), 0.05)
 
 
-async def test_unread_downloads_of_one_picture_leave_room_for_others_of_its_owner(world: World) -> None:
-    one, other = [await find_original(world.ports, Principal(subject="alice"), await world.uploaded()) for _ in range(2)]
-    opened = world.app.state.gateway.links.opened
+@pytest.mark.parametrize("formats", [1, 3])
+async def test_unread_downloads_of_one_link_leave_room_for_others_of_its_owner(
+    world: World, monkeypatch: pytest.MonkeyPatch, formats: int
+) -> None:
+    other, *files = [await find_original(world.ports, Principal(subject="alice"), await world.uploaded()) for _ in range(4)]
+    opened, link = world.app.state.gateway.links.opened, any_link()
+    monkeypatch.setattr(world.blobs, "open", opening := Mock(wraps=world.blobs.open))
 
-    async def never_read() -> None:
-        async with opened(one, None):
+    async def never_read(number: int) -> None:
+        async with opened(replace(link, accept=str(number)), files[number % formats], None):
             await asyncio.Event().wait()
 
     async with asyncio.TaskGroup() as tasks:
-        crowd = [tasks.create_task(never_read()) for _ in range(2 * links.READ_AT_ONCE)]
+        crowd = [tasks.create_task(never_read(number)) for number in range(2 * links.READ_AT_ONCE)]
         await asyncio.sleep(0)
-        async with asyncio.timeout(10), opened(other, None) as blob:
+        async with asyncio.timeout(10), opened(any_link(), other, None) as blob:
             assert b"".join([chunk async for chunk in blob.chunks]) == PICTURE
+        assert [call.args[3] for call in opening.call_args_list if call.args[1] == other.key] == [AHEAD_BYTES]
         for task in crowd:
             task.cancel()
 

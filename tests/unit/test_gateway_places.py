@@ -218,8 +218,7 @@ async def test_stalled_downloads_take_little_memory_and_let_others_read_ahead(
     world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     alice, bob, gateway = Principal(subject="alice"), Principal(subject="bob"), world.app.state.gateway
-    # With this size, each download opens its file once, and then reads it to the end.
-    content = replace(await find_original(world.ports, alice, await world.uploaded()), size_bytes=200_000)
+    content = await find_original(world.ports, alice, await world.uploaded())
     store, data = FileBlobStore(tmp_path), bytes(range(251)) * 12_000
     *stalled, whole = files = [Mock(wraps=BytesIO(data)) for _ in range(101)]
     monkeypatch.setattr(store, "_opened", Mock(side_effect=[(file, len(data)) for file in files]))
@@ -250,9 +249,9 @@ async def test_a_download_never_keeps_the_object_store_waiting(world: World, mon
     assert max(len(call.args[2] or data) for call in opening.call_args_list) <= 2 << 20
 
 
-@pytest.mark.parametrize("files", [50, 1])
-async def test_stalled_downloads_of_one_account_and_short_ranges_change_nothing_for_another(
-    world: World, monkeypatch: pytest.MonkeyPatch, files: int
+@pytest.mark.parametrize(("files", "reading_ahead"), [(50, 20), (1, 16)])
+async def test_stalled_downloads_of_one_account_or_one_file_change_nothing_for_another(
+    world: World, monkeypatch: pytest.MonkeyPatch, files: int, reading_ahead: int
 ) -> None:
     gateway = world.app.state.gateway
     content = replace(await find_original(world.ports, Principal(subject="alice"), await world.uploaded()), size_bytes=1 << 20)
@@ -264,10 +263,9 @@ async def test_stalled_downloads_of_one_account_and_short_ranges_change_nothing_
             opening.reset_mock()
             for number in range(50):
                 file = replace(content, key=str(number % files))
-                await downloads.enter_async_context(gateway.opened(Principal(subject=caller), file, range(1)))
                 await downloads.enter_async_context(gateway.opened(Principal(subject=caller), file, None))
 
-            assert sum(call.args[2] is None for call in opening.call_args_list) == 16
+            assert sum(call.args[2] is None for call in opening.call_args_list) == reading_ahead
 
 
 @pytest.mark.parametrize("part", [None, range(7, 900_001)])
