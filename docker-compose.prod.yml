@@ -20,7 +20,7 @@
 # and GATEWAY_MEMORY, that of the gateway; and of the programs' own settings (docs/configuration.md) LOG_LEVEL, OTEL_EXPORTER_OTLP_ENDPOINT,
 # CORS_ORIGINS, PRESETS, PRESETS_ONLY, RATE_LIMIT, HIGH_PRIORITY_ROLE, RETENTION_DAYS, EVENT_DAYS, WEBHOOK_HOSTS,
 # MAX_UPLOAD_BYTES, MAX_CONCURRENT_UPLOADS, MAX_CONNECTIONS_BYTES, MAX_PIXELS, MAX_FRAMES, MAX_TOTAL_PIXELS, MAX_RESULT_BYTES,
-# MAX_STORED_BYTES, MAX_RENDITIONS, RENDER_SECONDS, RENDER_MEMORY_BYTES and LINK_MAX_AGE.
+# MAX_STORED_BYTES, MAX_RENDITIONS, RENDER_SECONDS, RENDER_MEMORY_BYTES, RENDER_TASKS_PER_CHILD and LINK_MAX_AGE.
 #
 # The realm that is imported has one user, `administrator`, who sees every image. docs/deployment.md says how to make the demo users for a trial.
 name: image-processor
@@ -78,6 +78,7 @@ x-settings: &settings
   MAX_RENDITIONS:
   RENDER_SECONDS:
   RENDER_MEMORY_BYTES:
+  RENDER_TASKS_PER_CHILD:
   LINK_MAX_AGE:
 
 services:

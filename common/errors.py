@@ -124,10 +124,12 @@ class QuotaExceeded(ImageProcessorError):
 
     def __init__(self, stored_bytes: int, size_bytes: int, max_stored_bytes: int) -> None:
         """`stored_bytes`: what the caller has stored without this picture. `size_bytes`: what it adds, with its results."""
+        advice = "Delete images that you no longer need, or ask for smaller results."
+        if size_bytes > max_stored_bytes:
+            advice = "That is more than you may store at all. Send a smaller picture, or ask for smaller results."
         super().__init__(
             f"You have stored {readable_size(stored_bytes)} of {readable_size(max_stored_bytes)}, "
-            f"and this picture needs up to {readable_size(size_bytes)} with its results. "
-            "Delete images that you no longer need, or ask for smaller results."
+            f"and this picture needs up to {readable_size(size_bytes)} with its results. {advice}"
         )
 
 

@@ -151,7 +151,7 @@ class Settings(BaseSettings):
     presets_only: bool = Field(False, description="refuse every processing that is not a preset; uploads may still name none")
 
     high_priority_role: str | None = Field(
-        None, description="realm role that may upload with priority=high; default: everybody may"
+        None, description="realm role that may use priority=high, as admins may; default: everybody"
     )
 
     worker_processes: int = Field(

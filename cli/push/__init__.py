@@ -43,7 +43,7 @@ async def push(
                 if isinstance(error, Refused) and error.slug == "validation":
                     raise WrongUsage(error.detail) from None
                 if isinstance(error, ImageProcessorError):
-                    raise RequestFailed(f"{error} Run the same command again to go on.") from None
+                    raise RequestFailed(f"{error} Then run the same command again to go on.") from None
                 raise
             finally:
                 pushing.cancel()

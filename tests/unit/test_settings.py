@@ -265,4 +265,6 @@ def test_the_production_stack_passes_on_the_settings_that_its_first_lines_name()
     passed = [name for name, value in yaml.safe_load(text)["x-settings"].items() if value is None]
 
     assert named == passed
+    # docs/security.md tells operators to set these.
+    assert {"HIGH_PRIORITY_ROLE", "MAX_STORED_BYTES", "RENDER_SECONDS", "RENDER_TASKS_PER_CHILD"} <= set(passed)
     assert {name.lower() for name in passed} <= set(Settings.model_fields)

@@ -49,6 +49,11 @@ async def test_what_cannot_be_stored_or_recorded_leaves_nothing(
     assert world.blobs.objects == {}
 
 
+async def test_deleting_is_not_advised_for_a_picture_that_is_larger_than_the_quota(world: World) -> None:
+    with pytest.raises(QuotaExceeded, match=r"results\. That is more than you may store at all\."):
+        await submitted(world.ports, ALICE, world.upload, STALE, world.upload.size_bytes - 1)
+
+
 async def test_an_upload_over_the_quota_leaves_nothing_and_can_be_sent_again(world: World) -> None:
     # given room for one picture and a half
     quota = world.upload.size_bytes * 3 // 2
