@@ -39,7 +39,7 @@ TRANSFERS_AT_ONCE = 16
 # The same for the threads that parse and write uploads.
 FORMS_AT_ONCE = 2
 # Each read of a file waits for a busy event loop several times. So a few downloads of each caller read this much at a time.
-AHEAD_BYTES = 512 * 1024
+AHEAD_BYTES = 1024 * 1024
 AHEAD_AT_ONCE = 20
 # Two accounts and the visitors of their links are four callers. They get all of theirs.
 AHEAD_PLACES = 5 * AHEAD_AT_ONCE

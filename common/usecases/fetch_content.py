@@ -10,7 +10,8 @@ from common.images import Image, Principal
 from common.ports import CHUNK_BYTES, Blob, Bucket, Ports
 from common.usecases.get_image import get_image
 
-READS_PER_PART = 4
+# Fits into a socket's send buffer, even where Linux limits that with net.core.wmem_max = 212992.
+PART_BYTES = 256 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,12 +96,12 @@ async def opened(ports: Ports, content: Content, part: range | None = None, read
 
 @asynccontextmanager
 async def opened_in_parts(ports: Ports, content: Content, part: range | None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
-    """Does what `opened` does, but asks the store for only a few reads at a time. Reading raises ImageNotFound if the image is
-    deleted meanwhile.
+    """Does what `opened` does, but asks the store for only one large read, or a few small ones, at a time. Reading raises
+    ImageNotFound if the image is deleted meanwhile.
 
     All that the store is asked for waits in the system's buffers while the client doesn't read. If it doesn't fit there, MinIO
     waits, too, and can't delete the object."""
-    part_bytes = READS_PER_PART * read_bytes
+    part_bytes = max(PART_BYTES, read_bytes)
     whole = part or range(content.size_bytes)
     async with AsyncExitStack() as current:
         is_small = len(whole) <= part_bytes

@@ -116,9 +116,10 @@ ready_rabbitmq() {
 
 # ---------------------------------------------------------------- MinIO
 prepare_minio() { build_minio; }
+# The send buffer is as small as most Linux machines make it (net.core.wmem_max), so that the tests see the same everywhere.
 launch_minio() {
   spawn minio "$STATE/minio/data" MINIO_ROOT_USER=minioadmin MINIO_ROOT_PASSWORD=minioadmin MINIO_UPDATE=off \
-    MINIO_API_DELETE_CLEANUP_INTERVAL=2s \
+    MINIO_API_DELETE_CLEANUP_INTERVAL=2s MINIO_SEND_BUF_SIZE=212992 \
     "$MINIO" server --address "127.0.0.1:$MINIO_PORT" --console-address "127.0.0.1:$MINIO_CONSOLE_PORT" "$STATE/minio/data"
 }
 ready_minio() { get "http://127.0.0.1:$MINIO_PORT/minio/health/ready" && get "http://127.0.0.1:$MINIO_CONSOLE_PORT/"; }

@@ -237,7 +237,7 @@ async def test_stalled_downloads_take_little_memory_and_let_others_read_ahead(
 
 
 async def test_a_download_never_keeps_the_object_store_waiting(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """MinIO can't delete an object until it has sent all that it was asked for. A few megabytes fit into the system's buffers."""
+    """MinIO can't delete an object until it has sent all that it was asked for. Only 256 KiB are sure to fit into buffers."""
     alice, data = Principal(subject="alice"), bytes(range(251)) * 20_000
     content = replace(await find_original(world.ports, alice, await world.uploaded()), size_bytes=len(data))
     world.blobs.objects[content.bucket, content.key] = data
@@ -246,7 +246,7 @@ async def test_a_download_never_keeps_the_object_store_waiting(world: World, mon
     async with world.app.state.gateway.opened(alice, content, None) as blob:
         assert b"".join([chunk async for chunk in blob.chunks]) == data
 
-    assert max(len(call.args[2] or data) for call in opening.call_args_list) <= 2 << 20
+    assert max(len(call.args[2] or data) - call.args[3] for call in opening.call_args_list) <= 256 << 10
 
 
 @pytest.mark.parametrize(("files", "reading_ahead"), [(50, 20), (1, 16)])
