@@ -101,6 +101,22 @@ def test_many_at_once_are_all_right(stack: Stack) -> None:
         assert stack.http.get(f"/api/v1/images/{image_id}/original", headers=user).content == pictures[size]
 
 
+def test_unread_downloads_do_not_keep_an_image_from_being_deleted(stack: Stack) -> None:
+    # given
+    user = stack.as_user()
+    done = stack.final(user, stack.upload(user, photo_jpeg(3000, 2000), processing="format:bmp").json()["id"])
+
+    with ExitStack() as unread:
+        for _ in range(2 * AHEAD_AT_ONCE):
+            unread.enter_context(stack.http.stream("GET", done["links"]["content"], headers=user))
+
+        # when
+        deleted = stack.http.delete(f"/api/v1/images/{done['id']}", headers=user)
+
+    # then
+    assert deleted.status_code == 200
+
+
 def test_many_large_downloads_at_once_are_all_right(stack: Stack) -> None:
     # given
     user = stack.as_user()
