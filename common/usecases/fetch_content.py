@@ -104,12 +104,13 @@ async def opened_in_parts(ports: Ports, content: Content, part: range | None, re
     part_bytes = max(PART_BYTES, read_bytes)
     whole = part or range(content.size_bytes)
     async with AsyncExitStack() as current:
-        is_small = len(whole) <= part_bytes
-        first = await current.enter_async_context(opened(ports, content, part if is_small else whole[:part_bytes], read_bytes))
+        is_small = len(whole) <= PART_BYTES
+        # The first part is small, because it may be long until it is read.
+        first = await current.enter_async_context(opened(ports, content, part if is_small else whole[:PART_BYTES], read_bytes))
 
         async def chunks() -> AsyncGenerator[bytes, None]:
             blob = first
-            for start in range(0, len(whole), part_bytes):
+            for start in (0, *range(PART_BYTES, len(whole), part_bytes)):
                 if start:
                     await current.aclose()
                     blob = await current.enter_async_context(opened(ports, content, whole[start : start + part_bytes], read_bytes))

@@ -28,7 +28,7 @@ from common.serving import OPEN_FILES
 from common.settings import Settings
 from common.usecases.fetch_content import Content, find_content, find_original
 from common.usecases.get_image import get_image
-from gateway.dependencies import ADMITTED_AT_ONCE, CHUNKS_AT_ONCE, READS_AT_ONCE
+from gateway.dependencies import ADMITTED_AT_ONCE, AHEAD_BYTES, CHUNKS_AT_ONCE, READS_AT_ONCE
 from gateway.events import MAX_STREAMS
 from gateway.inspection import inspect
 from gateway.middleware import STRANGERS_AT_ONCE, USUAL_HEAD_BYTES, Strangers
@@ -244,6 +244,8 @@ async def test_a_download_never_keeps_the_object_store_waiting(world: World, mon
     monkeypatch.setattr(world.blobs, "open", opening := Mock(wraps=world.blobs.open))
 
     async with world.app.state.gateway.opened(alice, content, None) as blob:
+        # The answer's head may wait for seconds before the first read.
+        assert len(opening.call_args.args[2]) <= 256 << 10
         assert b"".join([chunk async for chunk in blob.chunks]) == data
 
     assert max(len(call.args[2] or data) - call.args[3] for call in opening.call_args_list) <= 256 << 10
@@ -265,7 +267,7 @@ async def test_stalled_downloads_of_one_account_or_one_file_change_nothing_for_a
                 file = replace(content, key=str(number % files))
                 await downloads.enter_async_context(gateway.opened(Principal(subject=caller), file, None))
 
-            assert sum(call.args[2] is None for call in opening.call_args_list) == reading_ahead
+            assert sum(call.args[3] == AHEAD_BYTES for call in opening.call_args_list) == reading_ahead
 
 
 @pytest.mark.parametrize("part", [None, range(7, 900_001)])
