@@ -13,6 +13,7 @@ from uvicorn.protocols.http.httptools_impl import RequestResponseCycle
 
 from common.serving import most_connections
 from common.settings import Settings
+from gateway.middleware import USUAL_HEAD_BYTES
 from gateway.parsing import HEADER_BYTES, ParsingProtocol
 from gateway.places import abandon
 from gateway.room import make_room
@@ -54,6 +55,7 @@ class LimitedProtocol(ParsingProtocol):
         self._unread_timer: asyncio.TimerHandle | None = None
         self._task: asyncio.Task[Any] | None = None
         self.used_at = self.loop.time()
+        self.is_new = False
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
         super().connection_made(transport)
@@ -133,14 +135,15 @@ class LimitedProtocol(ParsingProtocol):
 
     def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:
         async def after_reading(scope: Any, receive: Any, send: Any) -> None:
-            self._task = asyncio.current_task()
+            self._task, self.is_new = asyncio.current_task(), False
             # Otherwise a second answer would wait in memory, where it isn't counted.
             await self.flow.drain()
             cycle.disconnected |= self.transport.is_closing()
             if not cycle.disconnected:
                 await app(scope, receive, partial(self._send, send))
 
-        # It counts as a stranger's until its token or link is checked, and must not be the oldest of them.
+        self.is_new = cycle.scope["state"]["head_bytes"] <= USUAL_HEAD_BYTES
+        # If the check of its token or link has to wait, it counts as a stranger's. It must not be the oldest of them.
         self.used_at = self.loop.time()
         super()._start_asgi_task(cycle, after_reading)
 

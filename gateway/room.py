@@ -26,6 +26,8 @@ class Connection(Protocol):
         """Within a group, those that aren't are closed first."""
 
     used_at: float
+    is_new: bool
+    """Whether its request has a usual size, and was read in this turn of the event loop. Nobody knows yet whose it is."""
 
     @property
     def memory_bytes(self) -> int: ...
@@ -42,10 +44,11 @@ def make_room(connections: Iterable[Connection], size_of: Callable[[Connection],
     total = sum(sizes.values())
     if total <= limit * KEPT:
         return total
-    weights = {each: size * (1 if each.group else STRANGERS_FACTOR) for each, size in sizes.items()}
+    groups = {each: "new requests" if each.is_new else each.group for each in sizes}
+    weights = {each: size * (1 if groups[each] else STRANGERS_FACTOR) for each, size in sizes.items()}
     # In each order, the last one is the first to go.
-    of_path = _sums(sorted(sizes, key=lambda each: each.used_at, reverse=True), weights, lambda each: (each.group, each.path))
-    ranks = _sums(sorted(sizes, key=lambda each: (not each.is_at_work, of_path[each])), weights, lambda each: each.group)
+    of_path = _sums(sorted(sizes, key=lambda each: each.used_at, reverse=True), weights, lambda each: (groups[each], each.path))
+    ranks = _sums(sorted(sizes, key=lambda each: (not each.is_at_work, of_path[each])), weights, groups.__getitem__)
     staying = sorted(ranks, key=ranks.__getitem__)
     while total > limit * KEPT:
         closed = staying.pop()

@@ -367,6 +367,17 @@ async def test_an_old_connection_is_not_the_first_to_go_while_its_next_token_is_
     assert [each.is_closing() for each in (caller, *crowd)] == [False, True, True, False]
 
 
+@pytest.mark.parametrize("data", [head("/health", LONG), head("/health", LONG)[:-2]], ids=["whole", "unfinished"])
+async def test_a_request_outlasts_large_ones_that_are_read_before_its_token_is_checked(clients: Clients, data: bytes) -> None:
+    await clients.ask(USAGE, BOB, unread_bytes=MEMORY_BYTES * 3 // 4)
+    caller = clients.send(head(USAGE, ALICE))
+
+    crowd = [clients.send(data) for _ in range(10)]
+
+    assert not caller.is_closing()
+    assert any(each.is_closing() for each in crowd)
+
+
 async def test_a_waiting_client_that_leaves_does_not_interrupt_a_query(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
     image_id, querying, going_on = await clients.world.uploaded(), asyncio.Event(), asyncio.get_running_loop().create_future()
 
