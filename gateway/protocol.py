@@ -94,7 +94,9 @@ class LimitedProtocol(ParsingProtocol):
 
     @property
     def path(self) -> str | None:
-        return self.cycle.scope["path"] if self.group else None
+        if self.group:
+            return str(self.cycle.scope["path"])
+        return "" if self.cycle is None and not self._unparsed_bytes else None
 
     @property
     def is_at_work(self) -> bool:

@@ -368,9 +368,12 @@ async def test_an_old_connection_is_not_the_first_to_go_while_its_next_token_is_
 
 
 @pytest.mark.parametrize("data", [head("/health", LONG), head("/health", LONG)[:-2]], ids=["whole", "unfinished"])
-async def test_a_request_outlasts_large_ones_that_are_read_before_its_token_is_checked(clients: Clients, data: bytes) -> None:
+@pytest.mark.parametrize("own", [head(USAGE, ALICE), b""], ids=["sent", "not yet sent"])
+async def test_a_request_outlasts_large_ones_that_come_before_its_token_is_checked(
+    clients: Clients, own: bytes, data: bytes
+) -> None:
     await clients.ask(USAGE, BOB, unread_bytes=MEMORY_BYTES * 3 // 4)
-    caller = clients.send(head(USAGE, ALICE))
+    caller = clients.send(own)
 
     crowd = [clients.send(data) for _ in range(10)]
 
