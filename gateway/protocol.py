@@ -96,7 +96,7 @@ class LimitedProtocol(ParsingProtocol):
     def path(self) -> str | None:
         if self.group:
             return str(self.cycle.scope["path"])
-        return "" if self.cycle is None and not self._unparsed_bytes else None
+        return "" if self.cycle is None and self.memory_bytes <= CONNECTION_BYTES + USUAL_HEAD_BYTES else None
 
     @property
     def is_at_work(self) -> bool:

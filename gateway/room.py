@@ -19,7 +19,7 @@ class Connection(Protocol):
 
     @property
     def path(self) -> str | None:
-        """What it asks for, if it has a group. Empty if it has sent nothing yet, so that strangers' requests don't push it out."""
+        """What it asks for, if it has a group. Empty before a first request of usual size, so that large ones don't push it out."""
 
     @property
     def is_at_work(self) -> bool:
