@@ -162,7 +162,7 @@ def test_it_serves_although_there_is_no_room_for_the_sample(tmp_path: Path) -> N
     try:
         wait_until(lambda: "Ctrl-C" in service.log.read_text() or not service.is_running(), "the service", 60)
 
-        assert "Delete images" in service.log.read_text()
+        assert "more than you may store at all" in service.log.read_text()
         assert "The service is running." in service.log.read_text()
     finally:
         service.kill()
