@@ -146,10 +146,10 @@ def test_keycloak_remembers_only_five_login_pages_of_a_browser(stack: Production
     gateway, login = str(stack.http.base_url).rstrip("/"), ("administrator", stack.secret("administrator_password"))
     with httpx.Client(base_url=stack.keycloak, timeout=60) as keycloak:
         pages = [login_page(keycloak, gateway)]
-        # Keycloak tells the oldest by whole seconds.
-        second = int(time.time())
-        wait_until(lambda: int(time.time()) > second, "the next second")
-        pages += [login_page(keycloak, gateway, cookies_of(pages[0])) for _ in range(5)]
+        # Keycloak tells the oldest by whole seconds. A refused login opens a further page, which must not push out the last one.
+        for count in (4, 1):
+            time.sleep(1)
+            pages += [login_page(keycloak, gateway, cookies_of(pages[0])) for _ in range(count)]
 
         assert not code_after(keycloak, pages[0], *login)
         assert code_after(keycloak, pages[-1], *login)
