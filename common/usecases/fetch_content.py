@@ -10,7 +10,7 @@ from common.images import Image, Principal
 from common.ports import CHUNK_BYTES, Blob, Bucket, Ports
 from common.usecases.get_image import get_image
 
-# Fits into a socket's send buffer, even where Linux limits that with net.core.wmem_max = 212992.
+# Fits into a socket's send buffer. Linux allows twice net.core.wmem_max for that, which is 416 KiB on most machines.
 PART_BYTES = 256 * 1024
 
 
