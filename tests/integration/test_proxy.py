@@ -2,9 +2,14 @@
 
 import os
 import re
+import select
+import shutil
+import socket
 import ssl
 import subprocess
+import sys
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -21,22 +26,31 @@ pytestmark = pytest.mark.slow
 ROOT = Path(__file__).parents[2]
 NGINX = ROOT / "scripts/nginx"
 REALM = "/realms/ImageProcessor"
+DISCOVERY = f"{REALM}/.well-known/openid-configuration"
+
+needs_a_second_address = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has 127.0.0.2 by default")
 
 
 def _configuration(folder: Path, port: int, keycloak_url: str) -> str:
-    blocks = "".join(re.findall(r"```nginx\n(.*?)```", (ROOT / "docs/deployment.md").read_text(encoding="utf-8"), re.DOTALL))
+    main, *blocks = re.findall(r"```nginx\n(.*?)```", (ROOT / "docs/deployment.md").read_text(encoding="utf-8"), re.DOTALL)
+    temporary = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    log = f"log_format cache $upstream_cache_status; access_log {folder}/cache.log cache;"
+    text = main.replace("include /etc/nginx/conf.d/*.conf;", "".join((log, temporary, *blocks)))
     for written, here in {
+        "user www-data;": "user root;" if os.getuid() == 0 else "",
+        "/run/nginx.pid": f"{folder}/pid",
+        # In nginx's working directory: the path of a socket may have only about 100 characters.
+        "/run/nginx-https.sock": "https.sock",
+        # Without an installed nginx, scripts/nginx loads the module.
+        r"include /etc/nginx/modules-enabled/\S+": r"\g<0>" if shutil.which("nginx") else "",
         "listen 443": f"listen 127.0.0.1:{port}",
         r"/etc/ssl/\S+;": f"{folder}/server.pem;",
         "/var/cache/nginx": str(folder),
         r"http://127\.0\.0\.1:8080": keycloak_url.replace("localhost", "127.0.0.1"),
         r"minio\.internal": "127.0.0.1",
     }.items():
-        blocks = re.sub(written, here, blocks)
-    temporary = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-    log = f"log_format cache $upstream_cache_status; access_log {folder}/cache.log cache;"
-    user = "user root;" if os.getuid() == 0 else ""
-    return f"{user} daemon off; pid {folder}/pid; error_log stderr; events {{}} http {{ {log} {temporary} {blocks} }}"
+        text = re.sub(written, here, text)
+    return f"daemon off; error_log stderr; {text}"
 
 
 @pytest.fixture
@@ -49,7 +63,7 @@ def proxy(tmp_path: Path, keycloak_url: str) -> Iterator[httpx.Client]:
     authority.configure_trust(trust)
     authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(tmp_path / "server.pem")
     (tmp_path / "nginx.conf").write_text(_configuration(tmp_path, port, keycloak_url), encoding="utf-8")
-    with subprocess.Popen([NGINX, "-c", tmp_path / "nginx.conf"]) as nginx:
+    with subprocess.Popen([NGINX, "-c", tmp_path / "nginx.conf"], cwd=tmp_path) as nginx:
         try:
             wait_until((tmp_path / "pid").exists, "nginx to listen")
             with httpx.Client(
@@ -100,4 +114,26 @@ def test_what_a_login_does_not_need_never_reaches_keycloak(proxy: httpx.Client) 
 
 
 def test_a_flood_of_logins_is_refused(proxy: httpx.Client) -> None:
-    assert any(proxy.get(f"{REALM}/.well-known/openid-configuration").status_code == 429 for _ in range(100))
+    assert any(proxy.get(DISCOVERY).status_code == 429 for _ in range(100))
+
+
+@needs_a_second_address
+def test_a_flood_from_one_address_does_not_use_up_the_limit_of_another(proxy: httpx.Client) -> None:
+    transport = httpx.HTTPTransport(verify=False, local_address="127.0.0.2")
+    with httpx.Client(base_url=proxy.base_url, headers=proxy.headers, transport=transport) as stranger:
+        assert any(stranger.get(DISCOVERY).status_code == 429 for _ in range(100))
+
+    assert [proxy.get(DISCOVERY).status_code for _ in range(5)] == [200] * 5
+
+
+@needs_a_second_address
+def test_connections_that_never_send_a_request_are_limited_too(proxy: httpx.Client) -> None:
+    with ExitStack() as stack:
+        stalled = select.poll()
+        for _ in range(600):
+            connection = socket.create_connection(("127.0.0.1", proxy.base_url.port), source_address=("127.0.0.2", 0))
+            stack.enter_context(connection).send(b"\x16")  # the first byte of a TLS handshake
+            stalled.register(connection, select.POLLIN)
+
+        assert proxy.get(DISCOVERY).status_code == 200
+        wait_until(lambda: len(stalled.poll(0)) == 200, "all but 400 connections to be closed")
