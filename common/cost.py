@@ -59,8 +59,8 @@ def check_cost(processing: Processing, given: Format, size: Size, frames: int, l
     if seconds > limit_seconds:
         costliest, most = max(milliseconds.items(), key=itemgetter(1))
         raise InvalidProcessing(
-            f"{costliest}: takes about {kept * most / 1000:.0f} seconds in all. The whole processing would take {seconds:.0f}, and "
-            f"the limit is {limit_seconds:g}. "
+            f"{costliest}: takes about {kept * most / 1000:.0f} seconds of the {seconds:.0f} that this processing would need, "
+            f"and the limit is {limit_seconds:g}. "
             f"Leave steps out, or make the picture smaller first{', or send fewer frames' if kept > 1 else ''}."
         )
 
