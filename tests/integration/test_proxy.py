@@ -1,4 +1,4 @@
-"""The nginx configuration of docs/deployment.md, in a real nginx and before the real Keycloak."""
+"""The nginx configurations of the documents, in a real nginx and before the real Keycloak."""
 
 import os
 import re
@@ -8,8 +8,10 @@ import socket
 import ssl
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -17,6 +19,8 @@ import httpx
 import pytest
 import trustme
 
+from common.formats import Format
+from gateway.negotiation import picture_formats
 from tests.support.logins import code_after, login_page
 from tests.support.polling import wait_until
 from tests.support.sockets import free_port
@@ -31,11 +35,15 @@ DISCOVERY = f"{REALM}/.well-known/openid-configuration"
 needs_a_second_address = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has 127.0.0.2 by default")
 
 
-def _configuration(folder: Path, port: int, keycloak_url: str) -> str:
-    main, *blocks = re.findall(r"```nginx\n(.*?)```", (ROOT / "docs/deployment.md").read_text(encoding="utf-8"), re.DOTALL)
+def _blocks_of(document: str) -> list[str]:
+    return re.findall(r"```nginx\n(.*?)```", (ROOT / "docs" / document).read_text(encoding="utf-8"), re.DOTALL)
+
+
+def _configuration(folder: Path, port: int, keycloak_url: str, more: str = "") -> str:
+    main, *blocks = _blocks_of("deployment.md")
     temporary = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     log = f"log_format cache $upstream_cache_status; access_log {folder}/cache.log cache;"
-    text = main.replace("include /etc/nginx/conf.d/*.conf;", "".join((log, temporary, *blocks)))
+    text = main.replace("include /etc/nginx/conf.d/*.conf;", "".join((log, temporary, *blocks, more)))
     for written, here in {
         "user www-data;": "user root;" if os.getuid() == 0 else "",
         "/run/nginx.pid": f"{folder}/pid",
@@ -53,25 +61,33 @@ def _configuration(folder: Path, port: int, keycloak_url: str) -> str:
     return f"daemon off; error_log stderr; {text}"
 
 
-@pytest.fixture
-def proxy(tmp_path: Path, keycloak_url: str) -> Iterator[httpx.Client]:
-    """A client of Keycloak's proxy."""
+@contextmanager
+def _nginx(folder: Path, configuration: str) -> Iterator[ssl.SSLContext]:
+    """Runs nginx, and yields what trusts its certificate."""
     found = subprocess.run([NGINX, "-v"], capture_output=True, text=True, check=False)
     if found.returncode:
         (pytest.fail if os.environ.get("CI") else pytest.skip)(found.stderr)
-    authority, trust, port = trustme.CA(), ssl.create_default_context(), free_port()
+    authority, trust = trustme.CA(), ssl.create_default_context()
     authority.configure_trust(trust)
-    authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(tmp_path / "server.pem")
-    (tmp_path / "nginx.conf").write_text(_configuration(tmp_path, port, keycloak_url), encoding="utf-8")
-    with subprocess.Popen([NGINX, "-c", tmp_path / "nginx.conf"], cwd=tmp_path) as nginx:
+    authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(folder / "server.pem")
+    (folder / "nginx.conf").write_text(configuration, encoding="utf-8")
+    with subprocess.Popen([NGINX, "-c", folder / "nginx.conf"], cwd=folder) as nginx:
         try:
-            wait_until((tmp_path / "pid").exists, "nginx to listen")
-            with httpx.Client(
-                base_url=f"https://127.0.0.1:{port}", verify=trust, headers={"Host": "keycloak.example.com"}
-            ) as client:
-                yield client
+            wait_until((folder / "pid").exists, "nginx to listen")
+            yield trust
         finally:
             nginx.terminate()
+
+
+@pytest.fixture
+def proxy(tmp_path: Path, keycloak_url: str) -> Iterator[httpx.Client]:
+    """A client of Keycloak's proxy."""
+    port = free_port()
+    with (
+        _nginx(tmp_path, _configuration(tmp_path, port, keycloak_url)) as trust,
+        httpx.Client(base_url=f"https://127.0.0.1:{port}", verify=trust, headers={"Host": "keycloak.example.com"}) as client,
+    ):
+        yield client
 
 
 def _files_of(page: httpx.Response) -> list[str]:
@@ -137,3 +153,31 @@ def test_connections_that_never_send_a_request_are_limited_too(proxy: httpx.Clie
 
         assert proxy.get(DISCOVERY).status_code == 200
         wait_until(lambda: len(stalled.poll(0)) == 200, "all but 400 connections to be closed")
+
+
+def test_made_up_accept_headers_do_not_get_past_the_cache_of_links(tmp_path: Path, keycloak_url: str) -> None:
+    asked = []
+
+    class AutoFormat(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            asked.append(self.headers["Accept"])
+            self.send_response(200)
+            self.send_header("Cache-Control", "public, max-age=60")
+            self.send_header("Vary", "Accept")
+            self.send_header("Content-Type", picture_formats(self.headers["Accept"], Format.JPEG)[0])
+            self.end_headers()
+
+    port, accepts = free_port(), ("image/avif,image/webp,image/*;q=0.8", "image/webp,*/*", "*/*")
+    with HTTPServer(("127.0.0.1", 0), AutoFormat) as gateway, ExitStack() as stack:
+        threading.Thread(target=gateway.serve_forever).start()
+        stack.callback(gateway.shutdown)
+        [cache] = _blocks_of("links.md")
+        cache = cache.replace("listen 80", f"listen 127.0.0.1:{port}").replace(":3000", f":{gateway.server_port}")
+        stack.enter_context(_nginx(tmp_path, _configuration(tmp_path, free_port(), keycloak_url, cache)))
+        client = stack.enter_context(httpx.Client(base_url=f"http://127.0.0.1:{port}"))
+
+        answers = [client.get("/i/a", headers={"Accept": f"{each},made/up{number}"}) for number in range(5) for each in accepts]
+
+    assert [answer.headers["Content-Type"] for answer in answers] == [Format.AVIF, Format.WEBP, Format.JPEG] * 5
+    assert {answer.headers["Vary"] for answer in answers} == {"Accept"}
+    assert len(asked) == 3
