@@ -9,7 +9,7 @@ from datetime import timedelta
 import pytest
 
 from common.image_store import ImageStore
-from common.images import DEATHS_BEFORE_ALONE, Image, ImageStatus, Priority
+from common.images import DEATHS_BEFORE_ALONE, AskedBy, Image, ImageStatus, Priority
 from common.messages import Job
 from common.usecases.claim_image import FairClaims
 from tests.support.builders import image, several
@@ -18,9 +18,9 @@ from tests.support.image_stores import ERROR, HOUR, PAST, RESULT, age_messages, 
 NORMAL = Priority.NORMAL
 
 
-async def sent(images: ImageStore, owner: str, queue: Priority = NORMAL) -> Image:
+async def sent(images: ImageStore, owner: str, queue: Priority = NORMAL, asked_by: AskedBy = AskedBy.UPLOAD) -> Image:
     """An image whose message waits in that queue."""
-    new = await images.add(image(owner=owner, priority=queue), HOUR)
+    new = await images.add(image(owner=owner, priority=queue, asked_by=asked_by), HOUR)
     queued = await images.mark_queued(new.id, 0, HOUR)
     assert queued is not None
     return queued
@@ -130,6 +130,24 @@ async def test_many_workers_do_everything_once_with_the_messages_there_are(image
     await asyncio.gather(*(worker.work() for worker in workers))
     assert sum((Counter(worker.served) for worker in workers), Counter()) == {"alice": 40, "bob": 15, "carol": 5}
     assert {row.status for row in await images.page(owner=None, status=None, before=None, limit=100)} == {ImageStatus.COMPLETED}
+
+
+@pytest.mark.parametrize("owners", [["alice"], ["alice", "bob"]])
+async def test_a_backlog_of_links_holds_up_neither_the_owner_nor_the_latest_visitor(images: ImageStore, owners: list[str]) -> None:
+    # given, for each owner, two uploads in the middle of what visitors asked for
+    askers = [AskedBy.LINK] * 4 + [AskedBy.UPLOAD] * 2 + [AskedBy.LINK] * 4
+    waiting = {owner: [await sent(images, owner, Priority.HIGH, asker) for asker in askers] for owner in owners}
+    await age_messages(images)
+    claims, order = FairClaims(1), []
+    # when
+    for job in messages_of((each for rows in waiting.values() for each in rows), Priority.HIGH):
+        claimed = await claims.claim(images, job, HOUR)
+        assert claimed is not None
+        order.append(claimed.id)
+    # then every second one is the oldest, and between them come the uploads and then the latest links
+    for rows in waiting.values():
+        ids = [each.id for each in rows]
+        assert [ids.index(each) for each in order if each in ids] == [0, 4, 1, 5, 2, 9, 3, 8, 6, 7]
 
 
 async def test_two_messages_never_lead_to_one_image(images: ImageStore) -> None:

@@ -34,13 +34,13 @@ from sqlalchemy import (
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST, WAITING, to_image
+from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST, URGENT, WAITING, to_image
 from common.images import DEATHS_BEFORE_ALONE, FINAL, LEASE_ENDED, Failure, Image, ImageStatus, Priority, Result
 
 _C = IMAGES.c
 # Parameters of statements that are made once.
 _ID, _FENCE = bindparam("of_image", type_=_C.id.type), bindparam("of_fence", type_=_C.fence.type)
-_UPLOAD = bindparam("of_upload", type_=_C.id.type)
+_UPLOAD, _OWNER = bindparam("of_upload", type_=_C.id.type), bindparam("of_owner", type_=Text)
 
 
 class SqlClaims(Database):
@@ -73,6 +73,9 @@ class SqlClaims(Database):
     async def claim_next(self, queue: Priority, owner: str, lease: timedelta) -> Image | None:
         place = {"of_queue": queue, "of_owner": owner}
         return await self.image(self._claiming_next, place | {"due_in": self.due_in(lease)})
+
+    async def claim_urgent(self, owner: str, lease: timedelta) -> Image | None:
+        return await self.image(self._claiming_urgent, {"of_owner": owner, "due_in": self.due_in(lease)})
 
     async def renew(self, image_id: UUID, fence: int, lease: timedelta) -> bool:
         return await self.changed(_fenced(image_id, fence).values(due_at=self.after(lease))) is not None
@@ -229,14 +232,21 @@ class SqlClaims(Database):
 
     @cached_property
     def _claiming_next(self) -> PreparedStatement:
-        owner = bindparam("of_owner", type_=Text)
-        # A range, so that only `images_waiting` has this order. With `=`, PostgreSQL may read all older images by their ids.
-        of_owner = (_C.priority == bindparam("of_queue", type_=Text)) & _C.owner.between(owner, owner)
-        waiting = select(_C.id).where(self._waits(), of_owner).order_by(_C.owner, _C.id)
+        oldest = self._first_waiting("oldest", _C.priority == bindparam("of_queue", type_=Text), _C.owner, _C.id)
+        return self.prepared(update(IMAGES).where(_C.id == oldest).values(self._claimed()).returning(IMAGES))
+
+    @cached_property
+    def _claiming_urgent(self) -> PreparedStatement:
+        own = self._first_waiting("own", URGENT, _C.owner, _C.id)
+        newest = self._first_waiting("newest", _C.priority == Priority.HIGH, _C.owner.desc(), _C.id.desc())
+        return self.prepared(update(IMAGES).where(_C.id == func.coalesce(own, newest)).values(self._claimed()).returning(IMAGES))
+
+    def _first_waiting(self, name: str, condition: ColumnElement[bool], *order: ColumnElement[Any]) -> ColumnElement[UUID]:
+        """Locks one of the owner's waiting images, and gives its id."""
+        # A range, so that only an index by owner has this order. With `=`, PostgreSQL may read all older images by their ids.
+        waiting = select(_C.id).where(self._waits(), condition, _C.owner.between(_OWNER, _OWNER)).order_by(*order)
         # A CTE, as in _taking_due.
-        oldest = waiting.limit(1).with_for_update(skip_locked=True).cte("oldest")
-        claimed = update(IMAGES).where(_C.id == select(oldest.c.id).scalar_subquery()).values(self._claimed())
-        return self.prepared(claimed.returning(IMAGES))
+        return select(waiting.limit(1).with_for_update(skip_locked=True).cte(name)).scalar_subquery()
 
     def _queued(self) -> dict[str, Any]:
         newly = self._queued_where(_C.status == ImageStatus.UPLOADED)

@@ -183,6 +183,8 @@ DELIVERIES: Table = METADATA.tables["deliveries"]
 # The images whose messages are in the queue: the condition of the index `images_waiting`. PostgreSQL uses a partial index only for
 # queries with the same condition, so the status is written out.
 WAITING = (IMAGES.c.status == literal_column("'queued'")) & (IMAGES.c.queued_at != IMAGES.c.due_at) & ~IMAGES.c.deleted
+# With WAITING, the condition of the index `images_urgent`.
+URGENT = (IMAGES.c.priority == literal_column("'high'")) & (IMAGES.c.asked_by != literal_column("'link'"))
 
 # The fields of an Image whose columns have the same name and content.
 _OTHERS = ("first_error", "last_error", "names")
