@@ -1,10 +1,8 @@
-"""The nginx configurations of the documents, in a real nginx and before the real Keycloak."""
+"""The nginx configurations of the documents, in a real nginx and before the real Keycloak, and the firewall's rules."""
 
+import json
 import os
 import re
-import select
-import shutil
-import socket
 import ssl
 import subprocess
 import sys
@@ -28,50 +26,46 @@ from tests.support.sockets import free_port
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
-NGINX = ROOT / "scripts/nginx"
+NGINX, NFT = ROOT / "scripts/nginx", ROOT / "scripts/nft"
+IN_A_NAMESPACE = ("unshare", "--map-root-user", "--net")
 REALM = "/realms/ImageProcessor"
-DISCOVERY = f"{REALM}/.well-known/openid-configuration"
-
-needs_a_second_address = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has 127.0.0.2 by default")
 
 
-def _blocks_of(document: str) -> list[str]:
-    return re.findall(r"```nginx\n(.*?)```", (ROOT / "docs" / document).read_text(encoding="utf-8"), re.DOTALL)
+def _blocks_of(document: str, language: str = "nginx") -> str:
+    return "".join(re.findall(rf"```{language}\n(.*?)```", (ROOT / "docs" / document).read_text(encoding="utf-8"), re.DOTALL))
 
 
 def _configuration(folder: Path, port: int, keycloak_url: str, more: str = "") -> str:
-    main, *blocks = _blocks_of("deployment.md")
-    temporary = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-    log = f"log_format cache $upstream_cache_status; access_log {folder}/cache.log cache;"
-    text = main.replace("include /etc/nginx/conf.d/*.conf;", "".join((log, temporary, *blocks, more)))
+    blocks = _blocks_of("deployment.md") + more
     for written, here in {
-        "user www-data;": "user root;" if os.getuid() == 0 else "",
-        "/run/nginx.pid": f"{folder}/pid",
-        # In nginx's working directory: the path of a socket may have only about 100 characters.
-        "/run/nginx-https.sock": "https.sock",
-        # Without an installed nginx, scripts/nginx loads the module.
-        r"include /etc/nginx/modules-enabled/\S+": r"\g<0>" if shutil.which("nginx") else "",
         "listen 443": f"listen 127.0.0.1:{port}",
         r"/etc/ssl/\S+;": f"{folder}/server.pem;",
         "/var/cache/nginx": str(folder),
         r"http://127\.0\.0\.1:8080": keycloak_url.replace("localhost", "127.0.0.1"),
         r"minio\.internal": "127.0.0.1",
     }.items():
-        text = re.sub(written, here, text)
-    return f"daemon off; error_log stderr; {text}"
+        blocks = re.sub(written, here, blocks)
+    temporary = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    log = f"log_format cache $upstream_cache_status; access_log {folder}/cache.log cache;"
+    user = "user root;" if os.getuid() == 0 else ""
+    return f"{user} daemon off; pid {folder}/pid; error_log stderr; events {{}} http {{ {log} {temporary} {blocks} }}"
+
+
+def _require(*command: str | Path) -> None:
+    found = subprocess.run(command, capture_output=True, text=True, check=False)
+    if found.returncode:
+        (pytest.fail if os.environ.get("CI") else pytest.skip)(found.stderr)
 
 
 @contextmanager
 def _nginx(folder: Path, configuration: str) -> Iterator[ssl.SSLContext]:
     """Runs nginx, and yields what trusts its certificate."""
-    found = subprocess.run([NGINX, "-v"], capture_output=True, text=True, check=False)
-    if found.returncode:
-        (pytest.fail if os.environ.get("CI") else pytest.skip)(found.stderr)
+    _require(NGINX, "-v")
     authority, trust = trustme.CA(), ssl.create_default_context()
     authority.configure_trust(trust)
     authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(folder / "server.pem")
     (folder / "nginx.conf").write_text(configuration, encoding="utf-8")
-    with subprocess.Popen([NGINX, "-c", folder / "nginx.conf"], cwd=folder) as nginx:
+    with subprocess.Popen([NGINX, "-c", folder / "nginx.conf"]) as nginx:
         try:
             wait_until((folder / "pid").exists, "nginx to listen")
             yield trust
@@ -130,29 +124,34 @@ def test_what_a_login_does_not_need_never_reaches_keycloak(proxy: httpx.Client) 
 
 
 def test_a_flood_of_logins_is_refused(proxy: httpx.Client) -> None:
-    assert any(proxy.get(DISCOVERY).status_code == 429 for _ in range(100))
+    assert any(proxy.get(f"{REALM}/.well-known/openid-configuration").status_code == 429 for _ in range(100))
 
 
-@needs_a_second_address
-def test_a_flood_from_one_address_does_not_use_up_the_limit_of_another(proxy: httpx.Client) -> None:
-    transport = httpx.HTTPTransport(verify=False, local_address="127.0.0.2")
-    with httpx.Client(base_url=proxy.base_url, headers=proxy.headers, transport=transport) as stranger:
-        assert any(stranger.get(DISCOVERY).status_code == 429 for _ in range(100))
-
-    assert [proxy.get(DISCOVERY).status_code for _ in range(5)] == [200] * 5
+def test_a_connection_ends_after_a_hundred_requests(proxy: httpx.Client) -> None:
+    """No other limit counts those that nginx answers by itself."""
+    assert "close" in {proxy.get("/").headers["Connection"] for _ in range(100)}
 
 
-@needs_a_second_address
-def test_connections_that_never_send_a_request_are_limited_too(proxy: httpx.Client) -> None:
-    with ExitStack() as stack:
-        stalled = select.poll()
-        for _ in range(600):
-            connection = socket.create_connection(("127.0.0.1", proxy.base_url.port), source_address=("127.0.0.2", 0))
-            stack.enter_context(connection).send(b"\x16")  # the first byte of a TLS handshake
-            stalled.register(connection, select.POLLIN)
+def _flood_of_the_firewall(folder: Path, flood: str) -> dict[str, float]:
+    _require(NFT, "--version")
+    _require(*IN_A_NAMESPACE, "true")
+    (folder / "rules").write_text(_blocks_of("deployment.md", "nftables"), encoding="utf-8")
+    # Twice, as after a change.
+    script = f'"{NFT}" -f "$1" && "{NFT}" -f "$1" && "{sys.executable}" -m tests.support.connection_flood {flood}'
+    return dict(json.loads(subprocess.check_output([*IN_A_NAMESPACE, "sh", "-c", script, "-", folder / "rules"], cwd=ROOT)))
 
-        assert proxy.get(DISCOVERY).status_code == 200
-        wait_until(lambda: len(stalled.poll(0)) == 200, "all but 400 connections to be closed")
+
+def test_the_firewall_limits_the_open_connections_of_each_address(tmp_path: Path) -> None:
+    seen = _flood_of_the_firewall(tmp_path, "held")
+
+    assert (seen["connected"], seen["another_address"]) == (300, True)
+
+
+def test_the_firewall_limits_the_new_connections_of_each_address(tmp_path: Path) -> None:
+    seen = _flood_of_the_firewall(tmp_path, "closed")
+
+    assert 200 <= seen["connected"] <= 201 + 50 * seen["seconds"]
+    assert seen["another_address"]
 
 
 def test_made_up_accept_headers_do_not_get_past_the_cache_of_links(tmp_path: Path, keycloak_url: str) -> None:
@@ -171,8 +170,7 @@ def test_made_up_accept_headers_do_not_get_past_the_cache_of_links(tmp_path: Pat
     with HTTPServer(("127.0.0.1", 0), AutoFormat) as gateway, ExitStack() as stack:
         threading.Thread(target=gateway.serve_forever).start()
         stack.callback(gateway.shutdown)
-        [cache] = _blocks_of("links.md")
-        cache = cache.replace("listen 80", f"listen 127.0.0.1:{port}").replace(":3000", f":{gateway.server_port}")
+        cache = _blocks_of("links.md").replace("listen 80", f"listen 127.0.0.1:{port}").replace(":3000", f":{gateway.server_port}")
         stack.enter_context(_nginx(tmp_path, _configuration(tmp_path, free_port(), keycloak_url, cache)))
         client = stack.enter_context(httpx.Client(base_url=f"http://127.0.0.1:{port}"))
 

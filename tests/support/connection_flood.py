@@ -1,0 +1,42 @@
+"""Floods port 443 from one address, and prints as JSON how many connections got through, and whether another address then does.
+
+Run it in a network namespace of its own. With `held`, connections stay open and come slowly. With `closed`, they come fast.
+"""
+
+import fcntl
+import json
+import socket
+import struct
+import sys
+import time
+from contextlib import ExitStack
+
+# Source: netdevice(7).
+_SIOCSIFFLAGS, _IFF_UP = 0x8914, 1
+
+
+def _gets_through(source: str, connections: ExitStack, seconds: float) -> bool:
+    try:
+        connections.enter_context(socket.create_connection(("127.0.0.1", 443), seconds, (source, 0)))
+    except TimeoutError:
+        return False
+    return True
+
+
+def main(flood: str) -> None:
+    with socket.socket() as any_socket:
+        fcntl.ioctl(any_socket, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
+    with socket.create_server(("127.0.0.1", 443), backlog=1000), ExitStack() as connections:
+        count, began = 0, time.monotonic()
+        for _ in range(350):
+            count += _gets_through("127.0.0.2", connections, 0.005)
+            if flood == "closed":
+                connections.close()
+            elif count >= 150:
+                time.sleep(0.02)
+        seen = {"connected": count, "seconds": time.monotonic() - began}
+        json.dump(seen | {"another_address": _gets_through("127.0.0.3", connections, 0.5)}, sys.stdout)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
