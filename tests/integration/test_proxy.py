@@ -104,6 +104,13 @@ def test_the_files_of_the_login_page_come_from_the_cache(proxy: httpx.Client, tm
     wait_until(lambda: (tmp_path / "cache.log").read_text(encoding="ascii").split()[-3:] == ["MISS", "HIT", "HIT"], "two hits")
 
 
+def test_requests_for_files_reach_keycloak_without_their_headers(proxy: httpx.Client) -> None:
+    """A long header costs it up to 30 ms, and files have a high limit of requests."""
+    path = _files_of(login_page(proxy))[0]
+
+    assert proxy.get(path, headers={"Content-Type": "refused by Keycloak"}).status_code == 200
+
+
 def test_what_a_login_does_not_need_never_reaches_keycloak(proxy: httpx.Client) -> None:
     files = _files_of(login_page(proxy))[0].split("/")[2]
     paths = [
