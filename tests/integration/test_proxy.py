@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import urljoin, urlsplit
 
 import httpx
 import pytest
@@ -92,6 +92,9 @@ def test_a_login_gets_through_with_all_files_of_its_page(proxy: httpx.Client) ->
     page = login_page(proxy)
 
     assert {proxy.get(path).status_code for path in _files_of(page)} == {200}
+    styles = {path: proxy.get(path).text for path in _files_of(page) if path.endswith(".css")}
+    used = {urljoin(path, url) for path, text in styles.items() for url in re.findall(r"url\(['\"]?([\w./-]+)['\")]", text)}
+    assert {path: proxy.head(path).status_code for path in used} == dict.fromkeys(used, 200) != {}
     assert code_after(proxy, page, "user", "password")
 
 
@@ -123,6 +126,8 @@ def test_what_a_login_does_not_need_never_reaches_keycloak(proxy: httpx.Client) 
         "/admin/",
         "/resources/ImageProcessor/login/made-up",
         f"/resources/{files}/login/made-up/css/styles.css",
+        f"/resources/{files}/login/keycloak.v2/css/made-up.css",
+        f"/resources/{files}/common/keycloak/vendor/made-up.js",
     ]
 
     answers = {path: proxy.get(path) for path in paths}
