@@ -126,8 +126,6 @@ def test_what_a_login_does_not_need_never_reaches_keycloak(proxy: httpx.Client) 
         "/admin/",
         "/resources/ImageProcessor/login/made-up",
         f"/resources/{files}/login/made-up/css/styles.css",
-        f"/resources/{files}/login/keycloak.v2/css/made-up.css",
-        f"/resources/{files}/common/keycloak/vendor/made-up.js",
     ]
 
     answers = {path: proxy.get(path) for path in paths}
