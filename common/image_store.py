@@ -70,7 +70,7 @@ class ImageStore(Protocol):
 
     async def mark_queued(self, image_id: UUID, fence: int, due_in: timedelta) -> Image | None:
         """Records that the broker has the image's message, and sets the status to `queued`. The image is due again after
-        `due_in`. The same applies to all that `claim_others` would claim, because whoever receives the message takes them, too.
+        `due_in`. The same applies to the waiting renditions of its `message_group`: whoever receives the message takes them, too.
         `claim_next` leaves those out until then, because one message must not lead two workers to the same image."""
 
     async def claim(self, image_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Image | None:

@@ -199,6 +199,12 @@ class Image:
         return self.deaths >= DEATHS_BEFORE_ALONE
 
     @property
+    def message_group(self) -> tuple[UUID, bool]:
+        """The renditions of one group need only one message. Those that links asked for are a group of their own, because a
+        stranger can keep their message waiting."""
+        return self.image_id, self.asked_by is AskedBy.LINK
+
+    @property
     def raw_key(self) -> str:
         """The upload's key in the raw bucket."""
         return str(self.image_id)

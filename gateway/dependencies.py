@@ -43,8 +43,8 @@ AHEAD_BYTES = 1024 * 1024
 AHEAD_AT_ONCE = 20
 # Two accounts and the visitors of their links are four callers. They get all of theirs.
 AHEAD_PLACES = 5 * AHEAD_AT_ONCE
-# Of what a caller's downloads get, so much may be for one file or link. The visitors of one owner's links are one caller, and a
-# crowd for one link must leave room for the others.
+# Of what a caller's downloads get, so much may be for one file, link or address. The visitors of one owner's links are one caller,
+# and a crowd for one link or from one address must leave room for the others.
 SAME_CHUNKS_AT_ONCE = 2
 SAME_OPENED_AT_ONCE = 4
 SAME_AHEAD_AT_ONCE = 16
@@ -65,7 +65,7 @@ class Gateway:
         self.downloads = Places(MAX_DOWNLOADS, "downloads")
         self._reading_ahead = Places(AHEAD_PLACES, "downloads", each=AHEAD_AT_ONCE)
         # These never run out, so only `each` limits them.
-        self._same_ahead = Places(2 * AHEAD_PLACES, "downloads", each=SAME_AHEAD_AT_ONCE)
+        self._same_ahead = Places(4 * AHEAD_PLACES, "downloads", each=SAME_AHEAD_AT_ONCE)
         self.lists = Places(MAX_LISTS, "lists")
         self.scrapes = Places(MAX_SCRAPES, "requests for metrics")
         self.waits = Places(settings.max_concurrent_waits, "waits")
@@ -110,25 +110,35 @@ class Gateway:
         return self._transfers.within(self.settings.service_timeout_seconds, caller)
 
     @asynccontextmanager
-    async def opened(self, caller: Principal, content: Content, part: range | None, link: str | None = None) -> AsyncIterator[Blob]:
-        """Opens a file for a download. `link`: the name of the link that shows it. Raises ImageNotFound and Unavailable."""
-        same = Principal(subject=f"{caller.subject} {link or content.key}")
+    async def opened(self, caller: Principal, content: Content, part: range | None, *crowds: str) -> AsyncIterator[Blob]:
+        """Opens a file for a download. Raises ImageNotFound and Unavailable.
+
+        `crowds`: the names of downloads that take turns among themselves, in the order in which they do. By default, the file."""
+        sames = [Principal(subject=f"{caller.subject} {name}") for name in crowds or [content.key]]
         async with AsyncExitStack() as opening:
-            if self._reading_ahead.has_one_for(caller) and self._same_ahead.has_one_for(same):
-                await opening.enter_async_context(self._same_ahead.taken_by(same))
+            if self._reading_ahead.has_one_for(caller) and all(map(self._same_ahead.has_one_for, sames)):
+                for same in sames:
+                    await opening.enter_async_context(self._same_ahead.taken_by(same))
                 await opening.enter_async_context(self._reading_ahead.taken_by(caller))
                 reading = opened_in_parts(self.ports, content, part, AHEAD_BYTES)
             else:
                 reading = opened_in_parts(self.ports, content, part)
-            async with self._same_opened.within(self.settings.service_timeout_seconds, same), self.transfer(caller):
+            async with AsyncExitStack() as turns:
+                for same in sames:
+                    await turns.enter_async_context(self._same_opened.within(self.settings.service_timeout_seconds, same))
+                await turns.enter_async_context(self.transfer(caller))
                 blob = await opening.enter_async_context(reading)
-            chunks = await opening.enter_async_context(aclosing(self._in_turns(blob.chunks, same, caller)))
+            chunks = await opening.enter_async_context(aclosing(self._in_turns(blob.chunks, sames, caller)))
             yield replace(blob, chunks=chunks)
 
-    async def _in_turns(self, chunks: AsyncIterator[bytes], same: Principal, caller: Principal) -> AsyncGenerator[bytes, None]:
+    async def _in_turns(
+        self, chunks: AsyncIterator[bytes], sames: list[Principal], caller: Principal
+    ) -> AsyncGenerator[bytes, None]:
         """A turn is held while a chunk is read, and not while it is sent."""
         while True:
-            async with self._same_chunks.of(same), self._chunks.of(caller):
+            async with AsyncExitStack() as turns:
+                for turn in (*map(self._same_chunks.of, sames), self._chunks.of(caller)):
+                    await turns.enter_async_context(turn)
                 chunk = await anext(chunks, b"")
             if not chunk:
                 return

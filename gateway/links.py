@@ -55,13 +55,15 @@ Key = tuple[UUID, Processing | None]
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """What a link says. `picks_format`: its processing has `format:auto`. `accept`: the header, where the format depends on it."""
+    """What a link says. `picks_format`: its processing has `format:auto`. `accept`: the header, where the format depends on it.
+    `address`: its visitor's, if a proxy has named it."""
 
     image_id: UUID
     steps: Processing
     picks_format: bool
     accept: str
     expires_at: datetime | None
+    address: str = ""
 
     @property
     def name(self) -> str:
@@ -194,11 +196,13 @@ class LinkedPictures:
 
         Raises ImageNotFound, and Unavailable if it takes too long."""
         visitors = visitors_of(content.owner)
+        # By address and link first, because all visitors may have the address of a CDN.
+        of_address = (f"{link.name} at {link.address}", f"at {link.address}") if link.address else ()
         async with (
             self._link_turns.within(LONGEST_TURN_SECONDS, Principal(subject=link.name)),
             self._turns.within(LONGEST_TURN_SECONDS, visitors),
             self._downloads.taken_by(visitors),
-            self._gateway.opened(visitors, content, part, link.name) as blob,
+            self._gateway.opened(visitors, content, part, *of_address, link.name) as blob,
         ):
             yield blob
 
@@ -290,8 +294,7 @@ class LinkedPictures:
 
 
 def visitors_of(owner: str) -> Principal:
-    """Stands for all who follow links to images of this owner, where limits are by caller. So only they can delay each other. Their
-    addresses would be that of a proxy."""
+    """Stands for all who follow links to images of this owner, where limits are by caller. So only they can delay each other."""
     return Principal(subject=f"visitors of {owner}")
 
 

@@ -90,8 +90,8 @@ class FairClaims:
         self._level = 0.0
         # The owners of the backlog. By queue in which their images wait: the time it has had, in seconds divided by its share.
         self._waiting: dict[str, dict[Priority, float]] = {}
-        # Those of them whose oldest image of high priority was claimed last.
-        self._urgent_is_next: set[str] = set()
+        # Those of them whose oldest image of high priority has the next turn.
+        self._oldest_is_next: set[str] = set()
         # In a backlog: how many messages in a row named the image that was next.
         self._in_order = 0
         # The owner who was found last in each queue.
@@ -238,9 +238,9 @@ class FairClaims:
         while (owner := min((each for each in self._waiting if each not in but), key=self._rank, default=None)) is not None:
             queues = self._waiting[owner]
             queue = min(Priority, key=lambda queue: queues.get(queue, math.inf))
-            is_urgent = queue is Priority.HIGH and owner in self._urgent_is_next
+            is_urgent = queue is Priority.HIGH and owner not in self._oldest_is_next
             if queue is Priority.HIGH:
-                self._urgent_is_next = {each for each in self._urgent_is_next ^ {owner} if each in self._waiting}
+                self._oldest_is_next = {each for each in self._oldest_is_next ^ {owner} if each in self._waiting}
             image = await (images.claim_urgent(owner, lease) if is_urgent else images.claim_next(queue, owner, lease))
             if image is not None:
                 self._begin(owner)

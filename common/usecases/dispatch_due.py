@@ -8,10 +8,9 @@ is sent again, and then whenever the image has waited for twice as long, up to a
 messages. If the queues are empty, there is no backlog to wait behind, and messages are sent again after two seconds.
 """
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Hashable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from uuid import UUID
 
 from common.errors import Unavailable
 from common.images import Failure, FailureCode, Image, Priority, RetryPolicy
@@ -78,7 +77,7 @@ async def _due_batches(ports: Ports) -> AsyncIterator[list[Image]]:
 async def _dispatch_all(ports: Ports, policy: DispatchPolicy, images: list[Image], now: datetime) -> bool:
     """Returns whether all queues took their messages. One that is full or too slow doesn't delay the others."""
     closed: set[str] = set()
-    sent: set[UUID] = set()
+    sent: set[Hashable] = set()
     # Images that may kill workers come last, after those that were processed together with them.
     for image in sorted(images, key=lambda image: image.deaths):
         queue = "dead" if image.status.is_final else image.priority
@@ -94,8 +93,8 @@ async def _dispatch_all(ports: Ports, policy: DispatchPolicy, images: list[Image
     return not closed
 
 
-async def _dispatch(ports: Ports, policy: DispatchPolicy, image: Image, now: datetime, sent: set[UUID]) -> None:
-    """`sent`: the uploads that have got a message. It counts for all of their renditions, except those to be tried alone."""
+async def _dispatch(ports: Ports, policy: DispatchPolicy, image: Image, now: datetime, sent: set[Hashable]) -> None:
+    """`sent`: the message groups that have got one. It counts for all of their renditions, except those to be tried alone."""
     if image.status.is_final:
         if image.failure is not None:
             await send_dead_letter(ports, image)
@@ -108,11 +107,11 @@ async def _dispatch(ports: Ports, policy: DispatchPolicy, image: Image, now: dat
         return
     if image.deaths:
         log.warning("a worker died while it processed the image", deaths=image.deaths, alone_next=image.is_tried_alone)
-    if image.image_id in sent and not image.is_tried_alone:
+    if image.message_group in sent and not image.is_tried_alone:
         return
     await send_job(ports, image)
     if not image.is_tried_alone:
-        sent.add(image.image_id)
+        sent.add(image.message_group)
     due_in = min(max(policy.stale_after, now - image.updated_at), policy.stale_after * SEND_AGAIN)
     queued = await ports.images.mark_queued(image.id, image.fence, due_in)
     if queued is not None:

@@ -96,9 +96,9 @@ async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, 
         finally:
             if others:
                 await asyncio.shield(_give_back(ports, others))
-    if others:
-        # The dispatcher would do this, too, but it may be busy with the backlog of another owner.
-        await publish(ports, others[0], policy.stale_after)
+    # The dispatcher would do this, too, but it may be busy with the backlog of another owner.
+    for first in {each.message_group: each for each in reversed(others)}.values():
+        await publish(ports, first, policy.stale_after)
 
 
 async def _claim_others(ports: Ports, policy: ProcessPolicy, image: Image, others: deque[Image]) -> bool:

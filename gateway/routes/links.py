@@ -27,6 +27,8 @@ from gateway.streaming import Streamed
 
 # A century.
 LONGEST_SECONDS = 36_525 * 86_400
+# In characters, of IPv6.
+LONGEST_ADDRESS = 45
 
 
 class WantedLink(BaseModel):
@@ -136,7 +138,9 @@ async def _read(gateway: Gateway, request: Request) -> Link:
     await gateway.links.admit(request, image_id)
     processing, picks_format = parse_linked(text)
     accept = ",".join(request.headers.getlist("Accept")) if picks_format else ""
-    return Link(image_id, processing, picks_format, accept, expires_at)
+    # The nearest proxy writes the last one. Without a proxy, a made-up one gains nothing: it only adds limits.
+    address = ",".join(request.headers.getlist("X-Forwarded-For")).rpartition(",")[2].strip()[:LONGEST_ADDRESS]
+    return Link(image_id, processing, picks_format, accept, expires_at, address)
 
 
 def _headers(gateway: Gateway, link: Link) -> dict[str, str]:

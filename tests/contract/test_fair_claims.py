@@ -147,7 +147,7 @@ async def test_a_backlog_of_links_holds_up_neither_the_owner_nor_the_latest_visi
     # then every second one is the oldest, and between them come the uploads and then the latest links
     for rows in waiting.values():
         ids = [each.id for each in rows]
-        assert [ids.index(each) for each in order if each in ids] == [0, 4, 1, 5, 2, 9, 3, 8, 6, 7]
+        assert [ids.index(each) for each in order if each in ids] == [4, 0, 5, 1, 9, 2, 8, 3, 7, 6]
 
 
 async def test_two_messages_never_lead_to_one_image(images: ImageStore) -> None:

@@ -321,6 +321,21 @@ async def test_the_owners_of_very_many_images_are_found_at_once(images: ImageSto
     assert found == {alices.id: "alice", bobs.id: "bob"}
 
 
+async def test_a_link_does_not_take_its_owners_rendition_out_of_its_queue(images: ImageStore) -> None:
+    upload = await added(images)
+    own, linked = rendition_of(upload, "flip"), rendition_of(upload, "mirror", asked_by=AskedBy.LINK, priority=Priority.HIGH)
+    await images.complete(upload.id, (await claimed(images, upload)).fence, RESULT)
+    for row in (own, linked):
+        await images.add_rendition(row, None, HOUR, 10)
+        await images.mark_queued(row.id, row.fence, HOUR)
+
+    found = await images.claim_next(Priority.NORMAL, upload.owner, HOUR)
+
+    assert found is not None
+    assert found.id == own.id
+    assert [row.id for row in await images.claim_others(found, HOUR)] == [linked.id]
+
+
 async def test_of_renditions_that_are_queued_at_the_same_moment_one_waits_for_its_owners_turn(images: ImageStore) -> None:
     for _ in range(20):
         upload = await images.add(several("resize:800", "resize:400", "resize:200"), HOUR)

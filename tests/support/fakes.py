@@ -179,6 +179,7 @@ class FakeImageStore:
         if row is None or row.image.status is ImageStatus.PROCESSING:
             return None
         others = [] if row.image.is_tried_alone else self._others_waiting(row.image)
+        others = [other for other in others if other.image.message_group == row.image.message_group]
         for each in (row, *(other for other in others if other.image.status is not ImageStatus.PROCESSING)):
             self._queue(each, due_in)
             each.queued_at = self._clock() if each is row else each.due

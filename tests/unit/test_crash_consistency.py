@@ -6,7 +6,7 @@ commit whose answer is lost, is there for the calls that tidy up after it.
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import count
 from pathlib import Path
@@ -17,7 +17,7 @@ from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted,
 from common.formats import Limits
 from common.ids import uuid7
 from common.image_store import ImageStore, Upkeep
-from common.images import AskedBy, FailureCode, Image, ImageStatus, RetryPolicy
+from common.images import AskedBy, FailureCode, Image, ImageStatus, Priority, RetryPolicy
 from common.messages import Job
 from common.ports import BlobStore, Bucket, JobQueue, Ports, StatusCache, StatusNotifier
 from common.usecases.add_rendition import RenditionPolicy, add_rendition
@@ -223,6 +223,11 @@ async def one_in_a_backlog(life: Life) -> None:
     life.let_pass(LEASE)
 
 
+async def a_normal_one_in_a_backlog(life: Life) -> None:
+    life.upload = replace(life.upload, priority=Priority.NORMAL)
+    await one_in_a_backlog(life)
+
+
 async def one_whose_worker_died(life: Life) -> None:
     await life.given()
     await life.images.claim(life.image.id, LEASE)
@@ -371,8 +376,14 @@ DEEDS = {
         nothing, upload_whose_commit_is_not_answered, "blobs.put images.add images.resolve_add queue.publish images.mark_queued"
     ),
     "process": Deed(Life.given, process, f"{CLAIMED} blobs.put images.complete cache.put notifier.notify"),
-    "process what has waited": Deed(
+    "process what is urgent and has waited": Deed(
         one_in_a_backlog,
+        process_from_the_queue,
+        f"images.claim images.next_owners images.claim_urgent {CLAIMED.partition(' ')[2]} "
+        "blobs.put images.complete cache.put notifier.notify",
+    ),
+    "process what has waited": Deed(
+        a_normal_one_in_a_backlog,
         process_from_the_queue,
         f"images.claim images.next_owners images.claim_next {CLAIMED.partition(' ')[2]} "
         "blobs.put images.complete cache.put notifier.notify",

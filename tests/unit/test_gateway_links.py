@@ -3,7 +3,7 @@
 import asyncio
 import tracemalloc
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from io import BytesIO
@@ -17,7 +17,7 @@ import pytest
 from common.ids import uuid7
 from common.images import AskedBy, Failure, FailureCode, ImageStatus, Principal, Priority, Result
 from common.links import link_path
-from common.ports import Bucket
+from common.ports import Blob, Bucket
 from common.processing import parse
 from common.settings import DEVELOPMENT_LINK_KEY
 from common.usecases.fetch_content import find_original
@@ -417,6 +417,50 @@ async def test_unread_downloads_of_one_link_leave_room_for_others_of_its_owner(
         assert [call.args[3] for call in opening.call_args_list if call.args[1] == other.key] == [AHEAD_BYTES]
         for task in crowd:
             task.cancel()
+
+
+@pytest.mark.parametrize(
+    ("crowd_links", "wanted", "address"),
+    [(70, 70, "192.0.2.2"), (1, 0, "192.0.2.2"), (1, 1, "192.0.2.1")],
+    ids=["many links", "the same link", "another link from the same address"],
+)
+async def test_a_download_does_not_wait_for_the_crowd_of_one_address(
+    world: World, monkeypatch: pytest.MonkeyPatch, crowd_links: int, wanted: int, address: str
+) -> None:
+    # given pictures of several parts, each of which takes a moment to open
+    content, opened, open_blob = bytes(3 * links.SMALL_BYTES), [], world.blobs.open
+    paths = [signed(await world.completed(), "flip") for _ in range(crowd_links + 1)]
+    for path in paths:
+        asking = asyncio.create_task(world.http.head(path))
+        await render(world, UUID(path.split("/")[3]), "flip", content)
+        await asking
+
+    @asynccontextmanager
+    async def slowly(*arguments: Any) -> AsyncIterator[Blob]:
+        opened.append(arguments)
+        await asyncio.sleep(0.005)
+        async with open_blob(*arguments) as blob:
+            yield blob
+
+    async def download(path: str, forwarded_for: str) -> None:
+        answer = await world.http.get(path, headers={"X-Forwarded-For": forwarded_for})
+        assert answer.raise_for_status().content == content
+
+    async def all_have_arrived() -> bool:
+        return len(opened) >= 50
+
+    monkeypatch.setattr(world.blobs, "open", slowly)
+    async with asyncio.TaskGroup() as crowd:
+        # when one address downloads much, and claims to be many
+        for number in range(140):
+            crowd.create_task(download(paths[number % crowd_links], f"10.0.0.{number}, 192.0.2.1"))
+        await eventually(all_have_arrived, "the crowd to download", 10)
+        before = len(opened)
+        await download(paths[wanted], address)
+        parts_meanwhile = len(opened) - before
+
+    # then
+    assert parts_meanwhile < 60
 
 
 async def test_the_picture_is_made_even_if_nobody_waits_for_it(world: World) -> None:

@@ -7,6 +7,7 @@ from contextlib import aclosing
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 from uuid import UUID
 
 import pytest
@@ -255,6 +256,26 @@ async def test_renditions_that_take_long_are_left_while_others_wait(world: World
     assert alone.status is ImageStatus.COMPLETED
     assert done is not None
     assert [row.status for row in done.rows] == [ImageStatus.COMPLETED, ImageStatus.QUEUED, ImageStatus.QUEUED]
+
+
+@pytest.mark.parametrize("is_left_by", ["a worker", "a gateway"])
+async def test_links_and_their_owners_renditions_get_a_message_each(
+    world: World, monkeypatch: pytest.MonkeyPatch, is_left_by: str
+) -> None:
+    monkeypatch.setattr(process, "TOGETHER_SECONDS", 0)
+    upload = await world.process_it()
+    assert upload is not None
+    askers = (AskedBy.LINK, AskedBy.LINK, AskedBy.NAME)
+    rows = [rendition_of(upload, f"resize:{10 + at}", sha256=upload.sha256, asked_by=asker) for at, asker in enumerate(askers)]
+    for row in rows:
+        await world.images.add_rendition(row, None, timedelta(0), 10)
+    await world.submit(principal=BOB)
+    monkeypatch.setattr(world.queue, "publish", publish := AsyncMock(wraps=world.queue.publish))
+
+    await (world.process(rows[0]) if is_left_by == "a worker" else dispatch_due(world.ports, DISPATCH))
+
+    sent = {call.args[0].image_id for call in publish.call_args_list}
+    assert sorted(row.asked_by for row in rows if row.id in sent) == [AskedBy.LINK, AskedBy.NAME]
 
 
 async def test_renditions_that_were_left_do_not_wait_for_the_dispatcher(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -35,7 +35,7 @@ from sqlalchemy import (
 from common.adapters.sql.database import Database
 from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST, URGENT, WAITING, to_image
-from common.images import DEATHS_BEFORE_ALONE, FINAL, LEASE_ENDED, Failure, Image, ImageStatus, Priority, Result
+from common.images import DEATHS_BEFORE_ALONE, FINAL, LEASE_ENDED, AskedBy, Failure, Image, ImageStatus, Priority, Result
 
 _C = IMAGES.c
 # Parameters of statements that are made once.
@@ -47,7 +47,7 @@ class SqlClaims(Database):
     async def mark_queued(self, image_id: UUID, fence: int, due_in: timedelta) -> Image | None:
         queued = await self.image(self._marking_queued, {"of_image": image_id, "of_fence": fence, "due_in": self.due_in(due_in)})
         if queued is not None and (queued.has_more or queued.upload_id) and not queued.is_tried_alone:
-            place = {"of_image": queued.id, "of_upload": queued.image_id}
+            place = {"of_image": queued.id, "of_upload": queued.image_id, "is_linked": queued.asked_by is AskedBy.LINK}
             await self.execute(self._marking_others, place | {"due_in": self.due_in(due_in)})
         return queued
 
@@ -160,7 +160,8 @@ class SqlClaims(Database):
         others = _C.id.in_(select(waiting.c.id)) & (_C.id != _ID) & (_C.status != ImageStatus.PROCESSING)
         # They have no message of their own, so `claim_next` leaves them out, as in _taking_due.
         queued = self._queued() | {"queued_at": self.due()}
-        return update(IMAGES).where(others, is_found).values(queued)
+        of_the_group = (_C.asked_by == AskedBy.LINK) == bindparam("is_linked", type_=Boolean)
+        return update(IMAGES).where(others, of_the_group, is_found).values(queued)
 
     @cached_property
     def _claiming_others(self) -> Executable:
