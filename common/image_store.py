@@ -96,8 +96,8 @@ class ImageStore(Protocol):
     async def claim_next(self, queue: Priority, owner: str, lease: timedelta) -> Image | None:
         """Claims the owner's oldest waiting image. Returns None if none waits. Concurrent calls get different images."""
 
-    async def claim_urgent(self, owner: str, lease: timedelta) -> Image | None:
-        """Like `claim_next` for high priority, but claims the oldest image that no link asked for, or else the newest."""
+    async def claim_urgent(self, owner: str, lease: timedelta, *, newest_link: bool) -> Image | None:
+        """Like `claim_next` for high priority, but what links asked for comes last. Of that, it takes the oldest or newest."""
 
     async def renew(self, image_id: UUID, fence: int, lease: timedelta) -> bool:
         """Extends the lease to `lease` from now."""

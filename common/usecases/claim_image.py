@@ -7,8 +7,8 @@ and slow pictures get their owner no more than an equal share. An owner who is a
 Priority decides which of an owner's images are next. Between owners it is a head start of two seconds, so nobody can use it to keep
 others waiting.
 
-Anybody can fill an owner's queue of high priority, by following links to sizes that aren't made yet. So only every second claim
-takes the oldest image there. The others take what the owner has asked for, or else the newest: its visitor is likely still there.
+Anybody can fill an owner's queue of high priority, by following links to sizes that aren't made yet. So what the owner has asked
+for comes first there. Of the links, the newest and the oldest take turns, because the newest one's visitor is likely still there.
 
 A render can't be interrupted, and may take a minute. So a worker has a spare process. While all the others are busy, it
 renders for an owner who has none of them. So one owner's pictures never hold up another's first one.
@@ -90,7 +90,7 @@ class FairClaims:
         self._level = 0.0
         # The owners of the backlog. By queue in which their images wait: the time it has had, in seconds divided by its share.
         self._waiting: dict[str, dict[Priority, float]] = {}
-        # Those of them whose oldest image of high priority has the next turn.
+        # Those of them whose oldest link has the next turn.
         self._oldest_is_next: set[str] = set()
         # In a backlog: how many messages in a row named the image that was next.
         self._in_order = 0
@@ -238,10 +238,11 @@ class FairClaims:
         while (owner := min((each for each in self._waiting if each not in but), key=self._rank, default=None)) is not None:
             queues = self._waiting[owner]
             queue = min(Priority, key=lambda queue: queues.get(queue, math.inf))
-            is_urgent = queue is Priority.HIGH and owner not in self._oldest_is_next
             if queue is Priority.HIGH:
                 self._oldest_is_next = {each for each in self._oldest_is_next ^ {owner} if each in self._waiting}
-            image = await (images.claim_urgent(owner, lease) if is_urgent else images.claim_next(queue, owner, lease))
+                image = await images.claim_urgent(owner, lease, newest_link=owner in self._oldest_is_next)
+            else:
+                image = await images.claim_next(queue, owner, lease)
             if image is not None:
                 self._begin(owner)
                 return image

@@ -144,10 +144,10 @@ async def test_a_backlog_of_links_holds_up_neither_the_owner_nor_the_latest_visi
         claimed = await claims.claim(images, job, HOUR)
         assert claimed is not None
         order.append(claimed.id)
-    # then every second one is the oldest, and between them come the uploads and then the latest links
+    # then the uploads come first, and the newest and oldest links take turns
     for rows in waiting.values():
         ids = [each.id for each in rows]
-        assert [ids.index(each) for each in order if each in ids] == [4, 0, 5, 1, 9, 2, 8, 3, 7, 6]
+        assert [ids.index(each) for each in order if each in ids] == [4, 5, 9, 0, 8, 1, 7, 2, 6, 3]
 
 
 async def test_two_messages_never_lead_to_one_image(images: ImageStore) -> None:

@@ -299,12 +299,13 @@ async def test_the_next_image_of_a_large_owner_is_found_without_reading_the_comp
 
 
 @pytest.mark.parametrize("is_upload", ["false", "created_at = to_timestamp(1700015000)", "true"])
-async def test_an_urgent_image_is_found_without_reading_a_backlog(empty: str, is_upload: str) -> None:
+@pytest.mark.parametrize("newest_link", [False, True])
+async def test_an_urgent_image_is_found_without_reading_a_backlog(empty: str, is_upload: str, *, newest_link: bool) -> None:
     await execute(empty, _MANY_ROWS.replace("100000", "20000").replace("n % 200", "0").replace("n % 1000 = 7", "n > 10000"))
     asked_by = "UPDATE images SET priority = 'high', asked_by = CASE WHEN is_upload THEN 'upload' ELSE 'link' END"
     await execute(empty, asked_by.replace("is_upload", is_upload))
     await execute(empty, "VACUUM ANALYZE images")
-    [found] = await explained(empty, lambda store: store.claim_urgent("owner-0", HOUR))
+    [found] = await explained(empty, lambda store: store.claim_urgent("owner-0", HOUR, newest_link=newest_link))
     assert found.rows_read <= 10, found.plan
 
 

@@ -217,10 +217,10 @@ class FakeImageStore:
         waiting = [row for row in self._waiting(queue) if row.image.owner == owner]
         return self._claim(min(waiting, key=lambda row: row.image.id), lease) if waiting else None
 
-    async def claim_urgent(self, owner: str, lease: timedelta) -> Image | None:
+    async def claim_urgent(self, owner: str, lease: timedelta, *, newest_link: bool) -> Image | None:
         waiting = sorted((row for row in self._waiting(Priority.HIGH) if row.image.owner == owner), key=lambda row: row.image.id)
         own = [row for row in waiting if row.image.asked_by is not AskedBy.LINK]
-        return self._claim(own[0] if own else waiting[-1], lease) if waiting else None
+        return self._claim(own[0] if own else waiting[-1 if newest_link else 0], lease) if waiting else None
 
     def _waiting(self, queue: Priority) -> list[Row]:
         now = self._clock()

@@ -21,8 +21,10 @@ from sqlalchemy import (
     Text,
     Update,
     and_,
+    asc,
     bindparam,
     case,
+    desc,
     func,
     literal,
     or_,
@@ -74,8 +76,8 @@ class SqlClaims(Database):
         place = {"of_queue": queue, "of_owner": owner}
         return await self.image(self._claiming_next, place | {"due_in": self.due_in(lease)})
 
-    async def claim_urgent(self, owner: str, lease: timedelta) -> Image | None:
-        return await self.image(self._claiming_urgent, {"of_owner": owner, "due_in": self.due_in(lease)})
+    async def claim_urgent(self, owner: str, lease: timedelta, *, newest_link: bool) -> Image | None:
+        return await self.image(self._claiming_urgent[newest_link], {"of_owner": owner, "due_in": self.due_in(lease)})
 
     async def renew(self, image_id: UUID, fence: int, lease: timedelta) -> bool:
         return await self.changed(_fenced(image_id, fence).values(due_at=self.after(lease))) is not None
@@ -237,10 +239,14 @@ class SqlClaims(Database):
         return self.prepared(update(IMAGES).where(_C.id == oldest).values(self._claimed()).returning(IMAGES))
 
     @cached_property
-    def _claiming_urgent(self) -> PreparedStatement:
-        own = self._first_waiting("own", URGENT, _C.owner, _C.id)
-        newest = self._first_waiting("newest", _C.priority == Priority.HIGH, _C.owner.desc(), _C.id.desc())
-        return self.prepared(update(IMAGES).where(_C.id == func.coalesce(own, newest)).values(self._claimed()).returning(IMAGES))
+    def _claiming_urgent(self) -> dict[bool, PreparedStatement]:
+        statements = {}
+        for newest_link, order in ((False, asc), (True, desc)):
+            own = self._first_waiting("own", URGENT, _C.owner, _C.id)
+            linked = self._first_waiting("linked", _C.priority == Priority.HIGH, order(_C.owner), order(_C.id))
+            claimed = update(IMAGES).where(_C.id == func.coalesce(own, linked)).values(self._claimed())
+            statements[newest_link] = self.prepared(claimed.returning(IMAGES))
+        return statements
 
     def _first_waiting(self, name: str, condition: ColumnElement[bool], *order: ColumnElement[Any]) -> ColumnElement[UUID]:
         """Locks one of the owner's waiting images, and gives its id."""
