@@ -9,6 +9,8 @@ import sys
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from email.message import Message
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from urllib.parse import urljoin, urlsplit
@@ -164,28 +166,51 @@ def test_the_firewall_limits_the_new_connections_of_each_address(tmp_path: Path)
     assert seen["another_address"]
 
 
-def test_made_up_accept_headers_do_not_get_past_the_cache_of_links(tmp_path: Path, keycloak_url: str) -> None:
+@dataclass(frozen=True)
+class Front:
+    """The two ways to a gateway, and the headers of all requests that have reached it."""
+
+    proxy: httpx.Client
+    cache: httpx.Client
+    asked: list[Message]
+
+
+@pytest.fixture
+def front(tmp_path: Path, keycloak_url: str) -> Iterator[Front]:
     asked = []
 
     class AutoFormat(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            asked.append(self.headers["Accept"])
+            asked.append(self.headers)
             self.send_response(200)
             self.send_header("Cache-Control", "public, max-age=60")
             self.send_header("Vary", "Accept")
             self.send_header("Content-Type", picture_formats(self.headers["Accept"], Format.JPEG)[0])
             self.end_headers()
 
-    port, accepts = free_port(), ("image/avif,image/webp,image/*;q=0.8", "image/webp,*/*", "*/*")
+    port, cache_port = free_port(), free_port()
     with HTTPServer(("127.0.0.1", 0), AutoFormat) as gateway, ExitStack() as stack:
         threading.Thread(target=gateway.serve_forever).start()
         stack.callback(gateway.shutdown)
-        cache = _blocks_of("links.md").replace("listen 80", f"listen 127.0.0.1:{port}").replace(":3000", f":{gateway.server_port}")
-        stack.enter_context(_nginx(tmp_path, _configuration(tmp_path, free_port(), keycloak_url, cache)))
-        client = stack.enter_context(httpx.Client(base_url=f"http://127.0.0.1:{port}"))
+        of_links = _blocks_of("links.md").replace("listen 80", f"listen 127.0.0.1:{cache_port}")
+        configuration = _configuration(tmp_path, port, keycloak_url, of_links)
+        trust = stack.enter_context(_nginx(tmp_path, re.sub(r":3000\b", f":{gateway.server_port}", configuration)))
+        proxy = stack.enter_context(httpx.Client(base_url=f"https://127.0.0.1:{port}", verify=trust))
+        yield Front(proxy, stack.enter_context(httpx.Client(base_url=f"http://127.0.0.1:{cache_port}")), asked)
 
-        answers = [client.get("/i/a", headers={"Accept": f"{each},made/up{number}"}) for number in range(5) for each in accepts]
+
+def test_made_up_accept_headers_do_not_get_past_the_cache_of_links(front: Front) -> None:
+    accepts = ("image/avif,image/webp,image/*;q=0.8", "image/webp,*/*", "*/*")
+
+    answers = [front.cache.get("/i/a", headers={"Accept": f"{each},made/up{number}"}) for number in range(5) for each in accepts]
 
     assert [answer.headers["Content-Type"] for answer in answers] == [Format.AVIF, Format.WEBP, Format.JPEG] * 5
     assert {answer.headers["Vary"] for answer in answers} == {"Accept"}
-    assert len(asked) == 3
+    assert len(front.asked) == 3
+
+
+def test_the_gateway_is_told_a_visitors_real_address(front: Front) -> None:
+    for client in (front.proxy, front.cache):
+        client.get("/i/a", headers={"X-Forwarded-For": "192.0.2.1"}).raise_for_status()
+
+    assert [headers.get_all("X-Forwarded-For") for headers in front.asked] == [["127.0.0.1"]] * 2
