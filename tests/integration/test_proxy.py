@@ -8,7 +8,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
 from email.message import Message
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -49,8 +49,9 @@ def _configuration(folder: Path, port: int, keycloak_url: str, more: str = "") -
         blocks = re.sub(written, here, blocks)
     temporary = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     log = f"log_format cache $upstream_cache_status; access_log {folder}/cache.log cache;"
+    protocols = "ssl_protocols TLSv1.2 TLSv1.3;"  # as Debian's nginx.conf has them
     user = "user root;" if os.getuid() == 0 else ""
-    return f"{user} daemon off; pid {folder}/pid; error_log stderr; events {{}} http {{ {log} {temporary} {blocks} }}"
+    return f"{user} daemon off; pid {folder}/pid; error_log stderr; events {{}} http {{ {protocols} {log} {temporary} {blocks} }}"
 
 
 def _require(*command: str | Path) -> None:
@@ -142,6 +143,17 @@ def test_a_flood_of_logins_is_refused(proxy: httpx.Client) -> None:
 def test_a_connection_ends_after_a_hundred_requests(proxy: httpx.Client) -> None:
     """No other limit counts those that nginx answers by itself."""
     assert "close" in {proxy.get("/").headers["Connection"] for _ in range(100)}
+
+
+@pytest.mark.parametrize(("group", "is_offered"), [("prime256v1", True), ("secp521r1", False)])
+def test_only_the_usual_key_exchanges_are_offered(proxy: httpx.Client, group: str, *, is_offered: bool) -> None:
+    """Without a list, nginx offers all. ffdhe8192 is the worst by far, but Python can't ask for it everywhere."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode, context.minimum_version = False, ssl.CERT_NONE, ssl.TLSVersion.TLSv1_3
+    context.set_ecdh_curve(group)
+
+    with nullcontext() if is_offered else pytest.raises(httpx.ConnectError, match="HANDSHAKE_FAILURE"):
+        httpx.get(proxy.base_url, verify=context)
 
 
 def _flood_of_the_firewall(folder: Path, flood: str) -> dict[str, float]:
