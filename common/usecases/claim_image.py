@@ -28,7 +28,7 @@ from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 
 from common.image_store import ImageStore
-from common.images import Image, Priority
+from common.images import AskedBy, Image, Priority
 from common.messages import Job
 from common.tracing import span
 
@@ -173,12 +173,15 @@ class FairClaims:
                 await self._changed.wait()
 
     async def may_go_on(self, images: ImageStore, claimed: Image) -> bool:
-        """Returns whether another rendition of a claimed image may be made: if nothing waits, or if its owner has had less time
-        than the other owners who wait. To give the renditions back would cost the owner that time."""
+        """Returns whether this further rendition of an image may be made: if nothing waits, or if its owner has had less time than
+        the other owners who wait. To give it back would cost the owner that time. One for a link also gives way to the owner's
+        other images."""
         if not await self._find_owners(images):
             self._waiting.clear()
             self._raise_level()
             return True
+        if claimed.asked_by is AskedBy.LINK and claimed.owner in self._waiting:
+            return False
         owners = [each.owner for each in self._claimed]
         # An owner's only image doesn't make room for those who have a process already.
         served = owners if owners.count(claimed.owner) == 1 else []

@@ -91,7 +91,7 @@ async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, 
                 await _process(ports, renderer, policy, image, claims, folder)
                 if not are_claimed and await _claim_others(ports, policy, image, others):
                     await _announce_all(ports, others)
-                while others and (now() < max(leave_at, folder.kept_until) or await claims.may_go_on(ports.images, image)):
+                while others and (now() < max(leave_at, folder.kept_until) or await claims.may_go_on(ports.images, others[0])):
                     await _process(ports, renderer, policy, others.popleft(), claims, folder)
         finally:
             if others:

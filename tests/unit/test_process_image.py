@@ -314,6 +314,28 @@ async def test_renditions_go_on_until_their_owner_has_had_an_equal_share(
     assert sum(world.images.rows[row.id].image.status.is_final for row in of_alice.rows) == made
 
 
+@pytest.mark.parametrize(("asked_by", "made"), [(AskedBy.NAME, 3), (AskedBy.LINK, 1)])
+async def test_renditions_for_links_give_way_to_their_owners_other_images(
+    world: World, monkeypatch: pytest.MonkeyPatch, asked_by: AskedBy, made: int
+) -> None:
+    # given that Bob waits, but has had far more time than Alice
+    monkeypatch.setattr(process, "TOGETHER_SECONDS", 0)
+    upload = await world.process_it()
+    assert upload is not None
+    claims = FairClaims(1, lambda: 0.0)
+    claims.count(await world.submit(principal=BOB), renditions=10_000)
+    rows = [rendition_of(upload, f"resize:{width}", sha256=upload.sha256, asked_by=asked_by) for width in (10, 11, 12)]
+    for row in rows:
+        await world.images.add_rendition(row, None, HOLD, 10)
+    await world.submit(world.upload_of(b"good", priority=Priority.NORMAL))
+
+    # when
+    await process_image(world.ports, world.renderer, POLICY, Job(image_id=rows[0].id, request_id=""), claims)
+
+    # then
+    assert sum(world.images.rows[row.id].image.status.is_final for row in rows) == made
+
+
 async def test_a_picture_that_was_slow_to_decode_is_not_decoded_again_for_its_other_renditions(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
