@@ -73,7 +73,11 @@ async def add_rendition(ports: Ports, wanted: Image, name: str | None, policy: R
         raise ImageNotFound
     # Until the dispatcher sends a retry's message, the retry could use up one that another image needs (see claim_image.py).
     is_retried = before is not None and row.status is ImageStatus.QUEUED and row.fence > before.fence
-    if row.id == wanted.id or is_retried:
+    is_taken_over = name is not None and row.asked_by is AskedBy.LINK
+    if is_taken_over:
+        row = replace(row, asked_by=AskedBy.NAME)
+    # A link's picture may have shared the message of other links.
+    if row.id == wanted.id or is_retried or (is_taken_over and not row.attempts):
         await publish(ports, row, policy.stale_after)
     if name is not None:
         # The first time, the upload's row doesn't know yet that it has more.

@@ -1,0 +1,40 @@
+"""An owner gives a name to a picture that a link has asked for."""
+
+from pathlib import Path
+
+from common.formats import Limits
+from common.images import AskedBy, Image, ImageStatus, Priority
+from common.processing import parse
+from common.usecases.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from common.usecases.get_image import get_image
+from tests.support.world import ALICE, LEASE, STALE, World
+
+POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, most=10, max_stored_bytes=None, stale_after=STALE)
+
+
+async def added(world: World, upload: Image, steps: str, name: str | None = None) -> Image:
+    wanted = further_rendition(upload, parse(steps), POLICY, Priority.HIGH, AskedBy.NAME if name else AskedBy.LINK)
+    return await add_rendition(world.ports, wanted, name, POLICY)
+
+
+async def test_it_then_goes_before_the_other_links(tmp_path: Path) -> None:
+    world = World(tmp_path)
+    upload = await world.image_in(ImageStatus.COMPLETED)
+    linked, _ = [await added(world, upload, steps) for steps in ("flip", "mirror")]
+
+    await added(world, upload, "flip", "flipped")
+
+    claimed = await world.images.claim_urgent(upload.owner, LEASE, newest_link=True)
+    assert claimed is not None
+    assert claimed.id == linked.id
+
+
+async def test_the_name_is_seen_at_once(tmp_path: Path) -> None:
+    world = World(tmp_path)
+    upload = await world.image_in(ImageStatus.COMPLETED)
+    await world.process(await added(world, upload, "flip"))
+    await get_image(world.ports, ALICE, upload.id)
+
+    await added(world, upload, "flip", "flipped")
+
+    assert "flipped" in (await get_image(world.ports, ALICE, upload.id)).named()
