@@ -102,11 +102,11 @@ async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, 
 
 
 async def _claim_others(ports: Ports, policy: ProcessPolicy, image: Image, others: deque[Image]) -> bool:
-    """Adds the image's other renditions that wait to `others`. Returns False if the database is away."""
+    """Adds the image's other renditions that wait to `others`, those for links last. Returns False if the database is away."""
     if image.is_tried_alone or not (image.has_more or image.upload_id):
         return True
     try:
-        others += await ports.images.claim_others(image, policy.lease)
+        others += sorted(await ports.images.claim_others(image, policy.lease), key=lambda each: each.asked_by is AskedBy.LINK)
         return True
     except Unavailable as error:
         log.warning("other renditions not claimed", service=error.service, reason=error.reason)

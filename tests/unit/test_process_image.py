@@ -336,6 +336,25 @@ async def test_renditions_for_links_give_way_to_their_owners_other_images(
     assert sum(world.images.rows[row.id].image.status.is_final for row in rows) == made
 
 
+async def test_an_owners_renditions_are_made_before_those_for_links(world: World) -> None:
+    upload = await world.process_it()
+    assert upload is not None
+    askers = (AskedBy.LINK, AskedBy.NAME, AskedBy.NAME)
+    rows = [rendition_of(upload, f"resize:{10 + at}", sha256=upload.sha256, asked_by=asker) for at, asker in enumerate(askers)]
+    for row in rows:
+        await world.images.add_rendition(row, None, HOLD, 10)
+    done: list[list[bool]] = []
+
+    async def look() -> None:
+        done.append([world.images.rows[row.id].image.status.is_final for row in rows])
+
+    world.renderer.meanwhile = look
+
+    await world.process(rows[1])
+
+    assert done[-1] == [False, True, True]
+
+
 async def test_a_picture_that_was_slow_to_decode_is_not_decoded_again_for_its_other_renditions(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
