@@ -171,8 +171,9 @@ def test_the_firewall_limits_the_open_connections_of_each_address(tmp_path: Path
     assert (seen["connected"], seen["another_address"]) == (300, True)
 
 
-def test_the_firewall_limits_the_new_connections_of_each_address(tmp_path: Path) -> None:
-    seen = _flood_of_the_firewall(tmp_path, "closed")
+@pytest.mark.parametrize("flood", ["closed", "reset"])
+def test_the_firewall_limits_the_new_connections_of_each_address(tmp_path: Path, flood: str) -> None:
+    seen = _flood_of_the_firewall(tmp_path, flood)
 
     assert 200 <= seen["connected"] <= 201 + 50 * seen["seconds"]
     assert seen["another_address"]
