@@ -64,7 +64,7 @@ class Gateway:
         self.uploads = Places(settings.max_concurrent_uploads, "uploads")
         self.downloads = Places(MAX_DOWNLOADS, "downloads")
         self._reading_ahead = Places(AHEAD_PLACES, "downloads", each=AHEAD_AT_ONCE)
-        # These never run out, so only `each` limits them.
+        # These never run out, so only `each` limits them. A download takes up to three.
         self._same_ahead = Places(4 * AHEAD_PLACES, "downloads", each=SAME_AHEAD_AT_ONCE)
         self.lists = Places(MAX_LISTS, "lists")
         self.scrapes = Places(MAX_SCRAPES, "requests for metrics")
@@ -110,35 +110,34 @@ class Gateway:
         return self._transfers.within(self.settings.service_timeout_seconds, caller)
 
     @asynccontextmanager
-    async def opened(self, caller: Principal, content: Content, part: range | None, *crowds: str) -> AsyncIterator[Blob]:
+    async def opened(self, caller: Principal, content: Content, part: range | None, *group_names: str) -> AsyncIterator[Blob]:
         """Opens a file for a download. Raises ImageNotFound and Unavailable.
 
-        `crowds`: the names of downloads that take turns among themselves, in the order in which they do. By default, the file."""
-        sames = [Principal(subject=f"{caller.subject} {name}") for name in crowds or [content.key]]
+        Downloads that share one of their `group_names` take turns, in the order of the names. By default, the file is the group."""
+        groups = [Principal(subject=f"{caller.subject} {name}") for name in group_names or [content.key]]
         async with AsyncExitStack() as opening:
-            if self._reading_ahead.has_one_for(caller) and all(map(self._same_ahead.has_one_for, sames)):
-                for same in sames:
-                    await opening.enter_async_context(self._same_ahead.taken_by(same))
+            if self._reading_ahead.has_one_for(caller) and all(map(self._same_ahead.has_one_for, groups)):
+                for group in groups:
+                    await opening.enter_async_context(self._same_ahead.taken_by(group))
                 await opening.enter_async_context(self._reading_ahead.taken_by(caller))
                 reading = opened_in_parts(self.ports, content, part, AHEAD_BYTES)
             else:
                 reading = opened_in_parts(self.ports, content, part)
             async with AsyncExitStack() as turns:
-                for same in sames:
-                    await turns.enter_async_context(self._same_opened.within(self.settings.service_timeout_seconds, same))
+                for group in groups:
+                    await turns.enter_async_context(self._same_opened.within(self.settings.service_timeout_seconds, group))
                 await turns.enter_async_context(self.transfer(caller))
                 blob = await opening.enter_async_context(reading)
-            chunks = await opening.enter_async_context(aclosing(self._in_turns(blob.chunks, sames, caller)))
+            chunk_turns = [*map(self._same_chunks.of, groups), self._chunks.of(caller)]
+            chunks = await opening.enter_async_context(aclosing(self._in_turns(blob.chunks, chunk_turns)))
             yield replace(blob, chunks=chunks)
 
-    async def _in_turns(
-        self, chunks: AsyncIterator[bytes], sames: list[Principal], caller: Principal
-    ) -> AsyncGenerator[bytes, None]:
+    async def _in_turns(self, chunks: AsyncIterator[bytes], turns: list[asyncio.Semaphore]) -> AsyncGenerator[bytes, None]:
         """A turn is held while a chunk is read, and not while it is sent."""
         while True:
-            async with AsyncExitStack() as turns:
-                for turn in (*map(self._same_chunks.of, sames), self._chunks.of(caller)):
-                    await turns.enter_async_context(turn)
+            async with AsyncExitStack() as held:
+                for turn in turns:
+                    await held.enter_async_context(turn)
                 chunk = await anext(chunks, b"")
             if not chunk:
                 return
