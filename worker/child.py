@@ -77,9 +77,9 @@ def render_in_child(
     """Renders a picture within limits.
 
     If the render takes more than `cpu_seconds` of CPU time, SIGPROF ends this process, even in the middle of C code. The render may
-    take `more_bytes` of memory in addition to what earlier ones left here. If this process then has more than `resident_bytes`, it
-    gives back what it has freed."""
-    _limit_memory(more_bytes)
+    take `more_bytes` of memory, in addition to up to `resident_bytes` that earlier ones left here. If this process then has more
+    than `resident_bytes`, it gives back what it has freed."""
+    _limit_memory(more_bytes, resident_bytes)
     signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
     try:
         files = Files(*(cast(BinaryIO, os.fdopen(*each)) for each in zip(descriptors, ("rb", "wb", "rb"), strict=False)))
@@ -185,9 +185,18 @@ def _quieten_decoders() -> None:
         os.dup2(nowhere, output)
 
 
-def _limit_memory(more_bytes: int) -> None:
-    """Limits the address space to `more_bytes` more than this process has now. Systems other than Linux count differently."""
+@cache
+def _first_address_space() -> int:
+    """Before the first render."""
+    return memory_bytes()[0]
+
+
+def _limit_memory(more_bytes: int, resident_bytes: int) -> None:
+    """Limits the address space to `more_bytes` more than this process has now. Systems other than Linux count differently.
+
+    Of what it has grown by, only `resident_bytes` count. The heap keeps all addresses below its highest block, so crafted pictures
+    could otherwise raise the limit step by step."""
     if sys.platform == "linux":
         _, most = resource.getrlimit(resource.RLIMIT_AS)
-        limit = memory_bytes()[0] + more_bytes
+        limit = min(memory_bytes()[0], _first_address_space() + resident_bytes) + more_bytes
         resource.setrlimit(resource.RLIMIT_AS, (limit if most == resource.RLIM_INFINITY else min(limit, most), most))

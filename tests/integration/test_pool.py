@@ -63,6 +63,8 @@ def _obey(files: Files, text: str, limits: Limits) -> Rendered:
             _kept.append(bytearray(b"\1") * (160 << 20))
         case "scatter":
             _kept.append([bytearray(b"\1") * (8 << 20) for _ in range(20)][-1])
+        case "climb":
+            _tell(files, _take_all_and_keep_the_top())
         case "weigh":
             _tell(files, memory_bytes()[1])
         case "keep":
@@ -81,6 +83,16 @@ def _tell(files: Files, number: int) -> None:
 
 
 _kept: list[bytearray] = []
+
+
+def _take_all_and_keep_the_top() -> int:
+    """Returns how many bytes there were. The last block stays, so the addresses below it can't be given back."""
+    blocks = []
+    with suppress(MemoryError):
+        while True:
+            blocks.append(bytearray(8 << 20))
+    _kept.append(blocks[-1])
+    return len(blocks) * (8 << 20)
 
 
 def _page_faults_of_reuse() -> int:
@@ -267,6 +279,15 @@ async def test_what_earlier_pictures_keep_is_not_taken_from_the_next_one(tmp_pat
         await render(tmp_path / "grow")
 
         await render(tmp_path / "large")
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only there memory is limited")
+async def test_pictures_cannot_raise_the_memory_limit_for_each_other(tmp_path: Path) -> None:
+    async with _open(render_memory_bytes=1 << 28, render_resident_bytes=1 << 27) as render:
+        for number in range(3):
+            await render(tmp_path / f"climb:{number}")
+
+    assert 1 << 28 <= int((tmp_path / "climb:2.target").read_text(encoding="ascii")) <= (1 << 28) + (1 << 27)
 
 
 @pytest.mark.parametrize("kind", [Format.GIF, Format.PNG, Format.WEBP])
