@@ -95,6 +95,12 @@ data:
       "loginWithEmailAllowed": true,
       "resetPasswordAllowed": false,
       "accessCodeLifespanLogin": 300,
+      "requiredActions": [
+        { "alias": "UPDATE_PASSWORD", "providerId": "UPDATE_PASSWORD", "name": "Update Password", "enabled": true, "priority": 30 },
+        { "alias": "UPDATE_PROFILE", "providerId": "UPDATE_PROFILE", "name": "Update Profile", "enabled": true, "priority": 40 },
+        { "alias": "VERIFY_EMAIL", "providerId": "VERIFY_EMAIL", "name": "Verify Email", "enabled": true, "priority": 50 },
+        { "alias": "VERIFY_PROFILE", "providerId": "VERIFY_PROFILE", "name": "Verify Profile", "enabled": true, "priority": 90 }
+      ],
       "roles": {
         "realm": [
           { "name": "user", "description": "Uploads images and sees only their own" },
@@ -175,7 +181,7 @@ kind: ConfigMap
 metadata:
   labels:
     app.kubernetes.io/part-of: image-processor
-  name: keycloak-realm-h66hct2gd4
+  name: keycloak-realm-k5d6468642
   namespace: image-processor-dev
 ---
 apiVersion: v1
@@ -704,7 +710,7 @@ spec:
       serviceAccountName: keycloak
       volumes:
       - configMap:
-          name: keycloak-realm-h66hct2gd4
+          name: keycloak-realm-k5d6468642
         name: realm
       - emptyDir:
           sizeLimit: 512Mi

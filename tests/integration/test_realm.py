@@ -18,6 +18,7 @@ import pytest
 
 from tests.support.compose_secrets import make_secrets
 from tests.support.keycloak_realm import KeycloakRealm
+from tests.support.logins import code_after
 
 pytestmark = pytest.mark.slow
 
@@ -164,6 +165,26 @@ def test_a_realm_made_by_the_script_issues_the_same_tokens(spare_realm: Realm) -
 
 def test_logins_that_have_begun_are_soon_forgotten(spare_realm: Realm) -> None:
     assert spare_realm.admin("GET", "")["accessCodeLifespanLogin"] <= 300
+
+
+@pytest.mark.parametrize(
+    ("action", "is_offered"),
+    [
+        ("UPDATE_PASSWORD", True),
+        ("CONFIGURE_TOTP", False),
+        ("CONFIGURE_RECOVERY_AUTHN_CODES", False),
+        ("webauthn-register", False),
+        ("webauthn-register-passwordless", False),
+    ],
+)
+def test_users_can_change_their_password_but_add_no_credentials(spare_realm: Realm, action: str, *, is_offered: bool) -> None:
+    with httpx.Client(base_url=spare_realm.http.base_url, trust_env=False, timeout=60, headers={"Cookie": ""}) as browser:
+        page = Realm(browser, spare_realm.name).authorize(
+            redirect_uri="http://localhost:3000/", code_challenge="c" * 43, code_challenge_method="S256", kc_action=action
+        )
+
+        # Where there is no form to fill in, the login ends with a code.
+        assert (code_after(browser, page, "other", "password") is None) == is_offered
 
 
 def test_a_second_run_changes_nothing(spare_realm: Realm, keycloak_url: str) -> None:
