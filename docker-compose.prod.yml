@@ -328,6 +328,8 @@ services:
       KC_CACHE: local
       # Login pages that one browser may have open. Keycloak keeps each in memory, and with the default of 300 a stranger can fill that.
       KC_SPI_AUTHENTICATION_SESSIONS__INFINISPAN__AUTH_SESSIONS_LIMIT: 5
+      # Keycloak would add each unknown parameter of a login to its session, so a user could fill its memory.
+      KC_SPI_LOGIN_PROTOCOL__OPENID_CONNECT__ADD_REQ_PARAMS_MAX_NUMBER: 0
       JAVA_OPTS_KC_HEAP: -Xms128m -Xmx512m
     volumes:
       - secrets-keycloak:/run/secrets:ro

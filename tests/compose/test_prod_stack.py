@@ -155,6 +155,15 @@ def test_keycloak_remembers_only_five_login_pages_of_a_browser(stack: Production
         assert code_after(keycloak, pages[-1], *login)
 
 
+def test_keycloak_does_not_remember_made_up_parameters(stack: ProductionStack) -> None:
+    gateway = str(stack.http.base_url).rstrip("/")
+    with httpx.Client(base_url=stack.keycloak, timeout=60) as keycloak:
+        usual, made_up = login_page(keycloak, gateway), login_page(keycloak, gateway, made_up="x" * 1000)
+
+    # One of the cookies has a copy of what Keycloak remembers.
+    assert len(cookies_of(made_up)) < len(cookies_of(usual)) + 100
+
+
 def test_the_workers_render_in_the_sandbox(stack: ProductionStack) -> None:
     log = stack.compose("logs", "worker")
 

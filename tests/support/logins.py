@@ -6,14 +6,17 @@ import re
 import httpx
 
 
-def login_page(keycloak: httpx.Client, gateway_url: str = "http://localhost:3000", cookies: str = "") -> httpx.Response:
-    """`cookies`: of the same browser's earlier page."""
+def login_page(
+    keycloak: httpx.Client, gateway_url: str = "http://localhost:3000", cookies: str = "", **more: str
+) -> httpx.Response:
+    """`cookies`: of the same browser's earlier page. `more`: further parameters."""
     query = {
         "client_id": "api-gateway-client",
         "response_type": "code",
         "redirect_uri": f"{gateway_url}/",
         "code_challenge": "a" * 43,
         "code_challenge_method": "S256",
+        **more,
     }
     page = keycloak.get("/realms/ImageProcessor/protocol/openid-connect/auth", params=query, headers={"Cookie": cookies})
     assert page.status_code == 200, page.text
