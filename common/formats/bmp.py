@@ -69,6 +69,8 @@ def read_bmp(data: FileBytes) -> BmpHeader:
     plain_bytes = (width * depth + 31) // 32 * 4 * (height - 1) + (width * depth + 7) // 8
     if max(palette_end, pixels_at + (1 if compression == _RUNS else plain_bytes)) > data.size:
         raise data.cut_off()
+    if pixels_at < palette_at:
+        raise data.damaged("the pixels begin inside it")
     return BmpHeader(
         kind=data.kind,
         size=(width, height),

@@ -82,6 +82,7 @@ def test_what_nobody_decodes_is_named(content: bytes, words: str, inspected: Ins
         bmp((0, 4)),
         bmp((6, 0)),
         bmp((-6, 4), pixels=bytes(80)),
+        bmp(depth=8, compression=1, palette=bytes(1024), pixels_at=6),
     ],
 )
 def test_a_malformed_header_is_refused(content: bytes, inspected: Inspect) -> None:
