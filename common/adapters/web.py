@@ -32,6 +32,8 @@ CONNECT_SECONDS = 5.0
 # All that is read of an answer. Its status and headers take less.
 MOST_BYTES = 8 * 1024
 PIECE_BYTES = 128
+# Answers with a status of 1xx, before the real one. Hundreds would fit into MOST_BYTES, and each takes time to parse.
+MOST_INTERIM_ANSWERS = 10
 # DNS can answer with thousands of addresses, and each takes time to check and to try.
 MOST_ADDRESSES = 4
 # Lookups and handshakes can't be stopped, so a call waits for its own even after its time limit. Otherwise they could pile up.
@@ -184,14 +186,14 @@ class _Bounded(httpcore.AsyncNetworkStream):
 
     def __init__(self, stream: httpcore.AsyncNetworkStream, share: Share) -> None:
         self._stream, self._share = stream, share
-        self._left = MOST_BYTES
+        self._received = b""
 
     async def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
-        if not self._left:
-            raise httpcore.RemoteProtocolError
-        received = await self._stream.read(min(max_bytes, self._left, PIECE_BYTES), timeout)
+        received = await self._stream.read(min(max_bytes, PIECE_BYTES), timeout)
         await self._share.give_way()
-        self._left -= len(received)
+        self._received += received
+        if len(self._received) > MOST_BYTES or self._received.count(b"\nHTTP/") > MOST_INTERIM_ANSWERS:
+            raise httpcore.RemoteProtocolError
         return received
 
     async def write(self, buffer: bytes, timeout: float | None = None) -> None:

@@ -105,6 +105,20 @@ async def test_headers_without_an_end_are_given_up_and_not_quoted(endless: bytes
     assert "ecret" not in raised.value.detail
 
 
+async def test_only_ten_interim_answers_are_read() -> None:
+    counts = iter((10, 11))
+
+    async def hesitate(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"{}")
+        writer.write(b"HTTP/1.1 100\n\n" * next(counts) + b"HTTP/1.1 204 No Content\r\n\r\n")
+        await writer.drain()
+
+    async with Server(hesitate) as server:
+        assert await post(server) == 204
+        with pytest.raises(NoAnswer, match="too long"):
+            await post(server)
+
+
 async def test_a_tls_handshake_without_an_end_is_given_up() -> None:
     async def flood(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         # Records full of HelloRequests, which a client ignores (RFC 5246, section 7.4.1.1).
