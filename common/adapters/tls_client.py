@@ -7,7 +7,7 @@ interrupted. On the event loop, it would stop everybody's pictures.
 import ssl
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import httpcore
 
@@ -21,10 +21,17 @@ PIECE_BYTES = 512
 T = TypeVar("T")
 
 
-class TlsStream(httpcore.AsyncNetworkStream):
-    """Raises httpcore's errors and ssl.SSLError."""
+async def start_tls(
+    below: httpcore.AsyncNetworkStream, context: ssl.SSLContext, host: str, share: Share
+) -> httpcore.AsyncNetworkStream:
+    """Returns a stream to read and write. Both raise httpcore's errors and ssl.SSLError. The caller closes `below`."""
+    stream = _TlsStream(below, context, host, share)
+    await stream.shake_hands()
+    return stream
 
-    def __init__(self, below: httpcore.AsyncNetworkStream, context: ssl.SSLContext, host: str | None, share: Share) -> None:
+
+class _TlsStream(httpcore.AsyncNetworkStream):
+    def __init__(self, below: httpcore.AsyncNetworkStream, context: ssl.SSLContext, host: str, share: Share) -> None:
         self._below, self._share = below, share
         self._received, self._to_send = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._received, self._to_send, server_hostname=host)
@@ -43,15 +50,8 @@ class TlsStream(httpcore.AsyncNetworkStream):
             return b""
 
     async def write(self, buffer: bytes, timeout: float | None = None) -> None:
-        if buffer:
-            self._tls.write(buffer)
-            await self._below.write(self._to_send.read())
-
-    async def aclose(self) -> None:
-        await self._below.aclose()
-
-    def get_extra_info(self, info: str) -> Any:
-        return self._below.get_extra_info(info)
+        self._tls.write(buffer)
+        await self._below.write(self._to_send.read())
 
     async def _until_done(self, attempt: Callable[[], Awaitable[T]], piece_bytes: int) -> T:
         """Repeats the attempt with more of the server's bytes until it succeeds. The last of a handshake is sent by `write`."""

@@ -6,21 +6,21 @@ checks the addresses, and connects to one of them. TLS still verifies the name.
 """
 
 import asyncio
+import re
 import socket
 import ssl
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
-from functools import cached_property, partial
+from contextlib import aclosing, suppress
+from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from pathlib import Path
-from typing import Any
 from weakref import WeakValueDictionary
 
 import httpcore
 import httpx
 
-from common.adapters.tls_client import TlsStream
+from common.adapters.tls_client import start_tls
 from common.adapters.web_share import Share
 from common.errors import AddressRefused, NoAnswer
 from common.tls import trusting_also
@@ -31,9 +31,6 @@ MOST_NON_ASCII = 63
 CONNECT_SECONDS = 5.0
 # All that is read of an answer. Its status and headers take less.
 MOST_BYTES = 8 * 1024
-PIECE_BYTES = 128
-# Answers with a status of 1xx, before the real one. Hundreds would fit into MOST_BYTES, and each takes time to parse.
-MOST_INTERIM_ANSWERS = 10
 # DNS can answer with thousands of addresses, and each takes time to check and to try.
 MOST_ADDRESSES = 4
 # Lookups and handshakes can't be stopped, so a call waits for its own even after its time limit. Otherwise they could pile up.
@@ -46,6 +43,10 @@ _PLATFORMS = (IPv4Network("192.0.0.0/24"), IPv4Network("168.63.129.16/32"))
 _IPV6_INTERNET = IPv6Network("2000::/3")
 # Networks that have only IPv6 reach IPv4 addresses by these, which end with them (RFC 6052).
 _NAT64 = IPv6Network("64:ff9b::/96")
+
+# Interim answers, with a status of 1xx, may come first (RFC 9110, 15.2).
+_STATUS = re.compile(rb"\nHTTP/1\.\d ([2-9]\d\d)\b")
+_EMPTY_LINE = re.compile(rb"\n\r?\n")
 
 Lookup = Callable[[str, int], Collection[str]]
 
@@ -105,22 +106,32 @@ class HttpWebClient:
 
     async def post(self, url: str, headers: Mapping[str, str], body: bytes, owner: str) -> int:
         parsed = self._parsed(url)
-        target = httpcore.URL(scheme=parsed.raw_scheme, host=parsed.raw_host, port=parsed.port, target=parsed.raw_path)
-        sent = {"Host": parsed.netloc.decode(), "User-Agent": "image-processor", **headers}
+        host, is_secure = parsed.raw_host.decode(), parsed.scheme == "https"
         share = self._shares.setdefault(owner, Share(self._threads))
-        network = _CheckedNetwork(partial(self._addresses, share), self._network, share)
         try:
             async with (
                 asyncio.timeout(self._time_limit_seconds),
                 # Connections aren't kept. A server may close an idle one at any time, and then a call would fail.
-                httpcore.AsyncConnectionPool(self._context, network_backend=network) as connections,
-                connections.stream("POST", target, headers=list(sent.items()), content=body) as answer,
+                aclosing(await self._connect(share, host, parsed.port or (443 if is_secure else 80))) as connection,
             ):
-                return answer.status
+                stream = await start_tls(connection, self._context, host, share) if is_secure else connection
+                with suppress(httpcore.WriteError):  # a server may answer before it has read everything
+                    await stream.write(_request(parsed, headers, body))
+                return await _read_status(stream, share)
         except TimeoutError:
             raise NoAnswer(f"There was no answer within {self._time_limit_seconds:g} seconds.") from None
         except (httpcore.NetworkError, httpcore.ProtocolError, httpcore.TimeoutException, OSError) as error:
             raise NoAnswer(_reason(error)) from error
+
+    async def _connect(self, share: Share, host: str, port: int) -> httpcore.AsyncNetworkStream:
+        failure: Exception = httpcore.ConnectError("no such host")
+        for address in await self._addresses(share, host, port):
+            await share.give_way()
+            try:
+                return await self._network.connect_tcp(address, port, CONNECT_SECONDS)
+            except (httpcore.ConnectError, httpcore.ConnectTimeout) as error:
+                failure = error
+        raise failure
 
     async def _addresses(self, share: Share, host: str, port: int) -> list[str]:
         try:
@@ -155,67 +166,23 @@ class HttpWebClient:
         return parsed
 
 
-class _CheckedNetwork(httpcore.AsyncNetworkBackend):
-    def __init__(
-        self, addresses: Callable[[str, int], Awaitable[list[str]]], network: httpcore.AsyncNetworkBackend, share: Share
-    ) -> None:
-        self._addresses, self._network, self._share = addresses, network, share
-
-    async def connect_tcp(
-        self,
-        host: str,
-        port: int,
-        timeout: float | None = None,
-        local_address: str | None = None,
-        socket_options: Iterable[httpcore.SOCKET_OPTION] | None = None,
-    ) -> httpcore.AsyncNetworkStream:
-        failure: Exception = httpcore.ConnectError("no such host")
-        for address in await self._addresses(host, port):
-            await self._share.give_way()
-            try:
-                stream = await self._network.connect_tcp(address, port, CONNECT_SECONDS, local_address, socket_options)
-                return _Bounded(stream, self._share)
-            except (httpcore.ConnectError, httpcore.ConnectTimeout) as error:
-                failure = error
-        raise failure
+def _request(url: httpx.URL, headers: Mapping[str, str], body: bytes) -> bytes:
+    sent = {"Host": url.netloc.decode(), "User-Agent": "image-processor", **headers, "Content-Length": len(body)}
+    lines = f"POST {url.raw_path.decode()} HTTP/1.1", *(f"{name}: {value}" for name, value in sent.items()), "", ""
+    return "\r\n".join(lines).encode() + body
 
 
-class _Bounded(httpcore.AsyncNetworkStream):
-    """A connection from which at most MOST_BYTES are read, a little at a time. Otherwise a server that sends headers without end
-    would keep this program from everything else."""
-
-    def __init__(self, stream: httpcore.AsyncNetworkStream, share: Share) -> None:
-        self._stream, self._share = stream, share
-        self._received = b""
-
-    async def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
-        received = await self._stream.read(min(max_bytes, PIECE_BYTES), timeout)
-        await self._share.give_way()
-        self._received += received
-        if len(self._received) > MOST_BYTES or self._received.count(b"\nHTTP/") > MOST_INTERIM_ANSWERS:
+async def _read_status(stream: httpcore.AsyncNetworkStream, share: Share) -> int:
+    """Reads up to the end of the answer's headers, without parsing them. httpcore's parser takes 0.2 seconds for a crafted one, and
+    all pictures would wait for that."""
+    head = b"\n"
+    while not ((status := _STATUS.search(head)) and _EMPTY_LINE.search(head, status.end())):
+        may_be_http = b"\nHTTP/".startswith(head[:6]) and len(head) < MOST_BYTES
+        if not (more := may_be_http and await stream.read(MOST_BYTES - len(head))):
             raise httpcore.RemoteProtocolError
-        return received
-
-    async def write(self, buffer: bytes, timeout: float | None = None) -> None:
-        await self._stream.write(buffer, timeout)
-
-    async def aclose(self) -> None:
-        await self._stream.aclose()
-
-    async def start_tls(
-        self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
-    ) -> httpcore.AsyncNetworkStream:
-        try:
-            tls = TlsStream(self._stream, ssl_context, server_hostname, self._share)
-            await tls.shake_hands()
-        except BaseException:
-            await self.aclose()
-            raise
-        self._stream = tls
-        return self
-
-    def get_extra_info(self, info: str) -> Any:
-        return self._stream.get_extra_info(info)
+        head += more
+        await share.give_way()
+    return int(status[1])
 
 
 def _check_public(host: str, addresses: Collection[str]) -> None:
@@ -226,7 +193,7 @@ def _check_public(host: str, addresses: Collection[str]) -> None:
 
 def _reason(error: Exception) -> str:
     if isinstance(error, httpcore.ProtocolError):
-        return "The answer isn't HTTP, or too long."  # the error itself quotes it
+        return "The answer isn't HTTP, or too long."
     if isinstance(error, ssl.SSLError) and not isinstance(error, ssl.SSLEOFError):
         return f"The server's certificate can't be used: {error}"
     return f"The connection failed: {error or type(error).__name__}"

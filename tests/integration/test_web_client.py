@@ -105,18 +105,23 @@ async def test_headers_without_an_end_are_given_up_and_not_quoted(endless: bytes
     assert "ecret" not in raised.value.detail
 
 
-async def test_only_ten_interim_answers_are_read() -> None:
-    counts = iter((10, 11))
-
-    async def hesitate(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+@pytest.mark.parametrize(
+    "answer",
+    [
+        b"HTTP/1.1 100\n\n" * 580 + b"HTTP/1.1 202\n\n",
+        b"HTTP/1.1 202 Accepted\r\na:" + b" " * 8100 + b"\0\r\n\r\n",
+        b"HTTP/1.1 103 Early Hints\r\nVia: HTTP/1.1 500\r\n\r\nHTTP/1.0 202 Accepted\r\n\r\nHTTP/1.1 500 \r\n\r\n",
+    ],
+    ids=["many interim answers", "a header that is slow to parse", "other statuses"],
+)
+async def test_nothing_of_an_answer_is_parsed_but_its_status(answer: bytes) -> None:
+    async def send(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"{}")
-        writer.write(b"HTTP/1.1 100\n\n" * next(counts) + b"HTTP/1.1 204 No Content\r\n\r\n")
+        writer.write(answer)
         await writer.drain()
 
-    async with Server(hesitate) as server:
-        assert await post(server) == 204
-        with pytest.raises(NoAnswer, match="too long"):
-            await post(server)
+    async with Server(send) as server:
+        assert await post(server) == 202
 
 
 async def test_a_tls_handshake_without_an_end_is_given_up() -> None:

@@ -49,9 +49,7 @@ def no_tls() -> Iterator[None]:
     """The network here has none, and reading the CAs takes longer than any of these tests."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("common.adapters.web.trusting_also", Mock(return_value=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)))
-        patch.setattr(
-            "common.adapters.web.TlsStream", lambda below, *_: AsyncMock(read=below.read, get_extra_info=below.get_extra_info)
-        )
+        patch.setattr("common.adapters.web.start_tls", AsyncMock(side_effect=lambda below, *_: below))
         yield
 
 
