@@ -53,5 +53,5 @@ def _composed(decoder: Any, header: WebpHeader, has_alpha: bool) -> Iterator[tup
             del decoder  # and its canvases
         image = mapped("RGBA" if has_alpha else "RGB", header.size, pixels)
         del pixels
-        yield image, end - begin
+        yield image, (end - begin) % (1 << 32)  # libwebp's clock overflows after 25 days
         begin = end

@@ -86,6 +86,19 @@ def test_how_often_it_is_shown(output: str, loops: dict[str, int], said: int | N
         assert found == (1 if said is None else said + 1 if said else 0)
 
 
+@pytest.mark.parametrize("output", KINDS)
+def test_a_webp_that_lasts_for_longer_than_libwebp_can_count(output: str, tmp_path: Path) -> None:
+    frames = [Image.new("RGB", (1, 1), colour) for colour in COLOURS] * 44
+    buffer = io.BytesIO()
+    frames[0].save(buffer, "WEBP", save_all=True, append_images=frames[1:], duration=0x123456, lossless=True)
+    longest = buffer.getvalue().replace(b"\x56\x34\x12", b"\xff\xff\xff")
+
+    _, content = render(tmp_path, longest, f"flip|format:{output.lower()}")
+
+    durations = [duration for _, duration in _frames(content)]
+    assert durations == durations[:1] * len(frames)
+
+
 def test_partial_frames_are_put_on_what_was_there(tmp_path: Path) -> None:
     """Made by hand: a red picture of 4 × 4, then a blue point in it that replaces nothing else."""
     content = (
