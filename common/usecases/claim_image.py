@@ -14,7 +14,8 @@ A render can't be interrupted, and may take a minute. So a worker has a spare pr
 renders for an owner who has none of them. So one owner's pictures never hold up another's first one.
 
 A worker that claims another image than its message names leaves the claimed image's own message in a queue. Whoever receives that
-one claims another image that waits. If an automatic retry uses it up instead, `notice_lost_messages` makes up for it.
+one claims another image that waits. If an automatic retry uses it up instead, the backlog has too few messages, and would take
+those of other owners. So a worker that runs out of messages in a backlog sends its last one again.
 
 An image that is deleted while it waits leaves its message behind. Behind slow pictures, such messages could fill the broker's
 memory. So a busy worker drops messages while the queues have far more than there are images.
@@ -133,6 +134,15 @@ class FairClaims:
     def _has_room(self) -> bool:
         """While pictures are slow, there is room only if a process has nothing to do. Nobody can overtake a claimed image."""
         return self._at_work < self._processes + (self._last_seconds <= SLOW_SECONDS)
+
+    async def lacks_messages(self, images: ImageStore) -> bool:
+        """Returns whether images of a backlog wait, and this worker has no message for them."""
+
+        def is_unused() -> bool:
+            return not self._entrance.locked() and self._at_work <= self._processes
+
+        # The next message may arrive during the search.
+        return bool(self._waiting) and is_unused() and await self._find_owners(images) and is_unused()
 
     async def _drop_if_surplus(self, images: ImageStore, job: Job, lease: timedelta) -> bool:
         if self.surplus_messages <= ALLOWED_SURPLUS or job.alone:

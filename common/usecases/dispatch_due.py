@@ -51,8 +51,7 @@ async def dispatch_due(ports: Ports, policy: DispatchPolicy) -> None:
 async def notice_lost_messages(ports: Ports) -> None:
     """Makes images due that wait although the queues are empty. A worker that has just received a message has a second to claim.
 
-    The broker may have lost their messages, or a busy worker may hold them. Or a worker has used such a message for another image,
-    and that image's own message for its retry."""
+    The broker may have lost their messages, or a busy worker may hold them."""
     try:
         if await ports.images.next_owners(dict.fromkeys(Priority, "")):
             depths = await ports.queue.depths()

@@ -73,6 +73,9 @@ async def process_image(ports: Ports, renderer: Renderer, policy: ProcessPolicy,
             names = {"image_id": str(image.image_id), "request_id": image.request_id}
             with about(image), span("process", "consumer", image.traceparent, **names):
                 await _process_all(ports, renderer, policy, image, claims)
+    with suppress(Unavailable):  # the dispatcher sends messages again, too
+        if image and job.queue and not job.alone and await claims.lacks_messages(ports.images):
+            await ports.queue.publish(job, job.queue)
 
 
 async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, image: Image, claims: FairClaims) -> None:

@@ -380,13 +380,13 @@ DEEDS = {
         one_in_a_backlog,
         process_from_the_queue,
         f"images.claim images.next_owners images.claim_urgent {CLAIMED.partition(' ')[2]} "
-        "blobs.put images.complete cache.put notifier.notify",
+        "blobs.put images.complete cache.put notifier.notify images.next_owners",
     ),
     "process what has waited": Deed(
         a_normal_one_in_a_backlog,
         process_from_the_queue,
         f"images.claim images.next_owners images.claim_next {CLAIMED.partition(' ')[2]} "
-        "blobs.put images.complete cache.put notifier.notify",
+        "blobs.put images.complete cache.put notifier.notify images.next_owners",
     ),
     "process a bad one": Deed(a_bad_one, process, f"{CLAIMED} {DIED}"),
     "process a hard one": Deed(a_hard_one, process, f"{CLAIMED} {RETRIED}"),

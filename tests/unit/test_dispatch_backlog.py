@@ -68,6 +68,20 @@ async def test_messages_are_sent_again_soon_if_the_queues_are_empty(
     assert (await world.queue.depths())["high"] == messages
 
 
+async def test_a_worker_goes_on_with_a_backlog_that_has_too_few_messages(world: World) -> None:
+    # given images without messages, whose owner's head start lets them use up that of another owner
+    await submitted(world, 12)
+    lose(world, Priority.HIGH)
+    await world.submit(world.upload_of(b"good", priority=Priority.NORMAL), principal=BOB)
+    world.let_pass(2 * BACKLOG_AFTER)
+
+    # when no dispatcher helps
+    await world.work()
+
+    # then
+    assert [row.image.status for row in world.images.rows.values()] == [ImageStatus.COMPLETED] * 13
+
+
 async def test_a_message_that_a_worker_has_just_received_is_not_sent_again(world: World) -> None:
     # given a worker that starts late, and has taken the only message from the queue
     await submitted(world, 1)
