@@ -90,11 +90,12 @@ def _common_pixels(content: bytes, size: Size, colour_type: int) -> Image.Image:
 def _without_metadata(data: bytes, header: PngHeader, size: Size, pixels: list[bytes]) -> bytes:
     """Returns a PNG of one frame, with only the chunks that decide about its pixels."""
     numbers = struct.pack(">IIBBBBB", *size, header.depth, header.colour_type, 0, 0, header.is_interlaced)
+    chunks = []
     # PLTE is only a suggestion if the colour type isn't a palette, and tRNS has no meaning beside an alpha channel.
-    kinds = [b"PLTE"] * (header.colour_type == png.PALETTE) + [b"tRNS"] * (
-        header.colour_type not in (png.GRAY_ALPHA, png.COLOUR_ALPHA)
-    )
-    chunks = [chunk_of(kind, data[slice(*header.chunks[kind])]) for kind in kinds if kind in header.chunks]
+    if header.colour_type == png.PALETTE and b"PLTE" in header.chunks:
+        chunks.append(chunk_of(b"PLTE", data[slice(*header.chunks[b"PLTE"])]))
+    if header.colour_type not in (png.GRAY_ALPHA, png.COLOUR_ALPHA) and b"tRNS" in header.chunks:
+        chunks.append(chunk_of(b"tRNS", data[slice(*header.chunks[b"tRNS"])][:_MOST_COLOURS]))
     return b"".join((png.SIGNATURE, chunk_of(b"IHDR", numbers), *chunks, chunk_of(b"IDAT", *pixels), chunk_of(b"IEND")))
 
 
@@ -121,5 +122,3 @@ def _scale_key(picture: ImageFile, raw_mode: str) -> None:
         picture.info["transparency"] = key * _GRAY_STEPS[raw_mode]
     elif raw_mode == "RGB;16B" and isinstance(key, tuple):
         picture.info["transparency"] = tuple(level >> 8 for level in key)
-    elif isinstance(key, bytes):
-        picture.info["transparency"] = key[:_MOST_COLOURS]

@@ -141,6 +141,7 @@ def test_transparent_colours_and_palettes(
         (b"\xff\x00\x80", [255, 0, 128]),
         (b"\1\2\3\4", [1, 2, 3]),
         (b"\1\2\3" * 100, [1, 2, 3]),
+        (b"\xff" * 256 + b"\0", [255, 255, 255]),
     ],
 )
 def test_palettes_whose_transparency_is_shorter_or_longer(tmp_path: Path, key: bytes, opaque: list[int] | None) -> None:
