@@ -150,9 +150,9 @@ class HttpWebClient:
             raise AddressRefused(f"may have {MOST_NON_ASCII} characters that aren't ASCII; percent-encode the others")
         try:
             parsed = httpx.URL(url)
-        except httpx.InvalidURL as error:
+            host = parsed.raw_host.decode()
+        except (httpx.InvalidURL, UnicodeError) as error:
             raise AddressRefused(f"isn't an address: {error}") from None
-        host = parsed.raw_host.decode()
         if parsed.scheme != "https" and not (parsed.scheme == "http" and host in self._private_hosts):
             raise AddressRefused("must begin with https://, or with http:// if WEBHOOK_HOSTS lists its host")
         if not host or host.endswith(".") or parsed.port == 0 or (parsed.port or 0) > 65_535:

@@ -123,6 +123,7 @@ def test_addresses_of_the_internet_are_public(address: str) -> None:
         ("https://user:password@example.com/", "password"),
         ("https://example.com\\@localhost/", "password"),
         ("https://example.com/\r\nX-Evil: 1", "isn't an address"),
+        ("https://[2606::1%ü]/", "isn't an address"),
         ("https://127.0.0.1/", "public"),
         ("https://2130706433/", "public"),  # decimal
         ("https://0x7f000001/", "public"),  # hexadecimal
