@@ -76,6 +76,15 @@ class System:
 
         await eventually(are_acked, "the messages to be acknowledged")
 
+    async def until_all_completed(self) -> None:
+        """A backlog may have more messages than images, so their number doesn't tell."""
+        for image_id in self._uploaded:
+
+            async def is_completed(image_id: str = image_id) -> bool:
+                return await self.status(image_id) == "completed"
+
+            await eventually(is_completed, "an image to be completed")
+
     def forget_calls(self) -> None:
         for one in self._wires.values():
             one.calls.clear()
@@ -138,9 +147,10 @@ async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
         lease=timedelta(seconds=30), retry=RetryPolicy(max_attempts=1, max_outages=0), stale_after=timedelta(hours=1)
     )
     async with open_ports(settings) as of_gateway, open_ports(settings) as of_worker, RenderPool(settings) as renderer:
+        claims = FairClaims(RENDERS_AT_ONCE)
 
         async def handle(job: Job) -> None:
-            await process_image(of_worker, renderer, policy, job, FairClaims(1))
+            await process_image(of_worker, renderer, policy, job, claims)
 
         consuming = asyncio.create_task(consume(of_worker.jobs, handle, RENDERS_AT_ONCE + 1, stop, 10))
         tokens = FakeTokenVerifier({"token": Principal(subject="alice", roles=frozenset({"user"}))})
@@ -196,12 +206,12 @@ async def test_connections_are_as_many_as_there_is_work_at_once_and_not_as_there
             await system.status(await system.upload())
 
     await asyncio.gather(*(client() for _ in range(UPLOADS_AT_ONCE)))
-    await system.until_acked(images)
+    await system.until_all_completed()
 
     made = system.connections()
     jobs = RENDERS_AT_ONCE + 1
     assert made["postgres"] <= 2 * POOL
     assert made["minio"] <= UPLOADS_AT_ONCE + jobs
     assert made["redis"] <= UPLOADS_AT_ONCE + jobs
-    # The gateway publishes on one, the worker receives on one for each priority.
-    assert made["rabbitmq"] == 1 + 3
+    # Each of the two publishes on one, the worker only in a backlog. The worker receives on one for each priority.
+    assert made["rabbitmq"] <= 2 + 3
