@@ -5,6 +5,7 @@ import sqlite3
 import time
 from collections.abc import Sequence
 from contextlib import closing
+from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
@@ -20,7 +21,8 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.rows import IMAGES
 from common.errors import Unavailable, WrongConfiguration
-from common.images import Image, Principal
+from common.ids import uuid7
+from common.images import AskedBy, Image, ImageStatus, Principal
 from common.settings import Settings
 from common.usecases.list_images import list_images
 from tests.support.builders import image, several
@@ -28,6 +30,11 @@ from tests.support.databases import OTHERS, execute, opened, poll, postgres_data
 from tests.support.sockets import Server, free_port, silence
 
 HOUR = timedelta(hours=1)
+COMPLETE = """
+UPDATE images SET status = 'completed', completed_at = now(), due_at = NULL, result_key = 'key', result_content_type = 'image/png',
+    result_width = 1, result_height = 1, result_size_bytes = 1
+WHERE id = $1
+"""
 
 
 async def test_a_closed_port_is_unavailable() -> None:
@@ -259,6 +266,24 @@ async def test_a_deletion_locks_renditions_in_the_same_order_as_workers(database
             locked = await worker.fetchval("SELECT id FROM images WHERE id = $1 FOR UPDATE SKIP LOCKED", second.id)
         assert await deleting is not None
     assert locked == second.id
+
+
+async def test_a_picture_for_a_link_that_is_completed_while_it_gets_a_name_is_returned_as_completed(database: str) -> None:
+    # given a picture that is being completed, without an event because it is only for a link
+    upload, rendition = several("flip", "mirror").rows
+    async with opened(database) as store:
+        await store.add(upload, HOUR)
+        await store.add_rendition(replace(rendition, asked_by=AskedBy.LINK), None, HOUR, 10)
+        async with transaction(database) as worker:
+            await worker.execute(COMPLETE, rendition.id)
+            # when
+            naming = asyncio.create_task(store.add_rendition(replace(rendition, id=uuid7()), "mirrored", HOUR, 10))
+            await poll(database, f"SELECT count(*) {OTHERS} AND wait_event_type = 'Lock'", 1)
+            await worker.execute("COMMIT")
+        named = await naming
+    # then nobody waits for an event
+    assert named is not None
+    assert named.status is ImageStatus.COMPLETED
 
 
 async def test_an_image_that_is_deleted_while_it_is_listed_is_left_out_and_the_list_goes_on(

@@ -52,9 +52,8 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         self._get = self.prepared(select(IMAGES).where(_C.id == bindparam("of_image"), ~_C.deleted))
         image_id = bindparam("of_image", type_=_C.id.type)
         made = or_((_C.id == image_id) & _C.upload_id.is_(None), _C.upload_id == image_id)
-        self._rendition = self.prepared(
-            select(IMAGES).where(made, _C.processing == bindparam("of_processing", type_=Text), ~_C.deleted)
-        )
+        rendition = select(IMAGES).where(made, _C.processing == bindparam("of_processing", type_=Text), ~_C.deleted)
+        self._rendition, self._locking_rendition = self.prepared(rendition), self.prepared(rendition.with_for_update())
         # With the uploads' own rows, because all rows of an upload have to be as they were at the same moment.
         uploads = bindparam("of_uploads", type_=_C.id.type, expanding=True)
         seen = or_(_C.id.in_(uploads), _C.upload_id.in_(uploads) & (_C.asked_by != AskedBy.LINK))
@@ -85,7 +84,8 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
             if (locked := found.mappings().one_or_none()) is None:
                 return None
             upload = to_image(locked)
-            row = await self._rendition.one(connection, {"of_image": upload.id, "of_processing": wanted.processing})
+            # Locked, too: a link's picture ends without an event, and must not do so between this and getting its name.
+            row = await self._locking_rendition.one(connection, {"of_image": upload.id, "of_processing": wanted.processing})
             if row is None:
                 others = await connection.scalar(select(func.count()).where(_C.upload_id == upload.id))
                 if 1 + (others or 0) >= most:
