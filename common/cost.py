@@ -45,15 +45,15 @@ def check_cost(processing: Processing, given: Format, size: Size, frames: int, l
     `processing.check_size` first."""
     output = processing.output_format(given)
     milliseconds: dict[str, float] = defaultdict(float)
-    before = _weight(size)
-    decoding = DECODING * before
+    decoding = DECODING * _weight(size)
     for step, size_after in processing.sizes(size):
-        after = _weight(size_after)
         if step.name == TRIM:
             milliseconds[step.canonical] += decoding  # once more, to find the border
-        milliseconds[step.canonical] += STEP_COSTS.get(step.name, OTHER_STEP) * max(before, after)
-        before = after
-    milliseconds[f"format:{output.label}"] += ENCODING.get(output, OTHER_ENCODING) * before
+        # A resize changes one side after the other, so in between the picture may have the longer of each.
+        between = (max(size[0], size_after[0]), max(size[1], size_after[1])) if isinstance(step, Resize) else size
+        milliseconds[step.canonical] += STEP_COSTS.get(step.name, OTHER_STEP) * max(_weight(between), _weight(size_after))
+        size = size_after
+    milliseconds[f"format:{output.label}"] += ENCODING.get(output, OTHER_ENCODING) * _weight(size)
     kept = frames if output.is_animated else 1
     seconds = kept * (decoding + sum(milliseconds.values())) / 1000
     if seconds > limit_seconds:

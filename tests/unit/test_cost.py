@@ -44,6 +44,7 @@ def test_what_people_ask_for_is_taken(given: Format, size: Size, frames: int, te
     [
         (Format.PNG, ALL_FRAMES, 300, "|".join(["blur:100"] * 19), r"^blur:100: takes about 58 seconds .* limit is 30\..* frames"),
         (Format.GIF, ALL_FRAMES, 300, "resize:800|" + "|".join(["sharpen"] * 5), r"^sharpen:1: takes about 24 seconds"),
+        (Format.GIF, (15, 16383), 10, "resize:16383x2:stretch", r"^resize:16383x2:stretch: takes about 85 seconds"),
     ],
 )
 def test_what_takes_too_long_is_refused_by_step(given: Format, size: Size, frames: int, text: str, said: str) -> None:
