@@ -1,11 +1,11 @@
-"""TLS to servers that users chose, with the handshake in a thread.
+"""TLS to servers that users chose, with everything that they send decoded in a thread.
 
 OpenSSL decodes all of a server's certificates before it verifies one. With crafted keys that takes many seconds, and can't be
-interrupted. On the event loop, it would stop everybody's pictures.
+interrupted. On the event loop, it would stop everybody's pictures. Thousands of session tickets would slow them down, too.
 """
 
 import ssl
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from functools import partial
 from typing import TypeVar
 
@@ -15,8 +15,6 @@ from common.adapters.web_share import Share
 
 # All that is read from a server. Its certificates usually take a fifth of it.
 MOST_BYTES = 32 * 1024
-# After the handshake, the event loop decodes this much at a time. A server can send messages without end, such as session tickets.
-PIECE_BYTES = 512
 
 T = TypeVar("T")
 
@@ -38,14 +36,11 @@ class _TlsStream(httpcore.AsyncNetworkStream):
         self._left = MOST_BYTES
 
     async def shake_hands(self) -> None:
-        await self._until_done(partial(self._share.shake_hands, self._tls.do_handshake), MOST_BYTES)
+        await self._until_done(self._tls.do_handshake)
 
     async def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
-        async def decode() -> bytes:
-            return self._tls.read(max_bytes)
-
         try:
-            return await self._until_done(decode, PIECE_BYTES)
+            return await self._until_done(partial(self._tls.read, max_bytes))
         except ssl.SSLEOFError:
             return b""
 
@@ -53,18 +48,17 @@ class _TlsStream(httpcore.AsyncNetworkStream):
         self._tls.write(buffer)
         await self._below.write(self._to_send.read())
 
-    async def _until_done(self, attempt: Callable[[], Awaitable[T]], piece_bytes: int) -> T:
+    async def _until_done(self, attempt: Callable[[], T]) -> T:
         """Repeats the attempt with more of the server's bytes until it succeeds. The last of a handshake is sent by `write`."""
         while True:
             try:
-                return await attempt()
+                return await self._share.decode_tls(attempt)
             except ssl.SSLWantReadError:
                 if not self._left:
                     raise httpcore.RemoteProtocolError from None
             await self._below.write(self._to_send.read())
-            if piece := await self._below.read(min(piece_bytes, self._left)):
+            if piece := await self._below.read(self._left):
                 self._left -= len(piece)
                 self._received.write(piece)
-                await self._share.give_way()
             else:
                 self._received.write_eof()

@@ -9,11 +9,11 @@ from common.adapters.threads import Timed, run_to_end
 
 # Lookups mostly wait for DNS, so several may run at once.
 LOOKUPS_AT_ONCE = 8
-# A thread pauses for this many times as long as it has computed. So an owner's handshakes get a fifth of a processor at most.
+# A thread pauses for this many times as long as it has computed. So an owner's TLS gets a fifth of a processor at most.
 REST_FACTOR = 4
-# If a lookup or one step of a handshake computes for longer than this, the pause grows by the excess times the factor.
+# If a lookup or one step of TLS computes for longer than this, the pause grows by the excess times the factor.
 QUICK_LOOKUP_SECONDS = 0.002
-QUICK_HANDSHAKE_SECONDS = 0.01
+QUICK_TLS_SECONDS = 0.01
 PAUSE_FACTOR = 20
 
 T = TypeVar("T")
@@ -24,7 +24,7 @@ class Share:
 
     def __init__(self, threads: Executor) -> None:
         self._threads = threads
-        self._lookups, self._handshakes, self._reading = asyncio.Semaphore(LOOKUPS_AT_ONCE), asyncio.Semaphore(), asyncio.Lock()
+        self._lookups, self._decoding, self._reading = asyncio.Semaphore(LOOKUPS_AT_ONCE), asyncio.Semaphore(), asyncio.Lock()
 
     async def give_way(self) -> None:
         """Lets only one of the owner's calls go on in each turn of the event loop."""
@@ -34,8 +34,8 @@ class Share:
     async def look_up(self, work: Callable[[], T]) -> T:
         return await self._compute(work, self._lookups, QUICK_LOOKUP_SECONDS, LOOKUPS_AT_ONCE)
 
-    async def shake_hands(self, work: Callable[[], None]) -> None:
-        await self._compute(work, self._handshakes, QUICK_HANDSHAKE_SECONDS, 1)
+    async def decode_tls(self, work: Callable[[], T]) -> T:
+        return await self._compute(work, self._decoding, QUICK_TLS_SECONDS, 1)
 
     async def _compute(self, work: Callable[[], T], turns: asyncio.Semaphore, quick_seconds: float, at_once: int) -> T:
         """Runs `work` in a thread. Its turn lasts until the end of the pause that it earns.

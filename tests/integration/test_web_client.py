@@ -5,6 +5,7 @@ import ssl
 import threading
 import time
 from pathlib import Path
+from typing import Any
 
 import pytest
 import trustme
@@ -149,7 +150,7 @@ async def test_a_slow_handshake_delays_only_its_owner(authority: tuple[trustme.C
         shake(tls)
 
     monkeypatch.setattr(ssl.SSLObject, "do_handshake", slow_at_first)
-    monkeypatch.setattr("common.adapters.web_share.QUICK_HANDSHAKE_SECONDS", 0.04)
+    monkeypatch.setattr("common.adapters.web_share.QUICK_TLS_SECONDS", 0.04)
     monkeypatch.setattr("common.adapters.web_share.PAUSE_FACTOR", 10_000)
     ca, ca_file = authority
     async with Server(ScriptedHttp(http_answer("200 OK"), http_answer("200 OK")), tls=certified(ca, "localhost")) as server:
@@ -166,6 +167,23 @@ async def test_a_slow_handshake_delays_only_its_owner(authority: tuple[trustme.C
         with pytest.raises(NoAnswer, match="within 3 seconds"):  # because its owner now pauses
             await slow
         await web.close()
+
+
+async def test_the_event_loop_decodes_nothing_of_tls(authority: tuple[trustme.CA, Path], monkeypatch: pytest.MonkeyPatch) -> None:
+    """One record can hold 900 session tickets, and is decoded in one piece."""
+    read, readers = ssl.SSLObject.read, set()
+
+    def noted(tls: ssl.SSLObject, *arguments: Any) -> bytes:
+        if not tls.server_side:
+            readers.add(threading.current_thread())
+        return read(tls, *arguments)
+
+    monkeypatch.setattr(ssl.SSLObject, "read", noted)
+    ca, ca_file = authority
+    async with Server(ScriptedHttp(http_answer("200 OK")), tls=certified(ca, "localhost")) as server:
+        assert await post(server, ca_file, "https") == 200
+    assert readers
+    assert threading.current_thread() not in readers
 
 
 async def test_a_server_that_closes_the_connection(authority: tuple[trustme.CA, Path]) -> None:

@@ -241,7 +241,7 @@ async def test_quick_handshakes_of_one_owner_take_only_a_part_of_the_time() -> N
 
     with ThreadPoolExecutor() as threads:
         share = Share(threads)
-        await asyncio.gather(*(share.shake_hands(handshake) for _ in range(4)))
+        await asyncio.gather(*(share.decode_tls(handshake) for _ in range(4)))
 
     assert min(later - earlier for earlier, later in pairwise(began)) > 4 * 0.008
 
