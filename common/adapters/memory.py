@@ -13,7 +13,7 @@ from common.images import Image, Priority
 from common.messages import Job, dead_letter_headers, encode
 from common.ports import CACHED_SECONDS, Delivery
 
-# Readers that are notified at once.
+# So many readers of one image are woken in each turn of the event loop. Otherwise, nobody else would be answered until all are.
 AT_ONCE = 8
 
 
@@ -54,6 +54,7 @@ class MemoryStatusNotifier:
 
     def __init__(self) -> None:
         self._by_image: defaultdict[UUID | None, set[asyncio.Event]] = defaultdict(set)
+        self._to_wake: dict[UUID | None, deque[asyncio.Event]] = {}
 
     def __bool__(self) -> bool:
         return bool(self._by_image)
@@ -70,11 +71,23 @@ class MemoryStatusNotifier:
                 del self._by_image[image_id]
 
     async def notify(self, image_id: UUID) -> None:
-        for number, notified in enumerate([*self._by_image.get(image_id, ()), *self._by_image.get(None, ())], 1):
-            notified.set()
-            if number % AT_ONCE == 0:
-                # Otherwise, nobody else would be answered until all of these are.
-                await asyncio.sleep(0)
+        """Doesn't wait until all are woken, because the next notification may be for another owner."""
+        for key in (image_id, None):
+            readers = self._by_image.get(key, set())
+            if key in self._to_wake:
+                self._to_wake[key].extend(readers.difference(self._to_wake[key]))
+            else:
+                self._to_wake[key] = deque(readers)
+                self._wake_some(key)
+
+    def _wake_some(self, key: UUID | None) -> None:
+        readers = self._to_wake[key]
+        for _ in range(min(AT_ONCE, len(readers))):
+            readers.popleft().set()
+        if readers:
+            asyncio.get_running_loop().call_soon(self._wake_some, key)
+        else:
+            del self._to_wake[key]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

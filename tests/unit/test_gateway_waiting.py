@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import time
 from collections.abc import AsyncIterator
+from contextlib import ExitStack
 from uuid import UUID
 
 import httpx
@@ -227,11 +228,28 @@ async def test_others_are_answered_while_many_waits_end() -> None:
         for _ in range(100):
             tasks.create_task(wait())
         await asyncio.sleep(0)
-        notifying = tasks.create_task(notifier.notify(image_id))
-        seen = []
-        while not notifying.done():
+        # Notifications that come meanwhile must not speed it up, nor let it begin again.
+        seen = [woken]
+        for _ in range(20):
+            await notifier.notify(image_id)
             await asyncio.sleep(0)
             seen.append(woken)
 
     assert woken == 100
     assert max(after - before for before, after in itertools.pairwise(seen)) <= 10
+
+
+async def test_many_readers_of_one_image_do_not_delay_the_notification_of_another() -> None:
+    notifier, crowded, quiet = MemoryStatusNotifier(), uuid7(), uuid7()
+    with ExitStack() as readers:
+        crowd = [readers.enter_context(notifier.subscribe(crowded)) for _ in range(100)]
+        single, of_all = (readers.enter_context(notifier.subscribe(each)) for each in (quiet, None))
+
+        # when they come one after the other, as from Redis
+        await notifier.notify(crowded)
+        assert of_all.is_set()
+        await notifier.notify(quiet)
+
+        assert single.is_set()
+        assert not all(notified.is_set() for notified in crowd)
+        await asyncio.wait_for(asyncio.gather(*(notified.wait() for notified in crowd)), 20)
