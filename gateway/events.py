@@ -6,9 +6,8 @@ them. Notifications make that fast, and it works without them.
 
 import asyncio
 import time
-from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterator, Mapping
-from contextlib import AsyncExitStack, contextmanager
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import AbstractContextManager, AsyncExitStack
 from contextvars import Context
 from dataclasses import dataclass
 from datetime import timedelta
@@ -22,6 +21,7 @@ from common.images import Principal
 from common.ports import Ports
 from common.telemetry import EVENT_STREAMS, EVENTS_SENT, log
 from common.usecases.read_events import PAGE_EVENTS, ToldEvent, visible_owner
+from common.waiters import Waiters
 from gateway.negotiation import EVENT_STREAM
 from gateway.pauses import Pauses, PausingTurns
 from gateway.streaming import disconnected
@@ -32,9 +32,8 @@ HEARTBEAT_SECONDS = 15.0
 # An event may become visible shortly after its notification. So this looks again soon, and then less and less often.
 SHORTEST_PAUSE_SECONDS = 0.05
 LONGEST_PAUSE_SECONDS = 2.0
-# Limits how many streams do something at the same moment, so that other requests are answered in between.
+# Limits how many streams read at the same moment, so that other requests are answered in between.
 READS_AT_ONCE = 4
-WOKEN_AT_ONCE = 10
 # Pages that streams at the same position share.
 SHARED_PAGES = 30
 # What a stream holds of a page of its own while its client doesn't read.
@@ -61,26 +60,18 @@ class EventFeed:
         self._read = read
         self._keep_for = keep_for
         # By the owner whose events they get.
-        self._streams: defaultdict[str | None, set[asyncio.Event]] = defaultdict(set)
+        self._streams: Waiters[str | None] = Waiters()
         self._watching: asyncio.Task[None] | None = None
         self._shared: dict[tuple[str | None, UUID], Page | None] = {}
         self._turns = PausingTurns(pauses)
         self._reads = asyncio.Semaphore(READS_AT_ONCE)
 
-    @contextmanager
-    def following(self, caller: Principal) -> Iterator[asyncio.Event]:
+    def following(self, caller: Principal) -> AbstractContextManager[asyncio.Event]:
         """Yields an event that is set when the caller may have new events."""
-        owner, woken = visible_owner(caller), asyncio.Event()
-        self._streams[owner].add(woken)
         if self._watching is None or self._watching.done():
             # With an empty context, as its log lines don't belong to the request that happens to start it.
             self._watching = asyncio.create_task(self._watch(), context=Context())
-        try:
-            yield woken
-        finally:
-            self._streams[owner].remove(woken)
-            if not self._streams[owner]:
-                del self._streams[owner]
+        return self._streams.waiting_for(visible_owner(caller))
 
     async def after(self, caller: Principal, position: UUID) -> Page | None:
         """Returns the caller's next events, if any, for a stream that is `following`. Raises EventsExpired and Unavailable."""
@@ -108,7 +99,7 @@ class EventFeed:
                 try:
                     if position is None:
                         position = await self._ports.events.latest_event(None)
-                        owners = set(self._streams)
+                        owners = self._streams.keys
                     elif events := await self._ports.events.events_after(position, None, PAGE_EVENTS, self._keep_for):
                         position, is_behind = events[-1].id, len(events) == PAGE_EVENTS
                         owners = {None, *(event.owner for event in events)}
@@ -119,20 +110,14 @@ class EventFeed:
                 except Unavailable as error:
                     log.debug("no events while the database is away", reason=error.reason)
                 self._shared = {}
-                await self._wake(owners)
+                for owner in owners:
+                    self._streams.wake(owner)
                 if is_behind:
                     continue
                 pause = SHORTEST_PAUSE_SECONDS if owners or was_notified else min(2 * pause, LONGEST_PAUSE_SECONDS)
                 # Not more often than that, however many notifications there are.
                 await asyncio.sleep(SHORTEST_PAUSE_SECONDS)
                 await is_set_within(notified, pause)
-
-    async def _wake(self, owners: set[str | None]) -> None:
-        streams = [woken for owner in owners for woken in self._streams.get(owner, ())]
-        for number, woken in enumerate(streams, 1):
-            woken.set()
-            if number % WOKEN_AT_ONCE == 0:
-                await asyncio.sleep(0)
 
 
 class EventStream(Response):

@@ -2,9 +2,9 @@
 
 import asyncio
 import time
-from collections import defaultdict, deque
-from collections.abc import AsyncGenerator, Callable, Iterator
-from contextlib import contextmanager
+from collections import deque
+from collections.abc import AsyncGenerator, Callable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from uuid import UUID
 
@@ -12,9 +12,7 @@ from common.adapters.priorities import PriorityBuffer
 from common.images import Image, Priority
 from common.messages import Job, dead_letter_headers, encode
 from common.ports import CACHED_SECONDS, Delivery
-
-# So many readers of one image are woken in each turn of the event loop. Otherwise, nobody else would be answered until all are.
-AT_ONCE = 8
+from common.waiters import Waiters
 
 
 class MemoryStatusCache:
@@ -49,45 +47,15 @@ class MemoryStatusCache:
             del self._entries[oldest]
 
 
-class MemoryStatusNotifier:
+class MemoryStatusNotifier(Waiters[UUID | None]):
     """Wakes the readers of this process. False if nobody waits."""
 
-    def __init__(self) -> None:
-        self._by_image: defaultdict[UUID | None, set[asyncio.Event]] = defaultdict(set)
-        self._to_wake: dict[UUID | None, deque[asyncio.Event]] = {}
-
-    def __bool__(self) -> bool:
-        return bool(self._by_image)
-
-    @contextmanager
-    def subscribe(self, image_id: UUID | None) -> Iterator[asyncio.Event]:
-        notified = asyncio.Event()
-        self._by_image[image_id].add(notified)
-        try:
-            yield notified
-        finally:
-            self._by_image[image_id].remove(notified)
-            if not self._by_image[image_id]:
-                del self._by_image[image_id]
+    def subscribe(self, image_id: UUID | None) -> AbstractContextManager[asyncio.Event]:
+        return self.waiting_for(image_id)
 
     async def notify(self, image_id: UUID) -> None:
-        """Doesn't wait until all are woken, because the next notification may be for another owner."""
-        for key in (image_id, None):
-            readers = self._by_image.get(key, set())
-            if key in self._to_wake:
-                self._to_wake[key].extend(readers.difference(self._to_wake[key]))
-            else:
-                self._to_wake[key] = deque(readers)
-                self._wake_some(key)
-
-    def _wake_some(self, key: UUID | None) -> None:
-        readers = self._to_wake[key]
-        for _ in range(min(AT_ONCE, len(readers))):
-            readers.popleft().set()
-        if readers:
-            asyncio.get_running_loop().call_soon(self._wake_some, key)
-        else:
-            del self._to_wake[key]
+        self.wake(image_id)
+        self.wake(None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
