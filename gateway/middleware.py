@@ -29,7 +29,7 @@ from common.tracing import NO_SPAN, Span, mark_failed, span
 from gateway.loopback import LOOPBACK_ORIGIN, wrong_host
 from gateway.pauses import CountTime
 from gateway.places import GroupTurns
-from gateway.problems import METHODS, internal_problem, problem_of
+from gateway.problems import METHODS, drop_traceback, internal_problem, problem_of
 
 MAX_HEADERS = 100
 MAX_HEADER_BYTES = 32 * 1024
@@ -274,6 +274,7 @@ class Guard:
                 _log_cut_answer(error)
             else:
                 log.error("unhandled error", exc_info=error)
+                drop_traceback(error)
                 await internal_problem(scope)(scope, receive, send)
 
 

@@ -5,8 +5,9 @@ Every error is `application/problem+json` (RFC 9457), with the headers that its 
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 from urllib.parse import quote
 
@@ -225,14 +226,14 @@ def _challenge(scope: Scope, **parameters: str) -> str:
 def install_problems(app: FastAPI) -> None:
     """Makes the application answer expected errors with problems. The middleware answers all others, and logs their traceback."""
 
-    async def on_error(request: Request, error: ImageProcessorError) -> Response:
+    def on_error(request: Request, error: ImageProcessorError) -> Response:
         if kind_of(error) is INTERNAL:
             raise error
         if isinstance(error, Unavailable):
             log.warning("answered as unavailable", service=error.service, reason=error.reason)
         return problem_of(request.scope, error)
 
-    async def on_http_exception(request: Request, error: HTTPException) -> Response:
+    def on_http_exception(request: Request, error: HTTPException) -> Response:
         if error.status_code == 404 and request.scope["path"].startswith(PREFIX):
             # No route takes a line break. A cache would keep the 404, and for a path with /../ it keeps it for another link.
             return problem_of(request.scope, InvalidLink("A link can't contain a line break."))
@@ -246,16 +247,28 @@ def install_problems(app: FastAPI) -> None:
             detail = f"This address takes {allowed}."
         return problem(request.scope, STATUSES.get(error.status_code, BAD_REQUEST), detail, headers)
 
-    async def on_validation(request: Request, error: RequestValidationError) -> Response:
+    def on_validation(request: Request, error: RequestValidationError) -> Response:
         errors = [
             FieldError(field=_field(found["loc"]), message=found["msg"].removeprefix("Value error, ")) for found in error.errors()
         ]
         detail = "; ".join(f"{found.field}: {found.message}" for found in errors)
         return problem(request.scope, VALIDATION, detail, errors=errors)
 
-    app.exception_handler(ImageProcessorError)(on_error)
-    app.exception_handler(HTTPException)(on_http_exception)
-    app.exception_handler(RequestValidationError)(on_validation)
+    app.exception_handler(ImageProcessorError)(partial(_handle, on_error))
+    app.exception_handler(HTTPException)(partial(_handle, on_http_exception))
+    app.exception_handler(RequestValidationError)(partial(_handle, on_validation))
+
+
+async def _handle(handler: Callable[[Request, Any], Response], request: Request, error: Exception) -> Response:
+    answer = handler(request, error)
+    drop_traceback(error)
+    return answer
+
+
+def drop_traceback(error: Exception) -> None:
+    """Call this before the answer is sent, which a client can delay. A traceback keeps the variables of all its functions, such as
+    the megabytes that were parsed of a refused picture."""
+    error.__traceback__ = error.__context__ = error.__cause__ = None
 
 
 def _field(location: Sequence[Any]) -> str:

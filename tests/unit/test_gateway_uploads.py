@@ -6,11 +6,13 @@ import tempfile
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from pathlib import Path
+from weakref import WeakSet
 
 import httpx
 import pytest
-from starlette.types import Message
+from starlette.types import Message, Receive, Scope, Send
 
+from common.errors import UnsupportedMedia
 from common.images import Image, ImageStatus, Principal, Priority
 from common.processing import DEFAULT
 from tests.support.gateway import ADMIN, ALICE, PICTURE, World, away, running, slug
@@ -352,3 +354,34 @@ async def test_an_upload_cut_off_by_a_stop_leaves_nothing(world: World) -> None:
 
     # then
     assert is_empty(world)
+
+
+async def test_nothing_of_a_refused_upload_is_kept_while_its_answer_is_sent(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A client can leave the answer unread for half a minute, and an error's traceback holds the variables of every function."""
+    parsed: WeakSet[object] = WeakSet()
+    kept = []
+
+    def read_header() -> None:
+        offsets = asyncio.Event()  # anything that can be watched
+        parsed.add(offsets)
+        raise ValueError
+
+    def refuse(*_: object) -> None:
+        try:
+            read_header()
+        except ValueError as error:
+            raise UnsupportedMedia("The TIFF is damaged.") from error
+
+    async def watched(scope: Scope, receive: Receive, send: Send) -> None:
+        async def counting(message: Message) -> None:
+            kept.append(len(parsed))
+            await send(message)
+
+        await world.app(scope, receive, counting)
+
+    monkeypatch.setattr("gateway.routes.uploads.inspect", refuse)
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(watched), base_url="http://localhost") as http:
+        answer = await http.post("/upload", headers=ALICE, files={"image": ("a.tif", PICTURE)})
+
+    assert answer.status_code == 415
+    assert kept == [0, 0]
