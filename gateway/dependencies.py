@@ -75,7 +75,6 @@ class Gateway:
         self.inspections = PausingTurns(self.pauses)
         self.queries = PausingTurns(self.pauses)
         self.reads = Turns(READS_AT_ONCE)
-        self.waiting_reads = PausingTurns(self.pauses, READS_AT_ONCE)
         self.large_resources = PausingTurns(self.pauses, READS_AT_ONCE)
         self.renditions = rendition_policy(settings)
         self._chunks = Turns(CHUNKS_AT_ONCE)

@@ -12,8 +12,7 @@ import time
 import types
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator
 from contextlib import asynccontextmanager
-from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar
 
 from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -54,10 +53,6 @@ class Pauses:
     def _left_seconds(self, group: Principal) -> float:
         return self._until.get(group.subject, 0) - time.monotonic()
 
-    async def counted(self, group: Principal, work: Awaitable[T]) -> T:
-        """Awaits `work`, and counts its time. `CountTime` doesn't see the further tasks that a request starts."""
-        return await _timed(work, partial(self.count, group))
-
     async def in_thread(self, group: Principal, work: Callable[[], T]) -> T:
         """Runs `work` in a thread, and counts its time. While a thread runs Python code, other requests can't."""
         timed = Timed(work)
@@ -93,7 +88,7 @@ class CountTime:
 
 
 @types.coroutine
-def _timed(work: Awaitable[T], count: Callable[[float], None]) -> Generator[Any, None, T]:
+def _timed(work: Awaitable[None], count: Callable[[float], None]) -> Generator[Any, None, None]:
     """Awaits `work`, and tells `count` the CPU seconds of each piece between two waits."""
     pieces = work.__await__()
     error: BaseException | None = None
@@ -101,8 +96,8 @@ def _timed(work: Awaitable[T], count: Callable[[float], None]) -> Generator[Any,
         began = time.thread_time()
         try:
             awaited = pieces.send(None) if error is None else pieces.throw(error)
-        except StopIteration as end:
-            return cast("T", end.value)
+        except StopIteration:
+            return
         finally:
             error = None
             count(min(time.thread_time() - began, LONGEST_PIECE_SECONDS))

@@ -49,7 +49,7 @@ async def awaited(
         async with gateway.waits.taken_by(caller):
             started = time.perf_counter()
             try:
-                image = await _wait(request, gateway, caller, image, read, seconds)
+                image = await _wait(request, gateway, image, read, seconds)
             finally:
                 # Metrics of response times leave this out, as the client asked for it.
                 request.state.waited_seconds = time.perf_counter() - started
@@ -57,14 +57,8 @@ async def awaited(
     return image, {"Preference-Applied": f"wait={seconds}"}
 
 
-async def _wait(
-    request: Request, gateway: Gateway, caller: Principal, image: Image, read: Callable[[], Awaitable[Image]], seconds: int
-) -> Image:
-    async def read_in_turn() -> Image:
-        async with gateway.waiting_reads.of(caller):
-            return await gateway.pauses.counted(caller, read())
-
-    waiting = asyncio.create_task(wait_until_final(gateway.ports, partial(_uninterrupted, read_in_turn), image.image_id, seconds))
+async def _wait(request: Request, gateway: Gateway, image: Image, read: Callable[[], Awaitable[Image]], seconds: int) -> Image:
+    waiting = asyncio.create_task(wait_until_final(gateway.ports, partial(_uninterrupted, read), image.image_id, seconds))
     stopping = asyncio.create_task(gateway.stopping.wait())
     gone = asyncio.create_task(disconnected(request.receive))
     try:

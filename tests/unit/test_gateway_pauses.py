@@ -1,7 +1,6 @@
 """Clients whose requests keep the process busy wait, and nobody else does."""
 
 import asyncio
-import itertools
 import pkgutil
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -12,7 +11,6 @@ from uuid import UUID
 import pytest
 
 from common.images import Principal
-from common.usecases.get_image import get_image
 from gateway.pauses import PAUSE_FACTOR, QUICK_SECONDS, CountTime
 from tests.support.gateway import ALICE, BOB, PICTURE, World, running
 
@@ -50,12 +48,6 @@ async def follow_link(world: World, who: dict[str, str]) -> None:
     assert (await world.http.get(link)).status_code == 422
 
 
-def compute() -> None:
-    until = time.thread_time() + SLOW_SECONDS
-    while time.thread_time() < until:
-        pass
-
-
 @pytest.mark.parametrize("who", [ALICE, BOB], ids=["the same", "another"])
 @pytest.mark.parametrize(
     ("ask", "slow_part"),
@@ -71,7 +63,9 @@ async def test_after_a_slow_request(world: World, pauses: list[float], ask: Ask,
     function = pkgutil.resolve_name(slow_part)
 
     def slow(*arguments: Any) -> Any:
-        compute()
+        until = time.thread_time() + SLOW_SECONDS
+        while time.thread_time() < until:
+            pass
         return function(*arguments)
 
     world.app.state.gateway.pauses.quick_seconds = QUICK_SECONDS
@@ -86,26 +80,6 @@ async def test_after_a_slow_request(world: World, pauses: list[float], ask: Ask,
 
     # then
     assert max(pauses) >= PAUSE_FACTOR * (SLOW_SECONDS - QUICK_SECONDS) if who is ALICE else not pauses
-
-
-async def test_what_a_waiting_request_reads_counts_too(world: World, pauses: list[float]) -> None:
-    # given that only its second read is slow, which is in another task
-    reads = itertools.count(1)
-
-    def slow(*arguments: Any) -> Any:
-        if next(reads) == 2:
-            compute()
-        return get_image(*arguments)
-
-    image_id = await upload(world, ALICE)
-    world.app.state.gateway.pauses.quick_seconds = SLOW_SECONDS / 2
-
-    # when
-    with patch("gateway.dependencies.get_image", slow):
-        await world.get("/api/v1/images/{}/status", image_id, Prefer="wait=1")
-
-    # then
-    assert max(pauses, default=0) >= PAUSE_FACTOR * SLOW_SECONDS / 2
 
 
 async def test_metrics_are_not_made_all_the_time(world: World, pauses: list[float]) -> None:
