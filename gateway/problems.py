@@ -265,10 +265,14 @@ async def _handle(handler: Callable[[Request, Any], Response], request: Request,
     return answer
 
 
-def drop_traceback(error: Exception) -> None:
+def drop_traceback(error: BaseException) -> None:
     """Call this before the answer is sent, which a client can delay. A traceback keeps the variables of all its functions, such as
     the megabytes that were parsed of a refused picture."""
+    earlier = error.__context__, error.__cause__
     error.__traceback__ = error.__context__ = error.__cause__ = None
+    # A parser may keep its error. With the traceback, that is a cycle, which would stay until the garbage is collected.
+    for each in filter(None, earlier):
+        drop_traceback(each)
 
 
 def _field(location: Sequence[Any]) -> str:

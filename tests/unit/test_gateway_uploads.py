@@ -361,10 +361,15 @@ async def test_nothing_of_a_refused_upload_is_kept_while_its_answer_is_sent(worl
     parsed: WeakSet[object] = WeakSet()
     kept = []
 
+    class Parser:
+        def fail(self) -> None:
+            self.error = ValueError()  # a cycle, as in the parser of forms
+            raise self.error
+
     def read_header() -> None:
-        offsets = asyncio.Event()  # anything that can be watched
-        parsed.add(offsets)
-        raise ValueError
+        parser = Parser()
+        parsed.add(parser)
+        parser.fail()
 
     def refuse(*_: object) -> None:
         try:
