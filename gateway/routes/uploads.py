@@ -62,22 +62,23 @@ async def upload(caller: Caller, gateway: InGateway, request: Request, key: KeyH
     if not gateway.uploads.has_one_for(caller):
         UPLOADS_SHED.inc()
     declared = request.headers.get("Content-Length", "")
-    async with (
-        gateway.uploads.taken_by(caller),
-        aclosing(request.stream()) as body,
-        receive_form(
-            body,
-            request.headers.get("Content-Type", ""),
-            int(declared) if declared.isdecimal() else None,
-            gateway.settings.max_upload_bytes,
-            partial(gateway.form_thread, caller),
-        ) as form,
-    ):
-        image = await _submit(gateway, caller, form, key, request.state.request_id)
-    UPLOADS.labels(image.content_type).inc()
-    UPLOAD_BYTES.inc(image.size_bytes)
-    log.info("upload accepted", image_id=str(image.id), content_type=image.content_type, size_bytes=image.size_bytes)
-    resource = await image_resource(gateway, caller, image)
+    async with gateway.uploads.taken_by(caller):
+        async with (
+            aclosing(request.stream()) as body,
+            receive_form(
+                body,
+                request.headers.get("Content-Type", ""),
+                int(declared) if declared.isdecimal() else None,
+                gateway.settings.max_upload_bytes,
+                partial(gateway.form_thread, caller),
+            ) as form,
+        ):
+            image = await _submit(gateway, caller, form, key, request.state.request_id)
+        UPLOADS.labels(image.content_type).inc()
+        UPLOAD_BYTES.inc(image.size_bytes)
+        log.info("upload accepted", image_id=str(image.id), content_type=image.content_type, size_bytes=image.size_bytes)
+        # Still in its place, because this may wait, and the image of a repeated upload can take half a megabyte.
+        resource = await image_resource(gateway, caller, image)
     headers = {"Location": resource.links.self_, "Cache-Control": "no-store"}
     return Response(resource.model_dump_json(by_alias=True), 202, headers, "application/json")
 

@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 import tempfile
 from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
 from datetime import UTC, datetime
 from pathlib import Path
 from weakref import WeakSet
@@ -11,13 +12,16 @@ from weakref import WeakSet
 import httpx
 import pytest
 from starlette.types import Message, Receive, Scope, Send
+from structlog.testing import capture_logs
 
 from common.errors import UnsupportedMedia
 from common.images import Image, ImageStatus, Principal, Priority
 from common.processing import DEFAULT
+from gateway.dependencies import READS_AT_ONCE
 from tests.support.gateway import ADMIN, ALICE, PICTURE, World, away, running, slug
 from tests.support.hostile_files import apng
 from tests.support.pictures import huge_header_png, photo_png
+from tests.support.polling import eventually
 
 LIMIT = 10_485_760
 LONG = apng((800, 800), [(0, 0, 800, 800)] * 300)
@@ -390,3 +394,23 @@ async def test_nothing_of_a_refused_upload_is_kept_while_its_answer_is_sent(worl
 
     assert answer.status_code == 415
     assert kept == [0, 0]
+
+
+async def test_an_upload_keeps_its_place_until_its_answer_is_made() -> None:
+    """Otherwise any number of them could wait for their caller's turn to read, each with an image of half a megabyte."""
+    async with running(max_concurrent_uploads=2) as world, AsyncExitStack() as turns:
+        for _ in range(READS_AT_ONCE):
+            await turns.enter_async_context(world.app.state.gateway.reads.of(Principal(subject="alice")))
+        many = {"rendition": [f"r{width}=resize:{width}" for width in range(1, 10)]}
+        waiting = asyncio.create_task(world.http.post("/upload", headers=ALICE, files={"image": ("a.jpg", PICTURE)}, data=many))
+
+        with capture_logs() as logs:
+
+            async def is_accepted() -> bool:
+                return any(line["event"] == "upload accepted" for line in logs)
+
+            await eventually(is_accepted, "the upload to be accepted")
+
+        assert (await world.upload()).status_code == 503
+        await turns.aclose()
+        assert (await waiting).status_code == 202
