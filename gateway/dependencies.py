@@ -48,8 +48,8 @@ AHEAD_PLACES = 5 * AHEAD_AT_ONCE
 SAME_CHUNKS_AT_ONCE = 2
 SAME_OPENED_AT_ONCE = 4
 SAME_AHEAD_AT_ONCE = 16
-# How many renditions of an image a request may keep in memory while it waits.
-KEPT_RENDITIONS = 8
+# How many renditions of an image a request may keep in memory while it waits. Each can take 9 KiB.
+KEPT_RENDITIONS = 2
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 
 

@@ -723,8 +723,11 @@ async def test_bodies_that_end_at_the_same_moment_are_handled_in_turns(world: Wo
     assert len(first) <= 4
 
 
+@pytest.mark.parametrize("count", [3, 20])
 @pytest.mark.parametrize("call", ["GET ", "GET /status", "POST /links", "PUT /renditions/a"])
-async def test_requests_that_wait_do_not_keep_all_renditions_in_memory(monkeypatch: pytest.MonkeyPatch, call: str) -> None:
+async def test_requests_that_wait_do_not_keep_all_renditions_in_memory(
+    monkeypatch: pytest.MonkeyPatch, call: str, count: int
+) -> None:
     class Names(dict[str, str]):
         """Stands for all that was read of an image."""
 
@@ -745,7 +748,7 @@ async def test_requests_that_wait_do_not_keep_all_renditions_in_memory(monkeypat
     monkeypatch.setattr("gateway.dependencies.get_image", read)
     method, _, path = call.partition(" ")
     async with running() as world:
-        form = {"rendition": [f"r{width}=resize:{width}" for width in range(1, 21)]}
+        form = {"rendition": [f"r{width}=resize:{width}" for width in range(1, count + 1)]}
         sent = await world.http.post("/upload", headers=ALICE, files={"image": ("a.jpg", PICTURE)}, data=form)
         headers = ALICE | {"Prefer": "wait=30", "Content-Type": "application/json"}
         asking = asyncio.create_task(world.http.request(method, sent.headers["Location"] + path, headers=headers, content=body()))
@@ -755,7 +758,7 @@ async def test_requests_that_wait_do_not_keep_all_renditions_in_memory(monkeypat
         answer = (await asking).raise_for_status()
 
     assert kept == 0
-    assert path or len(answer.json()["renditions"]) == 20
+    assert path or len(answer.json()["renditions"]) == count
 
 
 async def test_downloads_do_not_keep_all_renditions_in_memory(world: World) -> None:
