@@ -6,7 +6,7 @@ This is plain ASGI, so that bodies are streamed. Logs and metrics never contain 
 import asyncio
 import re
 import time
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
@@ -28,7 +28,7 @@ from common.telemetry import HTTP_REQUESTS, HTTP_SECONDS, log
 from common.tracing import NO_SPAN, Span, mark_failed, span
 from gateway.loopback import LOOPBACK_ORIGIN, wrong_host
 from gateway.pauses import CountTime
-from gateway.places import GroupTurns
+from gateway.places import GroupTurns, Turn
 from gateway.problems import METHODS, drop_traceback, internal_problem, problem_of
 
 MAX_HEADERS = 100
@@ -181,7 +181,7 @@ class Strangers:
         self._slice = time.monotonic(), time.process_time()
         self._pausing = asyncio.Lock()
         # So that an answer waits for only one of many downloads.
-        self._going_on = asyncio.Lock()
+        self._going_on = Turn()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def send_in_turn(message: Message) -> None:
@@ -199,10 +199,11 @@ class Strangers:
                     await self._give_way()
             await send(message)
 
-        await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)
+        with suppress(ClientDisconnect):
+            await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)
 
     async def _wait_for_turn(self, scope: Scope, status: int) -> None:
-        """Raises Unavailable if too many wait, and TimeoutError if an urgent request has waited for too long."""
+        """Raises Unavailable if too many wait, TimeoutError if an urgent request has waited for too long, and ClientDisconnect."""
         group, kind, key = scope["state"].get("group"), _urgent_kind(scope, status), object()
         gives_way = group is None or status >= HTTPStatus.BAD_REQUEST
         patience = URGENT_SECONDS if kind or not gives_way else None

@@ -2,9 +2,9 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Hashable
-from contextlib import asynccontextmanager
-from typing import Any, Literal
+from collections.abc import AsyncIterator, Hashable, Iterator
+from contextlib import asynccontextmanager, contextmanager, nullcontext
+from typing import Any, Literal, cast
 from weakref import WeakSet, WeakValueDictionary
 
 from starlette.requests import ClientDisconnect
@@ -66,27 +66,31 @@ class AlternateTurns:
 
     @asynccontextmanager
     async def turn(self, key: Hashable) -> AsyncIterator[None]:
-        """Only one may wait for each key. Raises Unavailable."""
+        """Only one may wait for each key. Raises Unavailable and ClientDisconnect."""
         if self._free:
             self._free -= 1
         else:
-            if len(self._waiting) >= self._most:
-                refused = self._waiting.pop(next(iter(self._waiting)))
-                refused.set_exception(Unavailable("gateway", "too many wait for a turn"))
-            turn = self._waiting[key] = asyncio.get_running_loop().create_future()
-            try:
-                # Shielded, because it may get its turn after the task was cancelled, and before the task notices.
-                await asyncio.shield(turn)
-            except asyncio.CancelledError:
-                if turn.done() and not turn.exception():
-                    self._pass_on()
-                raise
-            finally:
-                self._waiting.pop(key, None)
+            with _unless_abandoned():
+                await self._wait(key)
         try:
             yield
         finally:
             self._pass_on()
+
+    async def _wait(self, key: Hashable) -> None:
+        if len(self._waiting) >= self._most:
+            refused = self._waiting.pop(next(iter(self._waiting)))
+            refused.set_exception(Unavailable("gateway", "too many wait for a turn"))
+        turn = self._waiting[key] = asyncio.get_running_loop().create_future()
+        try:
+            # Shielded, because it may get its turn after the task was cancelled, and before the task notices.
+            await asyncio.shield(turn)
+        except asyncio.CancelledError:
+            if turn.done() and not turn.exception():
+                self._pass_on()
+            raise
+        finally:
+            self._waiting.pop(key, None)
 
     def _pass_on(self) -> None:
         if self._waiting:
@@ -135,24 +139,29 @@ def abandon(request: asyncio.Task[Any]) -> None:
         request.cancel()
 
 
+@contextmanager
+def _unless_abandoned() -> Iterator[None]:
+    """Goes around a wait for a turn. Raises ClientDisconnect instead of letting an abandoned request wait."""
+    request = cast(asyncio.Task[Any], asyncio.current_task())
+    if request in _abandoned:
+        raise ClientDisconnect
+    _waiting.add(request)
+    try:
+        yield
+    except asyncio.CancelledError:
+        if request in _abandoned and not request.uncancel():
+            raise ClientDisconnect from None
+        raise
+    finally:
+        _waiting.remove(request)
+
+
 class Turn(asyncio.Semaphore):
     """Raises ClientDisconnect instead of letting an abandoned request wait."""
 
     async def acquire(self) -> Literal[True]:
-        request = asyncio.current_task()
-        if request is None or not self.locked():
+        with _unless_abandoned() if self.locked() else nullcontext():
             return await super().acquire()
-        if request in _abandoned:
-            raise ClientDisconnect
-        _waiting.add(request)
-        try:
-            return await super().acquire()
-        except asyncio.CancelledError:
-            if request in _abandoned and not request.uncancel():
-                raise ClientDisconnect from None
-            raise
-        finally:
-            _waiting.remove(request)
 
 
 class Turns:

@@ -1,9 +1,11 @@
 """Clients that take too much memory or too many connections lose their own connections, and nobody else's."""
 
 import asyncio
+import logging
 import threading
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
@@ -11,12 +13,14 @@ import pytest
 from fastapi import Response
 from uvicorn.server import ServerState
 
+from common.errors import RateLimited
 from common.ids import uuid7
 from common.images import EventType, Image, Principal
 from common.serving import server_config
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent
 from gateway.dependencies import ADMITTED_AT_ONCE
+from gateway.middleware import STRANGERS_AT_ONCE, Strangers
 from gateway.protocol import LimitedProtocol
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running
 from tests.support.polling import eventually
@@ -303,6 +307,31 @@ async def test_a_request_whose_client_has_left_does_not_wait_for_a_turn(clients:
 
         await clients.have_requests(1)
     await staying.is_stuck.wait()
+
+
+@pytest.mark.parametrize(
+    ("headers", "at_once"),
+    [(BOB, 1), ({}, STRANGERS_AT_ONCE), ({"Accept": "a" * 3000}, STRANGERS_AT_ONCE)],
+    ids=["beyond the rate limit", "no token", "long header"],
+)
+async def test_a_refusal_whose_client_has_left_does_not_wait_for_a_turn(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch, headers: dict[str, str], at_once: int
+) -> None:
+    going_on, gateway = asyncio.Event(), clients.world.app.state.gateway
+    gateway.ports = replace(gateway.ports, limiter=AsyncMock(**{"admit.side_effect": RateLimited(1, 60, 1)}))
+    monkeypatch.setattr(Strangers, "_give_way", lambda _: going_on.wait())
+    monkeypatch.setattr(logging.getLogger("uvicorn.error"), "error", logged := Mock())
+    crowd = [clients.send(head(USAGE, headers)) for _ in range(10)]
+    await asyncio.sleep(0)
+
+    for each in crowd:
+        each.connection.connection_lost(None)
+
+    try:
+        await clients.have_requests(at_once)
+    finally:
+        going_on.set()
+    assert not logged.called
 
 
 async def test_no_metrics_are_made_for_clients_that_have_left(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
