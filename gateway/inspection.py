@@ -15,4 +15,6 @@ def inspect(path: Path, limits: Limits) -> Header:
         if not path.stat().st_size:
             raise UnsupportedMedia("The file is empty. Send the whole picture.")
         with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
-            return read_header(content, limits)
+            found = read_header(content, limits)
+    # Without what decoders need, which can take megabytes while the upload waits.
+    return Header(kind=found.kind, size=found.size, orientation=found.orientation, frames=found.frames, loops=found.loops)

@@ -6,6 +6,7 @@ from pathlib import Path
 from common import processing
 from common.errors import PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Limits
+from common.formats.header import Header
 from gateway.inspection import inspect
 from tests.support.mutations import mutated
 from tests.support.seeds import seeds
@@ -41,6 +42,11 @@ def _by_worker(content: bytes) -> Seen | None:
 
 def test_of_what_other_programs_made_the_same_is_taken() -> None:
     assert {path.name: _by_gateway(path) for path in _FILES} == {path.name: _by_worker(path.read_bytes()) for path in _FILES}
+
+
+def test_the_gateway_keeps_nothing_that_only_decoders_need() -> None:
+    """A hundred uploads of a caller may wait with it, and a list of strips or a colour profile can take megabytes."""
+    assert {type(inspect(path, LIMITS)) for path in _FILES if _by_gateway(path)} == {Header}
 
 
 def test_of_what_is_broken_the_same_is_seen(tmp_path: Path) -> None:
