@@ -168,8 +168,8 @@ class ParsingProtocol(HttpToolsProtocol):
         self._head_timer.cancel()
         self._unparsed_bytes = 0
         self._announced_bytes = next((int(value) for name, value in self.headers if name == b"content-length"), 0)
-        # The address is kept as it came, and decoded.
-        self.scope["state"]["head_bytes"] += 3 * len(self.url)
+        # The address is kept twice as it came, and once decoded. With one escaped emoji, each decoded character takes four bytes.
+        self.scope["state"]["head_bytes"] += (6 if b"%" in self.url else 3) * len(self.url)
         super().on_headers_complete()
         # Trailers are collected in this copy, so that they don't become headers of the request.
         self.headers = list(self.headers)

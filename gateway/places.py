@@ -62,7 +62,7 @@ class AlternateTurns:
     def __init__(self, at_once: int, most: int) -> None:
         self._free, self._most = at_once, most
         self._latest_is_next = True
-        self._waiting: dict[Hashable, asyncio.Future[None]] = {}
+        self._waiting: dict[Hashable, asyncio.Future[bool]] = {}
 
     @asynccontextmanager
     async def turn(self, key: Hashable) -> AsyncIterator[None]:
@@ -79,14 +79,15 @@ class AlternateTurns:
 
     async def _wait(self, key: Hashable) -> None:
         if len(self._waiting) >= self._most:
-            refused = self._waiting.pop(next(iter(self._waiting)))
-            refused.set_exception(Unavailable("gateway", "too many wait for a turn"))
+            # Not an exception: with its traceback, it would keep the refused request until the garbage collector comes.
+            self._waiting.pop(next(iter(self._waiting))).set_result(False)
         turn = self._waiting[key] = asyncio.get_running_loop().create_future()
         try:
             # Shielded, because it may get its turn after the task was cancelled, and before the task notices.
-            await asyncio.shield(turn)
+            if not await asyncio.shield(turn):
+                raise Unavailable("gateway", "too many wait for a turn")
         except asyncio.CancelledError:
-            if turn.done() and not turn.exception():
+            if turn.done() and turn.result():
                 self._pass_on()
             raise
         finally:
@@ -96,7 +97,7 @@ class AlternateTurns:
         if self._waiting:
             following = next(reversed(self._waiting) if self._latest_is_next else iter(self._waiting))
             self._latest_is_next = not self._latest_is_next
-            self._waiting.pop(following).set_result(None)
+            self._waiting.pop(following).set_result(True)
         else:
             self._free += 1
 

@@ -1,11 +1,12 @@
 """One caller can't take all the room there is for what takes long: others are served meanwhile."""
 
 import asyncio
+import gc
 import threading
 import weakref
 from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 from io import BytesIO
 from pathlib import Path
@@ -559,6 +560,28 @@ async def test_the_latest_and_the_oldest_take_turns_and_of_too_many_the_oldest_i
     await asyncio.gather(*others)
 
     assert "".join(had_one) == "5243"
+
+
+async def test_a_request_that_is_refused_a_turn_is_freed_without_the_garbage_collector() -> None:
+    turns, requests = AlternateTurns(1, most=1), weakref.WeakSet[asyncio.Event]()
+
+    async def take() -> None:
+        requests.add(request := asyncio.Event())
+        with suppress(Unavailable):
+            async with turns.turn(request):
+                pass
+
+    gc.disable()
+    try:
+        async with turns.turn("now"):
+            refused, waiting = (asyncio.create_task(take()) for _ in range(2))
+            await refused
+            kept = len(requests)
+    finally:
+        gc.enable()
+    await waiting
+
+    assert kept == 1
 
 
 def test_callers_cannot_keep_all_connections_busy() -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import sys
 import threading
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
@@ -332,6 +333,15 @@ async def test_a_refusal_whose_client_has_left_does_not_wait_for_a_turn(
     finally:
         going_on.set()
     assert not logged.called
+
+
+@pytest.mark.parametrize("character", ["a", "%F0%9F%98%80"])
+async def test_a_long_path_counts_with_all_its_memory(clients: Clients, character: str) -> None:
+    """With one emoji in a string, Python takes four bytes for each character."""
+    connection = (await clients.ask(f"/{character}{'a' * 60_000}", {}, unread_bytes=1)).connection
+    copies = connection.url, connection.scope["raw_path"], connection.scope["path"]
+
+    assert connection.memory_bytes >= sum(map(sys.getsizeof, copies))
 
 
 async def test_no_metrics_are_made_for_clients_that_have_left(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
