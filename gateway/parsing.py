@@ -17,9 +17,10 @@ from common.telemetry import HTTP_REQUESTS, log
 from gateway.problems import BAD_REQUEST, HEADERS_TOO_LARGE, Kind, problem
 from gateway.slow_reads import PausingFlow
 
-# Both limits are higher than the middleware's, because its answer explains more.
+# These three limits are higher than the middleware's, because its answer explains more.
 MAX_HEAD_BYTES = 64 * 1024
 MAX_HEADERS = 250
+MAX_ADDRESS_BYTES = 16 * 1024
 # In an address. Both are decoded before the token is checked, and thousands of them take milliseconds.
 MAX_ESCAPES = 1500
 MAX_PARAMETERS = 100
@@ -158,6 +159,8 @@ class ParsingProtocol(HttpToolsProtocol):
             self._stop(f"A request may have {MAX_HEADERS} headers.", HEADERS_TOO_LARGE)
 
     def on_headers_complete(self) -> None:
+        if len(self.url) > MAX_ADDRESS_BYTES:
+            self._stop("The address of this request is much too long.", HEADERS_TOO_LARGE)
         if self.url.count(b"%") > MAX_ESCAPES or self.url.count(b"&") >= MAX_PARAMETERS:
             self._stop(f"An address may have {MAX_PARAMETERS} parameters and {MAX_ESCAPES} percent signs.", HEADERS_TOO_LARGE)
         if self.url.partition(b"?")[0].count(b"%") > MAX_PATH_ESCAPES:

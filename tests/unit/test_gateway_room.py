@@ -338,10 +338,17 @@ async def test_a_refusal_whose_client_has_left_does_not_wait_for_a_turn(
 @pytest.mark.parametrize("character", ["a", "%F0%9F%98%80"])
 async def test_a_long_path_counts_with_all_its_memory(clients: Clients, character: str) -> None:
     """With one emoji in a string, Python takes four bytes for each character."""
-    connection = (await clients.ask(f"/{character}{'a' * 60_000}", {}, unread_bytes=1)).connection
+    connection = (await clients.ask(f"/{character}{'a' * 16_000}", {}, unread_bytes=1)).connection
     copies = connection.url, connection.scope["raw_path"], connection.scope["path"]
 
     assert connection.memory_bytes >= sum(map(sys.getsizeof, copies))
+
+
+async def test_a_very_long_path_is_refused_before_it_is_decoded(clients: Clients) -> None:
+    transport = clients.send(head(f"/{'a' * 17_000}", {}))
+
+    assert transport.is_closing()
+    assert "path" not in transport.connection.scope
 
 
 async def test_no_metrics_are_made_for_clients_that_have_left(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
