@@ -21,6 +21,8 @@ ACCEPTED_AT_ONCE = 16
 LAG_INTERVAL_SECONDS = 0.5
 # How much of an answer the kernel may hold for a client that doesn't read. By default it takes megabytes, which hides slow readers.
 UNSENT_BYTES = 64 * 1024
+# The same for what a client has sent and isn't read yet. Linux doubles it. By default it grows to megabytes with a fast upload.
+RECEIVED_BYTES = 256 * 1024
 # A third of them are more connections than callers may keep busy by the default settings. macOS allows no more than 10,240.
 OPEN_FILES = 10_240 if sys.platform == "darwin" else 65_536
 # uvicorn replaces a process that doesn't answer it for so long. A new one takes some seconds on a busy machine.
@@ -40,7 +42,8 @@ def listen(host: str, port: int, variable: str) -> socket.socket:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     listener = socket.socket(family, socket.SOCK_STREAM)
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    # Connections inherit this from their listener.
+    # Connections inherit these two from their listener.
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVED_BYTES)
     if hasattr(socket, "TCP_NOTSENT_LOWAT"):
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES)
     try:

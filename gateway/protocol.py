@@ -25,7 +25,7 @@ CONNECTION_BYTES = 8 * 1024
 REQUEST_BYTES = 40 * 1024
 # What a download holds beside the bytes that it has written.
 STREAM_BYTES = 128 * 1024
-# How often the system's buffer is measured while a connection isn't read. After a fast upload, a client can leave megabytes there.
+# How often the system's buffer is measured while a connection isn't read. A client can leave half a megabyte there.
 BUFFER_SECONDS = 0.5
 _SO_MEMINFO = 55
 
@@ -119,15 +119,19 @@ class LimitedProtocol(ParsingProtocol):
     def data_received(self, data: bytes) -> None:
         before = self.memory_bytes
         super().data_received(data)
-        if self.flow.is_stalled and not self._buffer_timer:
-            self._buffer_timer = self.loop.call_later(BUFFER_SECONDS, self._measure_buffer)
+        self._watch_buffer()
         self._grown(max(0, self.memory_bytes - before))
+
+    def _watch_buffer(self) -> None:
+        # A connection that is closing isn't read either, and stays for as long as its answer is unread.
+        if self.is_alive and (self.flow.is_stalled or self.flow.write_paused) and not self._buffer_timer:
+            self._buffer_timer = self.loop.call_later(BUFFER_SECONDS, self._measure_buffer)
 
     def _measure_buffer(self) -> None:
         before, self._buffer_bytes, self._buffer_timer = self._buffer_bytes, 0, None
-        if self.flow.is_stalled and not self.transport.is_closing():
+        self._watch_buffer()
+        if self._buffer_timer:
             self._buffer_bytes = _buffered_bytes(self.transport)
-            self._buffer_timer = self.loop.call_later(BUFFER_SECONDS, self._measure_buffer)
             self._grown(max(0, self._buffer_bytes - before))
 
     def on_response_complete(self) -> None:
@@ -160,6 +164,7 @@ class LimitedProtocol(ParsingProtocol):
     def pause_writing(self) -> None:
         self._unread_timer = self.loop.call_later(UNREAD_SECONDS, self.transport.abort)
         super().pause_writing()
+        self._watch_buffer()
         self._grown(self.memory_bytes)
 
     def resume_writing(self) -> None:

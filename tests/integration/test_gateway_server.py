@@ -5,6 +5,7 @@ import json
 import socket
 import sys
 import tempfile
+import threading
 import tracemalloc
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager
@@ -21,7 +22,7 @@ from uvicorn.server import ServerState
 from common.errors import Unauthorized
 from common.images import Principal
 from common.ports import Blob
-from common.serving import server_config
+from common.serving import listen, server_config
 from gateway import multipart, parsing, protocol, slow_reads
 from gateway.parsing import MAX_HEAD_BYTES, MAX_HEADERS
 from tests.support.gateway import PICTURE
@@ -461,6 +462,20 @@ async def test_what_waits_in_the_systems_buffer_is_measured(server: Server, monk
         http.writer.write(bytes(60_000))
 
         await eventually(AsyncMock(side_effect=http.writer.is_closing), "the connection to be closed", 5)
+
+
+def test_the_systems_buffer_of_a_connection_does_not_grow_with_a_fast_upload() -> None:
+    with listen("127.0.0.1", 0, "PORT") as listener, socket.create_connection(listener.getsockname()) as theirs:
+        ours, _ = listener.accept()
+        sending = threading.Thread(target=theirs.sendall, args=[bytes(50_000_000)])
+        sending.start()
+        with ours:
+            left_bytes = 50_000_000
+            while left_bytes:
+                left_bytes -= len(ours.recv(1_000_000))
+            sending.join()
+
+            assert ours.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) <= 600_000
 
 
 async def test_an_empty_line_does_not_keep_a_connection_open(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -237,8 +237,8 @@ async def test_what_comes_into_the_systems_buffer_counts_while_a_connection_is_n
 ) -> None:
     monkeypatch.setattr("gateway.protocol.BUFFER_SECONDS", 0.01)
     monkeypatch.setattr("gateway.slow_reads.PAUSE_SECONDS", 60)
-    monkeypatch.setattr("gateway.protocol._buffered_bytes", buffered := Mock(return_value=0))
-    other = await clients.ask(USAGE, ALICE, unread_bytes=1)
+    other, buffered = await clients.ask(USAGE, ALICE, unread_bytes=1), Mock(return_value=0)
+    monkeypatch.setattr("gateway.protocol._buffered_bytes", lambda transport: 0 if transport is other else buffered())
 
     gateway, bob = clients.world.app.state.gateway, Principal(subject="bob")
     async with AsyncExitStack() as turns:
@@ -252,6 +252,19 @@ async def test_what_comes_into_the_systems_buffer_counts_while_a_connection_is_n
 
         assert not other.is_closing()
         assert sum(each.is_closing() for each in crowd) == is_full
+
+
+async def test_the_systems_buffer_counts_while_a_closing_connection_has_an_unread_answer(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gateway.protocol.BUFFER_SECONDS", 0.01)
+    closing = await clients.ask(USAGE, {"Connection": "close"}, unread_bytes=1)
+    await clients.have_requests(0)
+    assert closing.close.called
+
+    monkeypatch.setattr("gateway.protocol._buffered_bytes", lambda _: MEMORY_BYTES)
+
+    await eventually(AsyncMock(side_effect=lambda: closing.abort.called), "the connection to be closed", 5)
 
 
 async def test_the_systems_buffer_does_not_count_for_an_upload_that_is_being_read(clients: Clients) -> None:
