@@ -199,6 +199,7 @@ class Strangers:
                     await self._give_way()
             await send(message)
 
+        # Guard catches this for the routes, but not for its own refusals or for preflight answers.
         with suppress(ClientDisconnect):
             await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)
 

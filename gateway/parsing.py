@@ -160,7 +160,7 @@ class ParsingProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         if len(self.url) > MAX_ADDRESS_BYTES:
-            self._stop("The address of this request is much too long.", HEADERS_TOO_LARGE)
+            self._stop("The address of this request is too long. Send a shorter one.", HEADERS_TOO_LARGE)
         if self.url.count(b"%") > MAX_ESCAPES or self.url.count(b"&") >= MAX_PARAMETERS:
             self._stop(f"An address may have {MAX_PARAMETERS} parameters and {MAX_ESCAPES} percent signs.", HEADERS_TOO_LARGE)
         if self.url.partition(b"?")[0].count(b"%") > MAX_PATH_ESCAPES:
