@@ -3,20 +3,22 @@ connections may take."""
 
 import asyncio
 import socket
-import sys
 from contextlib import suppress
 from functools import partial
 from typing import Any, ClassVar
+from weakref import WeakKeyDictionary
 
 from starlette.types import Message, Send
 from uvicorn.protocols.http.httptools_impl import RequestResponseCycle
+from uvicorn.server import ServerState
 
 from common.serving import most_connections
 from common.settings import Settings
 from gateway.middleware import USUAL_HEAD_BYTES
 from gateway.parsing import HEADER_BYTES, ParsingProtocol
 from gateway.places import abandon
-from gateway.room import make_room
+from gateway.room import Connection, make_room
+from gateway.socket_buffers import ClosedConnection, buffers_of, empty_on_close
 
 # A client has to read about 128 KiB of its answer in this time. Half of that is in the system's buffer (common/serving.py).
 UNREAD_SECONDS = 30.0
@@ -25,18 +27,19 @@ CONNECTION_BYTES = 8 * 1024
 REQUEST_BYTES = 40 * 1024
 # What a download holds beside the bytes that it has written.
 STREAM_BYTES = 128 * 1024
-# How often the system's buffer is measured while a connection isn't read. A client can leave half a megabyte there.
+# How often the system's buffers of all connections are measured, and how many in one turn of the event loop. Each takes 4 µs.
 BUFFER_SECONDS = 0.5
-_SO_MEMINFO = 55
+MEASURED_AT_ONCE = 500
 
 
-def _buffered_bytes(transport: asyncio.Transport) -> int:
-    """Returns the memory of what has arrived and isn't read yet, or 0 if the system doesn't tell. FIONREAD would leave out all that
-    comes after urgent data. Source: SK_MEMINFO_RMEM_ALLOC in sock_diag(7)."""
-    if sys.platform == "linux":
-        with suppress(OSError):  # an emulated Linux may not know it
-            return int(transport.get_extra_info("socket").getsockopt(socket.SOL_SOCKET, _SO_MEMINFO))
-    return 0
+async def _measure_buffers(connections: set[Any]) -> None:
+    while connections:
+        await asyncio.sleep(BUFFER_SECONDS)
+        for number, each in enumerate(list(connections), 1):
+            if each.is_alive:
+                each.measure_buffers()
+            if number % MEASURED_AT_ONCE == 0:
+                await asyncio.sleep(0)
 
 
 class LimitedProtocol(ParsingProtocol):
@@ -45,13 +48,14 @@ class LimitedProtocol(ParsingProtocol):
     max_memory_bytes: ClassVar[int] = Settings.model_fields["max_connections_bytes"].default
     # All connections take at most this much: what was last counted, and all that was added since.
     _memory_bound: ClassVar[int] = 0
+    _measuring: ClassVar[WeakKeyDictionary[ServerState, asyncio.Task[None]]] = WeakKeyDictionary()
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
         # The latest body of an answer. All of it stays in memory while any of it is unread.
         self._body_bytes = 0
         self._buffer_bytes = 0
-        self._buffer_timer: asyncio.TimerHandle | None = None
+        self._is_aborted = False
         self._unread_timer: asyncio.TimerHandle | None = None
         self._task: asyncio.Task[Any] | None = None
         self.used_at = self.loop.time()
@@ -61,12 +65,16 @@ class LimitedProtocol(ParsingProtocol):
         super().connection_made(transport)
         # Any unread byte pauses the writing, and starts its timer. Otherwise `close` could wait for the client for ever.
         transport.set_write_buffer_limits(0)
+        self._socket: socket.socket = transport.get_extra_info("socket")
+        if not (measuring := self._measuring.get(self.server_state)) or measuring.done():
+            self._measuring[self.server_state] = self.loop.create_task(_measure_buffers(self.connections))
         if len(self.connections) > most_connections() and len(alive := self._alive()) > most_connections():
             make_room(alive, lambda _: 1, most_connections(), "open files")
         self._grown(CONNECTION_BYTES)
 
-    def _alive(self) -> list["LimitedProtocol"]:
-        return [each for each in self.connections if isinstance(each, LimitedProtocol) and each.is_alive]
+    def _alive(self) -> list[Connection]:
+        connections: set[Any] = self.connections  # those of this class, and closed ones
+        return [each for each in connections if each.is_alive]
 
     @property
     def is_alive(self) -> bool:
@@ -104,6 +112,7 @@ class LimitedProtocol(ParsingProtocol):
         return (not self.is_idle or self.flow.write_paused) and not self.flow.is_stalled and self.group is not None
 
     def abort(self) -> None:
+        self._is_aborted = True
         self.transport.abort()
         self._drop_request()
         self.flow.resume_writing()
@@ -119,20 +128,12 @@ class LimitedProtocol(ParsingProtocol):
     def data_received(self, data: bytes) -> None:
         before = self.memory_bytes
         super().data_received(data)
-        self._watch_buffer()
         self._grown(max(0, self.memory_bytes - before))
 
-    def _watch_buffer(self) -> None:
-        # A connection that is closing isn't read either, and stays for as long as its answer is unread.
-        if self.is_alive and (self.flow.is_stalled or self.flow.write_paused) and not self._buffer_timer:
-            self._buffer_timer = self.loop.call_later(BUFFER_SECONDS, self._measure_buffer)
-
-    def _measure_buffer(self) -> None:
-        before, self._buffer_bytes, self._buffer_timer = self._buffer_bytes, 0, None
-        self._watch_buffer()
-        if self._buffer_timer:
-            self._buffer_bytes = _buffered_bytes(self.transport)
-            self._grown(max(0, self._buffer_bytes - before))
+    def measure_buffers(self) -> None:
+        before, self._buffer_bytes = self._buffer_bytes, sum(buffers_of(self._socket))
+        if self._buffer_bytes > before:
+            self._grown(self._buffer_bytes - before)
 
     def on_response_complete(self) -> None:
         self.used_at = self.loop.time()
@@ -162,9 +163,8 @@ class LimitedProtocol(ParsingProtocol):
         await super()._send(send, message)
 
     def pause_writing(self) -> None:
-        self._unread_timer = self.loop.call_later(UNREAD_SECONDS, self.transport.abort)
+        self._unread_timer = self.loop.call_later(UNREAD_SECONDS, self.abort)
         super().pause_writing()
-        self._watch_buffer()
         self._grown(self.memory_bytes)
 
     def resume_writing(self) -> None:
@@ -180,11 +180,22 @@ class LimitedProtocol(ParsingProtocol):
         super().shutdown()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        for timer in filter(None, (self._unread_timer, self._buffer_timer)):
-            timer.cancel()
+        if self._unread_timer:
+            self._unread_timer.cancel()
         self._drop_request()
         super().connection_lost(exc)
+        self._leave_nothing_uncounted()
         # It refers to this object, and would keep it with all its headers.
         self.cycle = None  # type: ignore[assignment]  # as uvicorn's first value
         if self._task:
             abandon(self._task)
+
+    def _leave_nothing_uncounted(self) -> None:
+        """The system would keep the buffers for minutes after the socket is closed."""
+        buffers = buffers_of(self._socket)
+        # With unread bytes, the system resets the connection in any case.
+        if buffers.unsent_bytes and not buffers.unread_bytes and not self._is_aborted:
+            with suppress(OSError):
+                self._grown(ClosedConnection(self._socket, self, self.connections, UNREAD_SECONDS).memory_bytes)
+                return
+        empty_on_close(self._socket)

@@ -23,6 +23,7 @@ from common.usecases.read_events import ToldEvent
 from gateway.dependencies import ADMITTED_AT_ONCE
 from gateway.middleware import STRANGERS_AT_ONCE, Strangers
 from gateway.protocol import LimitedProtocol
+from gateway.socket_buffers import Buffers
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running
 from tests.support.polling import eventually
 
@@ -52,7 +53,7 @@ class Clients:
 
         transport.write = write
         transport.is_closing = lambda: transport.abort.called or transport.close.called
-        transport.get_extra_info.return_value = None
+        transport.get_extra_info = {"socket": Mock(transport=transport)}.get
         transport.get_write_buffer_size = lambda: unread_bytes if transport.is_stuck.is_set() else 0
         connection.connection_made(transport)
         connection.data_received(data)
@@ -78,7 +79,8 @@ def head(path: str, headers: dict[str, str]) -> bytes:
 @pytest.fixture
 async def clients(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Clients]:
     monkeypatch.setattr(LimitedProtocol, "max_memory_bytes", MEMORY_BYTES)
-    monkeypatch.setattr("gateway.protocol._buffered_bytes", lambda _: 0)
+    monkeypatch.setattr("gateway.protocol.buffers_of", lambda _: Buffers())
+    monkeypatch.setattr("gateway.protocol.empty_on_close", Mock())
     async with running() as world:
         clients = Clients(world)
         yield clients
@@ -223,22 +225,25 @@ def post(path: str, headers: dict[str, str]) -> bytes:
     return head(path, headers | {"Content-Length": "9000000"}).replace(b"GET", b"POST", 1)
 
 
-STALLED = {
+CONNECTIONS = {
     "body not yet wanted": post("/upload", BOB) + bytes(70_000),
     "pipelined": head(USAGE, BOB) + b"G",
     "with pauses": head(USAGE, BOB | {"Content-Length": "9000000"}) + b"-",
+    # Packets that come out of order stay in the buffer of a connection that is read, too.
+    "waiting": head(USAGE, BOB),
+    "silent": b"",
 }
 
 
 @pytest.mark.parametrize("is_full", [True, False])
-@pytest.mark.parametrize("data", STALLED.values(), ids=STALLED)
-async def test_what_comes_into_the_systems_buffer_counts_while_a_connection_is_not_read(
+@pytest.mark.parametrize("data", CONNECTIONS.values(), ids=CONNECTIONS)
+async def test_what_comes_into_the_systems_buffer_counts(
     clients: Clients, monkeypatch: pytest.MonkeyPatch, data: bytes, is_full: bool
 ) -> None:
     monkeypatch.setattr("gateway.protocol.BUFFER_SECONDS", 0.01)
     monkeypatch.setattr("gateway.slow_reads.PAUSE_SECONDS", 60)
     other, buffered = await clients.ask(USAGE, ALICE, unread_bytes=1), Mock(return_value=0)
-    monkeypatch.setattr("gateway.protocol._buffered_bytes", lambda transport: 0 if transport is other else buffered())
+    monkeypatch.setattr("gateway.protocol.buffers_of", lambda socket: Buffers(0 if socket.transport is other else buffered()))
 
     gateway, bob = clients.world.app.state.gateway, Principal(subject="bob")
     async with AsyncExitStack() as turns:
@@ -262,12 +267,12 @@ async def test_the_systems_buffer_counts_while_a_closing_connection_has_an_unrea
     await clients.have_requests(0)
     assert closing.close.called
 
-    monkeypatch.setattr("gateway.protocol._buffered_bytes", lambda _: MEMORY_BYTES)
+    monkeypatch.setattr("gateway.protocol.buffers_of", lambda _: Buffers(MEMORY_BYTES))
 
     await eventually(AsyncMock(side_effect=lambda: closing.abort.called), "the connection to be closed", 5)
 
 
-async def test_the_systems_buffer_does_not_count_for_an_upload_that_is_being_read(clients: Clients) -> None:
+async def test_an_upload_that_is_being_read_is_not_stalled(clients: Clients) -> None:
     form = {"Content-Type": "multipart/form-data; boundary=x", "Expect": "100-continue"}
     upload = clients.send(post("/upload", BOB | form))
     await eventually(AsyncMock(side_effect=lambda: not upload.connection.cycle.waiting_for_100_continue), "the first read", 5)
