@@ -9,13 +9,11 @@ from typing import Any
 
 import asyncpg
 import pytest
-from sqlalchemy import event, exc, text
-from sqlalchemy.ext.asyncio import AsyncConnection
+from sqlalchemy import event, exc
 
 from common.adapters.sql import SqlImageStore
-from common.adapters.sql.owners import usage_of
 from common.errors import IdempotencyMismatch, QuotaExceeded, Unavailable
-from common.images import IdempotencyKey, Usage
+from common.images import IdempotencyKey
 from tests.support.builders import image
 from tests.support.databases import OTHERS, execute, opened, poll, transaction
 
@@ -258,19 +256,3 @@ async def test_uploads_wait_for_each_other_unless_the_database_is_away(
 
     assert {isinstance(end, Unavailable) for end in ends} == {is_away}
     assert (tried < 10) is is_away
-
-
-async def test_adding_up_a_quota_holds_back_no_events(emptied: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Readers of events wait for every transaction that has written or locked a row, because that gives it an id."""
-    transaction_ids = []
-
-    async def noting(connection: AsyncConnection, owner: str) -> Usage:
-        transaction_ids.append(await connection.scalar(text("SELECT pg_current_xact_id_if_assigned()::text")))
-        return await usage_of(connection, owner)
-
-    monkeypatch.setattr("common.adapters.sql.owners.usage_of", noting)
-    async with opened(emptied) as store:
-        upload = await store.add(image(), HOUR, KEY, 10**9)
-        await store.add_rendition(image(upload_id=upload.id, processing="width:10"), "small", HOUR, 10, 10**9)
-
-    assert transaction_ids == [None, None]

@@ -4,7 +4,6 @@ import asyncio
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
 from weakref import WeakSet, WeakValueDictionary
 
 from sqlalchemy import case, func, select
@@ -53,25 +52,14 @@ async def usage_of(connection: AsyncConnection, owner: str) -> Usage:
     return Usage.of(images=images, renditions=renditions, picture_bytes=int(picture_bytes or 0))
 
 
-@dataclass(frozen=True, slots=True)
-class Quota:
-    stored_bytes: int
-    max_stored_bytes: int | None
-
-    def check(self, more_bytes: int) -> None:
-        """Raises QuotaExceeded if so many bytes more would take the owner over the limit, if there is one."""
-        if self.max_stored_bytes is None:
-            return
-        QUOTA_USED.observe((self.stored_bytes + more_bytes) / self.max_stored_bytes)
-        if self.stored_bytes + more_bytes > self.max_stored_bytes:
-            raise QuotaExceeded(self.stored_bytes, more_bytes, self.max_stored_bytes)
-
-
-async def lock_quota(connection: AsyncConnection, owner: str, max_stored_bytes: int | None) -> Quota:
-    """Other transactions that do the same for this owner wait until this one ends. Call it before any row is written or locked:
-    from then on, everybody's events wait for the transaction (events.py), and the sum can take seconds."""
+async def check_quota(connection: AsyncConnection, owner: str, more_bytes: int, max_stored_bytes: int | None) -> None:
+    """Raises QuotaExceeded if so many bytes more would take the owner over the limit, if there is one. Call this before inserting
+    what has them, in the same transaction. Other transactions that do the same for this owner wait until it ends."""
     if max_stored_bytes is None:
-        return Quota(0, None)
+        return
     if connection.dialect.name == "postgresql":  # SQLite has one writer at a time
         await connection.execute(select(func.pg_advisory_xact_lock(_QUOTA_LOCK, func.hashtext(owner))))
-    return Quota((await usage_of(connection, owner)).stored_bytes, max_stored_bytes)
+    stored_bytes = (await usage_of(connection, owner)).stored_bytes
+    QUOTA_USED.observe((stored_bytes + more_bytes) / max_stored_bytes)
+    if stored_bytes + more_bytes > max_stored_bytes:
+        raise QuotaExceeded(stored_bytes, more_bytes, max_stored_bytes)

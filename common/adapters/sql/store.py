@@ -32,7 +32,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.claims import SqlClaims
 from common.adapters.sql.events import SqlEvents
 from common.adapters.sql.migrate import current_revision, head_revision
-from common.adapters.sql.owners import OwnerTurns, lock_quota, usage_of
+from common.adapters.sql.owners import OwnerTurns, check_quota, usage_of
 from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, UPLOAD_FIRST, names_column, new_row, to_image
 from common.adapters.sql.upkeep import SqlUpkeep
 from common.adapters.sql.webhooks import SqlWebhooks
@@ -68,10 +68,9 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
                 await self.image(self._add, new_row(image) | {"due_in": self.due_in(due_in)})
             return image
         async with self._turns.of(image.owner, max_stored_bytes), self.transaction() as connection:
-            quota = await lock_quota(connection, image.owner, max_stored_bytes)
             if key is not None and (used := await self._first_with(connection, key, image)) is not None:
                 return used
-            quota.check(image.size_bytes + _expected_bytes(image))
+            await check_quota(connection, image.owner, image.size_bytes + _expected_bytes(image), max_stored_bytes)
             await connection.execute(self._add.statement, [new_row(each) | {"due_in": self.due_in(due_in)} for each in rows])
         return image
 
@@ -80,7 +79,6 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
     ) -> Image | None:
         of_upload = _C.id == wanted.upload_id
         async with self._turns.of(wanted.owner, max_stored_bytes), self.transaction() as connection:
-            quota = await lock_quota(connection, wanted.owner, max_stored_bytes)
             # Whoever adds a rendition to this upload, or deletes it, waits here.
             found = await connection.execute(select(IMAGES).where(of_upload, ~_C.deleted).with_for_update())
             if (locked := found.mappings().one_or_none()) is None:
@@ -92,10 +90,10 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
                 others = await connection.scalar(select(func.count()).where(_C.upload_id == upload.id))
                 if 1 + (others or 0) >= most:
                     raise _too_many(most)
-                quota.check(wanted.expected_bytes)
+                await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
                 await connection.execute(self._add.statement, new_row(wanted) | {"due_in": self.due_in(due_in)})
             elif name is not None and to_image(row).may_be_retried(wanted.created_at):
-                quota.check(wanted.expected_bytes)
+                await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
                 await connection.execute(self._retrying(row["id"]).values(result_size_bytes=wanted.expected_bytes or None))
                 row = await self._get.one(connection, {"of_image": row["id"]})
             changes: dict[str, Any] = {"has_more": True} if row is None and not upload.has_more else {}
