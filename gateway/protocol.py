@@ -109,7 +109,9 @@ class LimitedProtocol(ParsingProtocol):
     @property
     def is_at_work(self) -> bool:
         """Never for a stranger, because an idle one may be a caller who has only just connected."""
-        return (not self.is_idle or self.flow.write_paused) and not self.flow.is_stalled and self.group is not None
+        if self.group is None or self.flow.is_stalled:
+            return False
+        return not self.is_idle or self.flow.write_paused or buffers_of(self._socket).unsent_bytes > 0
 
     def abort(self) -> None:
         self._is_aborted = True

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from typing import Any
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 from fastapi import Response
@@ -173,6 +173,21 @@ async def test_within_a_group_an_answer_that_is_not_read_yet_is_not_idle(clients
         clients.send(b"")
 
     assert [each.is_closing() for each in (reading, *crowd)] == [False, True, False, False]
+
+
+async def test_within_a_group_an_answer_that_the_system_still_sends_is_not_idle(
+    clients: Clients, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    reading, *idle = [await clients.ask(USAGE, BOB) for _ in range(4)]
+    await clients.have_requests(0)
+    for each in (reading, *idle):
+        each.connection.resume_writing()
+
+    with patch("gateway.protocol.buffers_of", lambda socket: Buffers(unsent_bytes=socket.transport is reading)):
+        clients.send(b"")
+
+    assert [each.is_closing() for each in (reading, *idle)] == [False, True, False, False]
 
 
 async def test_within_a_group_those_that_have_sent_requests_ahead_go_first(clients: Clients) -> None:
