@@ -17,7 +17,7 @@ from common.settings import Settings
 from gateway.middleware import USUAL_HEAD_BYTES
 from gateway.parsing import HEADER_BYTES, ParsingProtocol
 from gateway.places import abandon
-from gateway.room import Connection, make_room
+from gateway.room import Connection, Memory, make_room
 from gateway.socket_buffers import ClosedConnection, buffers_of, empty_on_close
 
 # A client has to read about 128 KiB of its answer in this time. Half of that is in the system's buffer (common/serving.py).
@@ -27,28 +27,13 @@ CONNECTION_BYTES = 8 * 1024
 REQUEST_BYTES = 40 * 1024
 # What a download holds beside the bytes that it has written.
 STREAM_BYTES = 128 * 1024
-# How often the system's buffers of all connections are measured, and how many in one turn of the event loop. Each takes 4 µs.
-BUFFER_SECONDS = 0.5
-MEASURED_AT_ONCE = 500
-
-
-async def _measure_buffers(connections: set[Any]) -> None:
-    while connections:
-        await asyncio.sleep(BUFFER_SECONDS)
-        for number, each in enumerate(list(connections), 1):
-            if each.is_alive:
-                each.measure_buffers()
-            if number % MEASURED_AT_ONCE == 0:
-                await asyncio.sleep(0)
 
 
 class LimitedProtocol(ParsingProtocol):
     """One connection of a gateway."""
 
     max_memory_bytes: ClassVar[int] = Settings.model_fields["max_connections_bytes"].default
-    # All connections take at most this much: what was last counted, and all that was added since.
-    _memory_bound: ClassVar[int] = 0
-    _measuring: ClassVar[WeakKeyDictionary[ServerState, asyncio.Task[None]]] = WeakKeyDictionary()
+    _memories: ClassVar[WeakKeyDictionary[ServerState, Memory]] = WeakKeyDictionary()
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
@@ -66,11 +51,10 @@ class LimitedProtocol(ParsingProtocol):
         # Any unread byte pauses the writing, and starts its timer. Otherwise `close` could wait for the client for ever.
         transport.set_write_buffer_limits(0)
         self._socket: socket.socket = transport.get_extra_info("socket")
-        if not (measuring := self._measuring.get(self.server_state)) or measuring.done():
-            self._measuring[self.server_state] = self.loop.create_task(_measure_buffers(self.connections))
+        self._memory = self._memories.setdefault(self.server_state, Memory(self.max_memory_bytes))
         if len(self.connections) > most_connections() and len(alive := self._alive()) > most_connections():
-            make_room(alive, lambda _: 1, most_connections(), "open files")
-        self._grown(CONNECTION_BYTES)
+            make_room(dict.fromkeys(alive, 1), most_connections(), "open files")
+        self._memory.count(self)
 
     def _alive(self) -> list[Connection]:
         connections: set[Any] = self.connections  # those of this class, and closed ones
@@ -80,13 +64,6 @@ class LimitedProtocol(ParsingProtocol):
     def is_alive(self) -> bool:
         """A connection that is closing keeps its file and memory until the client has read its answer."""
         return self.flow.write_paused or not self.transport.is_closing()
-
-    def _grown(self, size_bytes: int) -> None:
-        """Notes that this connection may take so much more memory, and makes room if all may take too much."""
-        bound = self._memory_bound + size_bytes
-        if bound > self.max_memory_bytes:
-            bound = make_room(self._alive(), lambda each: each.memory_bytes, self.max_memory_bytes, "MAX_CONNECTIONS_BYTES")
-        LimitedProtocol._memory_bound = bound
 
     @property
     def memory_bytes(self) -> int:
@@ -128,19 +105,17 @@ class LimitedProtocol(ParsingProtocol):
             self.cycle.message_event.set()
 
     def data_received(self, data: bytes) -> None:
-        before = self.memory_bytes
         super().data_received(data)
-        self._grown(max(0, self.memory_bytes - before))
+        self._memory.count(self)
 
     def measure_buffers(self) -> None:
-        before, self._buffer_bytes = self._buffer_bytes, sum(buffers_of(self._socket))
-        if self._buffer_bytes > before:
-            self._grown(self._buffer_bytes - before)
+        self._buffer_bytes = sum(buffers_of(self._socket))
 
     def on_response_complete(self) -> None:
         self.used_at = self.loop.time()
         self.cycle.body.clear()
         super().on_response_complete()
+        self._memory.count(self)
 
     def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:
         async def after_reading(scope: Any, receive: Any, send: Any) -> None:
@@ -161,19 +136,20 @@ class LimitedProtocol(ParsingProtocol):
         whole = memoryview(message.get("body", b"")).obj
         self._body_bytes = memoryview(whole).nbytes
         if self.flow.write_paused:
-            self._grown(self._body_bytes)
+            self._memory.count(self)
         await super()._send(send, message)
 
     def pause_writing(self) -> None:
         self._unread_timer = self.loop.call_later(UNREAD_SECONDS, self.abort)
         super().pause_writing()
-        self._grown(self.memory_bytes)
+        self._memory.count(self)
 
     def resume_writing(self) -> None:
         self.used_at = self.loop.time()
         if self._unread_timer:
             self._unread_timer.cancel()
         super().resume_writing()
+        self._memory.count(self)
 
     def shutdown(self) -> None:
         """uvicorn calls this when the server stops. Answers that are held back (`Prefer: wait`) are then sent at once."""
@@ -186,6 +162,7 @@ class LimitedProtocol(ParsingProtocol):
             self._unread_timer.cancel()
         self._drop_request()
         super().connection_lost(exc)
+        self._memory.forget(self)
         self._leave_nothing_uncounted()
         # It refers to this object, and would keep it with all its headers.
         self.cycle = None  # type: ignore[assignment]  # as uvicorn's first value
@@ -198,6 +175,6 @@ class LimitedProtocol(ParsingProtocol):
         # With unread bytes, the system resets the connection in any case.
         if buffers.unsent_bytes and not buffers.unread_bytes and not self._is_aborted:
             with suppress(OSError):
-                self._grown(ClosedConnection(self._socket, self, self.connections, UNREAD_SECONDS).memory_bytes)
+                self._memory.count(ClosedConnection(self._socket, self, self.connections, UNREAD_SECONDS))
                 return
         empty_on_close(self._socket)

@@ -1,7 +1,8 @@
 """Chooses which connections to close when there are too many, or when they take too much memory."""
 
+import asyncio
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable
 from typing import Protocol
 
 from common.telemetry import log
@@ -10,6 +11,9 @@ from common.telemetry import log
 KEPT = 0.9
 # Clients without a token or link lose their connections as if they had so many times as much.
 STRANGERS_FACTOR = 10
+# How often the system's buffers of all connections are measured, and how many in one turn of the event loop.
+BUFFER_SECONDS = 0.5
+MEASURED_AT_ONCE = 500
 
 
 class Connection(Protocol):
@@ -32,18 +36,60 @@ class Connection(Protocol):
     @property
     def memory_bytes(self) -> int: ...
 
+    @property
+    def is_alive(self) -> bool: ...
+
+    def measure_buffers(self) -> None: ...
+
     def abort(self) -> None: ...
 
 
-def make_room(connections: Iterable[Connection], size_of: Callable[[Connection], int], limit: int, what: str) -> int:
+class Memory:
+    """The memory of all connections. It is a running sum, because adding up thousands takes milliseconds."""
+
+    def __init__(self, limit_bytes: int) -> None:
+        self._limit_bytes = limit_bytes
+        self._sizes: dict[Connection, int] = {}
+        self._total_bytes = 0
+        self._measuring: asyncio.Task[None] | None = None
+
+    def count(self, connection: Connection) -> None:
+        """Notes what the connection takes now, and makes room if all take too much."""
+        self.forget(connection)
+        if connection.is_alive:
+            self._sizes[connection] = size = connection.memory_bytes
+            self._total_bytes += size
+            self._measuring = self._measuring or asyncio.create_task(self._measure_buffers())
+        if self._total_bytes > self._limit_bytes:
+            alive = {each: each.memory_bytes for each in self._sizes if each.is_alive}
+            self._sizes = make_room(alive, self._limit_bytes, "MAX_CONNECTIONS_BYTES")
+            self._total_bytes = sum(self._sizes.values())
+
+    def forget(self, connection: Connection) -> None:
+        self._total_bytes -= self._sizes.pop(connection, 0)
+
+    async def _measure_buffers(self) -> None:
+        try:
+            while self._sizes:
+                await asyncio.sleep(BUFFER_SECONDS)
+                for number, each in enumerate(list(self._sizes), 1):
+                    if each.is_alive:
+                        each.measure_buffers()
+                    self.count(each)
+                    if number % MEASURED_AT_ONCE == 0:
+                        await asyncio.sleep(0)
+        finally:
+            self._measuring = None
+
+
+def make_room(sizes: dict[Connection, int], limit: int, what: str) -> dict[Connection, int]:
     """Closes connections until their sizes are well below the limit, always one of the group that has most. Within the group, it is
     the oldest for the path that has most. So a crowd for one link doesn't end the downloads of another.
 
-    Returns the size of those that stay. `what`: the name of the limit, for the log."""
-    sizes = {each: size_of(each) for each in connections}
+    Returns the sizes of those that stay. `what`: the name of the limit, for the log."""
     total = sum(sizes.values())
     if total <= limit * KEPT:
-        return total
+        return sizes
     groups = {each: "new requests" if each.is_new else each.group for each in sizes}
     weights = {each: size * (1 if groups[each] else STRANGERS_FACTOR) for each, size in sizes.items()}
     # In each order, the last one is the first to go.
@@ -55,7 +101,7 @@ def make_room(connections: Iterable[Connection], size_of: Callable[[Connection],
         total -= sizes[closed]
         closed.abort()
     log.warning("connections closed to make room", limit=what, closed=len(sizes) - len(staying))
-    return total
+    return {each: sizes[each] for each in staying}
 
 
 def _sums(order: list[Connection], sizes: dict[Connection, int], key: Callable[[Connection], Hashable]) -> dict[Connection, int]:

@@ -74,7 +74,7 @@ def test_it_is_dropped_if_it_stays_unread(run: Run, monkeypatch: pytest.MonkeyPa
 
 @pytest.mark.parametrize("has_stopped", [False, True])
 def test_a_late_reader_gets_all_of_it(run: Run, monkeypatch: pytest.MonkeyPatch, has_stopped: bool) -> None:
-    monkeypatch.setattr(protocol, "BUFFER_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.room.BUFFER_SECONDS", 0.01)
     measured = Mock(wraps=ClosedConnection.measure_buffers)
     monkeypatch.setattr(ClosedConnection, "measure_buffers", lambda self: measured(self))
 

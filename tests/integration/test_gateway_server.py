@@ -451,7 +451,7 @@ async def test_a_request_behind_a_chunked_body_does_not_cost_the_answer(server: 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells it")
 @pytest.mark.parametrize("flags", [0, socket.MSG_OOB], ids=["plain", "behind urgent data"])
 async def test_what_waits_in_the_systems_buffer_is_measured(server: Server, monkeypatch: pytest.MonkeyPatch, flags: int) -> None:
-    monkeypatch.setattr(protocol, "BUFFER_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.room.BUFFER_SECONDS", 0.01)
     monkeypatch.setattr(protocol.LimitedProtocol, "max_memory_bytes", 80_000)
     async with client(server) as http:
         http.writer.write(f"GET /api/v1/events HTTP/1.1\r\n{TOKEN}\r\n\r\nG".encode())

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from typing import Any
-from unittest.mock import AsyncMock, Mock, patch
+from unittest.mock import AsyncMock, Mock, call, patch
 
 import pytest
 from fastapi import Response
@@ -97,7 +97,7 @@ async def test_whoever_leaves_most_answers_unread_loses_them(clients: Clients, c
     of_crowd = [await clients.ask(USAGE, crowd) for _ in range(7)]
 
     assert not any(each.is_closing() for each in others)
-    assert [each.is_closing() for each in of_crowd] == [True] * 5 + [False] * 2
+    assert [each.is_closing() for each in of_crowd] == [True] * 4 + [False] * 3
 
 
 async def test_large_answers_count_by_their_size(clients: Clients) -> None:
@@ -117,6 +117,21 @@ async def test_a_body_behind_an_unread_head_counts_if_it_is_in_memory(clients: C
     transport = await clients.ask("/large" if is_in_memory else f"{upload.headers['Location']}/original", ALICE, unread_bytes=10)
 
     assert transport.is_closing() is is_in_memory
+
+
+async def test_downloads_that_come_and_go_do_not_make_the_gateway_look_at_all_connections(clients: Clients) -> None:
+    """That takes milliseconds with thousands of them."""
+    idle, looked = clients.send(b"").connection, Mock(wraps=vars(LimitedProtocol)["memory_bytes"].fget)
+
+    with patch.object(LimitedProtocol, "memory_bytes", property(looked)):
+        for _ in range(10):
+            download = (await clients.ask(USAGE, BOB)).connection
+            for _ in range(10):
+                download.resume_writing()
+                download.pause_writing()
+            download.connection_lost(None)
+
+    assert looked.call_args_list.count(call(idle)) < 5
 
 
 async def test_no_further_answer_is_made_while_one_is_unread(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -255,7 +270,7 @@ CONNECTIONS = {
 async def test_what_comes_into_the_systems_buffer_counts(
     clients: Clients, monkeypatch: pytest.MonkeyPatch, data: bytes, is_full: bool
 ) -> None:
-    monkeypatch.setattr("gateway.protocol.BUFFER_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.room.BUFFER_SECONDS", 0.01)
     monkeypatch.setattr("gateway.slow_reads.PAUSE_SECONDS", 60)
     other, buffered = await clients.ask(USAGE, ALICE, unread_bytes=1), Mock(return_value=0)
     monkeypatch.setattr("gateway.protocol.buffers_of", lambda socket: Buffers(0 if socket.transport is other else buffered()))
@@ -277,7 +292,7 @@ async def test_what_comes_into_the_systems_buffer_counts(
 async def test_the_systems_buffer_counts_while_a_closing_connection_has_an_unread_answer(
     clients: Clients, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gateway.protocol.BUFFER_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.room.BUFFER_SECONDS", 0.01)
     closing = await clients.ask(USAGE, {"Connection": "close"}, unread_bytes=1)
     await clients.have_requests(0)
     assert closing.close.called
