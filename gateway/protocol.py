@@ -81,6 +81,8 @@ class LimitedProtocol(ParsingProtocol):
     def path(self) -> str | None:
         if self.group:
             return str(self.cycle.scope["path"])
+        if self.is_new:  # those of a similar size count together, so that large ones don't push out the others
+            return f"{self.memory_bytes.bit_length()} bits"
         return "" if self.cycle is None and self.memory_bytes <= CONNECTION_BYTES + USUAL_HEAD_BYTES else None
 
     @property

@@ -461,7 +461,11 @@ async def test_an_old_connection_is_not_the_first_to_go_while_its_next_token_is_
     assert [each.is_closing() for each in (caller, *crowd)] == [False, True, True, False]
 
 
-@pytest.mark.parametrize("data", [head("/health", LONG), head("/health", LONG)[:-2]], ids=["whole", "unfinished"])
+@pytest.mark.parametrize(
+    "data",
+    [head("/health", LONG), head("/health", LONG)[:-2], head("/health", {}) + bytes(200_000)],
+    ids=["whole", "unfinished", "with more behind it"],
+)
 @pytest.mark.parametrize("own", [head(USAGE, ALICE), b"GET / HT", b""], ids=["sent", "partly sent", "not yet sent"])
 async def test_a_request_outlasts_large_ones_that_come_before_its_token_is_checked(
     clients: Clients, own: bytes, data: bytes
