@@ -1,4 +1,4 @@
-"""Chooses which connections to close when there are too many, or when they take too much memory."""
+"""Counts the memory of all connections, and chooses which to close when they take too much, or when there are too many."""
 
 import asyncio
 from collections import Counter
@@ -23,7 +23,8 @@ class Connection(Protocol):
 
     @property
     def path(self) -> str | None:
-        """What it asks for, if it has a group. Empty before a first request of usual size, so that large ones don't push it out."""
+        """What it asks for, if it has a group. Empty before a first request of usual size, so that large ones don't push it out.
+        For the same reason, it names the size of a new request."""
 
     @property
     def is_at_work(self) -> bool:

@@ -62,6 +62,7 @@ class ClosedConnection:
         return self in self._connections
 
     def measure_buffers(self) -> None:
+        """Ends this connection when all is sent, or when its time is over."""
         if not buffers_of(self._socket).unsent_bytes or time.monotonic() > self._deadline:
             self.abort()
 
