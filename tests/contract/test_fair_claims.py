@@ -190,6 +190,16 @@ async def test_a_message_may_come_before_its_image_is_marked_as_queued(images: I
     assert claimed.id == new.id
 
 
+async def test_an_image_that_is_marked_as_queued_while_it_is_claimed_is_no_backlog(images: ImageStore) -> None:
+    # Every upload has this race. The claim may read the clock first, and still get the row second.
+    for _ in range(100):
+        new = await images.add(image(), HOUR)
+
+        claimed, _ = await asyncio.gather(images.claim(new.id, HOUR, queued_within=HOUR), images.mark_queued(new.id, 0, HOUR))
+
+        assert claimed is not None
+
+
 async def test_an_image_that_is_not_marked_as_queued_yet_waits_for_its_turn(images: ImageStore) -> None:
     # given that alice has had her share
     messages = await backlog(images, alice=1, bob=5)

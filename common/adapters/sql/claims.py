@@ -208,7 +208,9 @@ class SqlClaims(Database):
 
     @cached_property
     def _claiming_recent(self) -> PreparedStatement:
-        is_recent = (_C.queued_at > self.due("queued_after")) & (_C.queued_at <= self.current_time())
+        # The time alone wouldn't do: the gateway often marks the image as queued just after this statement has read the clock.
+        has_own_message = _C.queued_at != _C.due_at
+        is_recent = (_C.queued_at > self.due("queued_after")) & (has_own_message | (_C.queued_at <= self.current_time()))
         return self._claiming_if(is_recent, (_C.status == ImageStatus.PROCESSING) & (_C.due_at <= self.current_time()))
 
     @cached_property
