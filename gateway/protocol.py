@@ -78,7 +78,7 @@ class LimitedProtocol(ParsingProtocol):
         return size
 
     @property
-    def path(self) -> str | None:
+    def subgroup(self) -> str | None:
         if self.group:
             return str(self.cycle.scope["path"])
         if self.is_new:  # those of a similar size count together, so that large ones don't push out the others

@@ -22,9 +22,9 @@ class Connection(Protocol):
         """Whose it is: a caller's, or that of the visitors of one owner's links. None stands for all other clients."""
 
     @property
-    def path(self) -> str | None:
-        """What it asks for, if it has a group. Empty before a first request of usual size, so that large ones don't push it out.
-        For the same reason, it names the size of a new request."""
+    def subgroup(self) -> str | None:
+        """Within a group, the subgroup that has most loses its connections first. For a caller or link, it is the path. New
+        requests go by their size, and small ones that haven't arrived yet have their own, so that large ones push out neither."""
 
     @property
     def is_at_work(self) -> bool:
@@ -85,7 +85,7 @@ class Memory:
 
 def make_room(sizes: dict[Connection, int], limit: int, what: str) -> dict[Connection, int]:
     """Closes connections until their sizes are well below the limit, always one of the group that has most. Within the group, it is
-    the oldest for the path that has most. So a crowd for one link doesn't end the downloads of another.
+    the oldest of the subgroup that has most. So a crowd for one link doesn't end the downloads of another.
 
     Returns the sizes of those that stay. `what`: the name of the limit, for the log."""
     total = sum(sizes.values())
@@ -94,8 +94,9 @@ def make_room(sizes: dict[Connection, int], limit: int, what: str) -> dict[Conne
     groups = {each: "new requests" if each.is_new else each.group for each in sizes}
     weights = {each: size * (1 if groups[each] else STRANGERS_FACTOR) for each, size in sizes.items()}
     # In each order, the last one is the first to go.
-    of_path = _sums(sorted(sizes, key=lambda each: each.used_at, reverse=True), weights, lambda each: (groups[each], each.path))
-    ranks = _sums(sorted(sizes, key=lambda each: (not each.is_at_work, of_path[each])), weights, groups.__getitem__)
+    newest_first = sorted(sizes, key=lambda each: each.used_at, reverse=True)
+    of_subgroup = _sums(newest_first, weights, lambda each: (groups[each], each.subgroup))
+    ranks = _sums(sorted(sizes, key=lambda each: (not each.is_at_work, of_subgroup[each])), weights, groups.__getitem__)
     staying = sorted(ranks, key=ranks.__getitem__)
     while total > limit * KEPT:
         closed = staying.pop()

@@ -53,9 +53,9 @@ class ClosedConnection:
         self._deadline = time.monotonic() + seconds
         self._connections = connections
         connections.add(self)
-        self.group, self.path, self.used_at = like.group, like.group and like.path, like.used_at
+        self.group, self.subgroup, self.used_at = like.group, like.group and like.subgroup, like.used_at
         self.is_at_work = self.group is not None
-        self.memory_bytes = CLOSED_BYTES + sys.getsizeof(self.path) + sum(buffers_of(self._socket))
+        self.memory_bytes = CLOSED_BYTES + sys.getsizeof(self.subgroup) + sum(buffers_of(self._socket))
 
     @property
     def is_alive(self) -> bool:
