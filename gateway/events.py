@@ -22,9 +22,9 @@ from common.ports import Ports
 from common.telemetry import EVENT_STREAMS, EVENTS_SENT, log
 from common.usecases.read_events import PAGE_EVENTS, ToldEvent, visible_owner
 from common.waiters import Waiters
-from gateway.negotiation import EVENT_STREAM
+from gateway.http.negotiation import EVENT_STREAM
+from gateway.http.streaming import disconnected
 from gateway.pauses import Pauses, PausingTurns
-from gateway.streaming import disconnected
 
 MAX_STREAMS = 2000
 # Keeps proxies from closing a quiet stream.

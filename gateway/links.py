@@ -25,10 +25,10 @@ from common.ports import CACHED_SECONDS, Blob
 from common.processing import Processing
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, expected_bytes, further_rendition
 from common.usecases.fetch_content import Content, content_of, opened
-from gateway.negotiation import picture_formats
+from gateway.http.negotiation import picture_formats
+from gateway.http.streaming import disconnected
 from gateway.owners import Owners
 from gateway.places import MAX_DOWNLOADS, GroupTurns, Places, Turns
-from gateway.streaming import disconnected
 
 if TYPE_CHECKING:
     from gateway.dependencies import Gateway

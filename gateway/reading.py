@@ -17,10 +17,10 @@ from common.images import Image, Principal
 from common.ports import Bucket
 from common.resources import Addresses, ImageResource
 from common.usecases.fetch_content import Content
-from gateway.conditions import is_known, part_asked
 from gateway.dependencies import Gateway
-from gateway.filenames import content_disposition
-from gateway.streaming import Streamed
+from gateway.http.conditions import is_known, part_asked
+from gateway.http.filenames import content_disposition
+from gateway.http.streaming import Streamed
 
 KEPT = {"Cache-Control": "private, no-cache", "Vary": "Authorization"}
 # For answers that also depend on what the client accepts.

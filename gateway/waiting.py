@@ -17,8 +17,8 @@ from common.images import Image, Principal
 from common.telemetry import WAIT_SECONDS, WAITS
 from common.usecases.wait_until_final import wait_until_final
 from gateway.dependencies import Gateway
+from gateway.http.streaming import disconnected
 from gateway.places import abandon
-from gateway.streaming import disconnected
 
 LONGEST_WAIT_SECONDS = 30
 # RFC 7240, section 2, and 4.3 for `wait`.

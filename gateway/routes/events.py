@@ -12,7 +12,7 @@ from common.usecases.describe_event import EventResource
 from common.usecases.read_events import visible_owner
 from gateway.dependencies import Caller, InGateway
 from gateway.events import EventStream
-from gateway.negotiation import EVENT_STREAM, wants_stream
+from gateway.http.negotiation import EVENT_STREAM, wants_stream
 from gateway.reading import add_read
 from gateway.routes.listing import NOT_KEPT
 

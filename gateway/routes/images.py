@@ -11,7 +11,7 @@ from common.resources import IMAGES, ImageResource, StatusResource
 from common.usecases.delete_image import delete_image
 from common.usecases.fetch_content import content_of, find_content, find_original
 from gateway.dependencies import Caller, ImageId, InGateway
-from gateway.negotiation import require_json, wants_picture
+from gateway.http.negotiation import require_json, wants_picture
 from gateway.reading import KEPT, NEGOTIATED, add_read, content_response, image_resource, json_response, resource_response
 from gateway.routing import ImageRoute
 from gateway.schemas import Deleted

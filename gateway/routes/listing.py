@@ -12,7 +12,7 @@ from common.usecases.get_usage import get_usage
 from common.usecases.list_images import list_images
 from gateway.cursors import cursor_of, position_in
 from gateway.dependencies import Caller, InGateway
-from gateway.negotiation import require_json
+from gateway.http.negotiation import require_json
 from gateway.reading import NEGOTIATED, add_read, image_resource, json_response
 from gateway.schemas import USAGE, ImagePage, UsageResource
 

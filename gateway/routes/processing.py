@@ -6,7 +6,7 @@ from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, Field
 
 from gateway.dependencies import Caller, InGateway
-from gateway.negotiation import require_json
+from gateway.http.negotiation import require_json
 from gateway.reading import add_read, json_response
 from gateway.renditions import DESCRIBED, resolved
 from gateway.routes.listing import NOT_KEPT

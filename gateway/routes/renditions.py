@@ -12,9 +12,9 @@ from common.images import AskedBy, Image, Principal, Priority
 from common.resources import RenditionResource
 from common.usecases.add_rendition import add_rendition, further_rendition
 from common.usecases.fetch_content import content_of, find_rendition
-from gateway.bodies import describes_json, json_body
 from gateway.dependencies import Caller, Gateway, ImageId, InGateway
-from gateway.negotiation import prefers_json
+from gateway.http.bodies import describes_json, json_body
+from gateway.http.negotiation import prefers_json
 from gateway.reading import NEGOTIATED, add_read, addresses, content_response, json_response
 from gateway.renditions import DESCRIBED, NAME, check_name, checked_priority, resolved
 from gateway.routes.images import BYTES, IMAGE

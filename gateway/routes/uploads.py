@@ -22,9 +22,9 @@ from common.tracing import traceparent
 from common.usecases.add_rendition import expected_bytes, further_rendition
 from common.usecases.submit_upload import submit_upload
 from gateway.dependencies import Caller, Gateway, InGateway
-from gateway.filenames import kept_name
+from gateway.http.filenames import kept_name
+from gateway.http.multipart import IMAGE_FIELDS, REPEATED, Form, receive_form
 from gateway.inspection import inspect
-from gateway.multipart import IMAGE_FIELDS, REPEATED, Form, receive_form
 from gateway.reading import image_resource
 from gateway.renditions import PROCESSING, check_name, checked_priority, resolved
 

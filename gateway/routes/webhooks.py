@@ -13,10 +13,10 @@ from common.errors import Forbidden, InvalidParameter, WebhookNotFound
 from common.ids import uuid7
 from common.images import Event, EventType, Principal
 from common.webhooks import EVERYBODY, Delivery, DeliveryStatus, Webhook
-from gateway.bodies import describes_json, json_body
 from gateway.cursors import cursor_of, position_in
 from gateway.dependencies import Caller, Gateway, InGateway
-from gateway.negotiation import require_json
+from gateway.http.bodies import describes_json, json_body
+from gateway.http.negotiation import require_json
 from gateway.reading import add_read, json_response
 from gateway.routes.listing import NOT_KEPT, Cursor, Limit
 

@@ -23,7 +23,8 @@ from common.errors import Unauthorized
 from common.images import Principal
 from common.ports import Blob
 from common.serving import listen, server_config
-from gateway import multipart, parsing, protocol, slow_reads
+from gateway import parsing, protocol, slow_reads
+from gateway.http import multipart
 from gateway.parsing import MAX_HEAD_BYTES, MAX_HEADERS
 from tests.support.gateway import PICTURE
 from tests.support.gateway_server import END, FORM, PART, TOKEN, Client, Server, client, serving, uploaded

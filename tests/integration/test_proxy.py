@@ -20,7 +20,7 @@ import pytest
 import trustme
 
 from common.formats import Format
-from gateway.negotiation import picture_formats
+from gateway.http.negotiation import picture_formats
 from tests.support.logins import code_after, login_page
 from tests.support.polling import wait_until
 from tests.support.sockets import free_port

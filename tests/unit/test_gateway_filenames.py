@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gateway.filenames import LONGEST, content_disposition, kept_name
+from gateway.http.filenames import LONGEST, content_disposition, kept_name
 
 JPEG, PNG = "image/jpeg", "image/png"
 

@@ -54,7 +54,7 @@ async def follow_link(world: World, who: dict[str, str]) -> None:
     [
         (list_images, "gateway.routes.listing.require_json"),
         (upload, "gateway.routes.uploads.inspect"),
-        (upload, "gateway.multipart._FormReader.finish"),
+        (upload, "gateway.http.multipart._FormReader.finish"),
         (follow_link, "gateway.routes.links.parse_linked"),
     ],
 )

@@ -31,9 +31,9 @@ from common.usecases.fetch_content import Content, find_content, find_original
 from common.usecases.get_image import get_image
 from gateway.dependencies import ADMITTED_AT_ONCE, AHEAD_BYTES, CHUNKS_AT_ONCE, READS_AT_ONCE
 from gateway.events import MAX_STREAMS
+from gateway.http.multipart import BATCH_BYTES, _FormReader
 from gateway.inspection import inspect
 from gateway.middleware import STRANGERS_AT_ONCE, USUAL_HEAD_BYTES, Strangers
-from gateway.multipart import BATCH_BYTES, _FormReader
 from gateway.places import MAX_DOWNLOADS, MAX_LISTS, AlternateTurns
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running, slug
 from tests.support.polling import eventually

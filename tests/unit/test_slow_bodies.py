@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from common.errors import BadRequest
-from gateway.multipart import receive_form
+from gateway.http.multipart import receive_form
 from tests.support.clock import SkippingLoop
 
 HEAD = b'--x\r\nContent-Disposition: form-data; name="image"\r\n\r\n'

@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack
 
 from starlette.types import Message
 
-from gateway.streaming import Streamed
+from gateway.http.streaming import Streamed
 
 
 async def test_the_last_byte_comes_only_with_the_end_of_the_answer() -> None:

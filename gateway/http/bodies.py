@@ -8,7 +8,7 @@ from fastapi.exceptions import RequestValidationError
 from pydantic import BaseModel, ValidationError
 
 from common.errors import TooLarge, UnsupportedMedia
-from gateway.multipart import patiently
+from gateway.http.multipart import patiently
 
 # A processing may have a thousand characters.
 MAX_JSON_BYTES = 4 * 1024
