@@ -14,11 +14,11 @@ from common import cost
 from common.formats import Format, Limits
 from common.processing import Processing, parse
 from tests.support.pictures import photo
-from worker.child import keep_freed_memory
-from worker.decoding import decode
-from worker.decoding.picture import Frame
-from worker.encoding import encode
-from worker.steps import carried_out
+from worker.imaging.decoding import decode
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.encoding import encode
+from worker.imaging.steps.drawing import carried_out
+from worker.pool.child import keep_freed_memory
 
 TURNS = 5
 STEPS = ["resize:50", "resize:3000", "crop:90x90+0+0", "pad:2200x1700", "grayscale", "rotate:90", "flip", "mirror"]

@@ -28,10 +28,10 @@ from common import processing
 from common.formats import Limits
 from common.images import Rendered
 from common.settings import load
-from worker.child import RenderFunction, keep_freed_memory
-from worker.files import Files
-from worker.imaging import render, render_file
-from worker.pool import RenderPool
+from worker.imaging.rendering import render, render_file
+from worker.pool.child import RenderFunction, keep_freed_memory
+from worker.pool.files import Files
+from worker.pool.renderer import RenderPool
 
 STEPS = processing.parse("resize:800|grayscale")
 LIMITS = load().limits

@@ -1,6 +1,6 @@
 """The steps of a processing: their names and arguments, and how each changes the size of a picture.
 
-worker/steps.py carries them out on pixels.
+worker/imaging/steps/drawing.py carries them out on pixels.
 """
 
 from dataclasses import dataclass, field

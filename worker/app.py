@@ -24,8 +24,8 @@ from common.usecases.process_image import ProcessPolicy, process_image
 from common.usecases.wait_for_database import sleep_or_stop, wait_for_database
 from worker.consume import consume
 from worker.health import create_health_app
-from worker.pool import RenderPool
-from worker.selftest import check_rendering
+from worker.imaging.selftest import check_rendering
+from worker.pool.renderer import RenderPool
 
 # The longest pause between two looks at whether the periodic upkeep is due.
 LONGEST_TICK_SECONDS = 30.0

@@ -6,10 +6,10 @@ from measure import PICTURE, RESULT, STEPS, measured
 
 from common.formats import Limits
 from common.processing import parse
-from worker.child import keep_freed_memory
-from worker.files import open_files, shared_beside
-from worker.imaging import render_file
-from worker.shared import share, shared_processing
+from worker.imaging.rendering import render_file
+from worker.imaging.shared import share, shared_processing
+from worker.pool.child import keep_freed_memory
+from worker.pool.files import open_files, shared_beside
 
 LIMITS = Limits(pixels=50_000_000, frames=300, total_pixels=200_000_000)
 SIZE = 4000, 3000

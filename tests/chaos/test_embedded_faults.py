@@ -114,7 +114,7 @@ def test_killed_again_and_again_in_the_middle_of_its_work(embedded: Embedded) ->
 DEADLY_FLIP = """
 import os, signal
 from PIL import Image
-from worker.sandbox import Sandbox
+from worker.pool.sandbox import Sandbox
 Sandbox.enter = lambda _: False
 def service():
     with open(f"/proc/{os.getppid()}/stat") as fork_server:

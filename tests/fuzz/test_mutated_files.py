@@ -24,7 +24,7 @@ from common.settings import load
 from gateway.inspection import inspect
 from tests.support.mutations import mutated
 from tests.support.seeds import seeds
-from worker.pool import RenderPool
+from worker.pool.renderer import RenderPool
 
 FILES = int(os.environ.get("FUZZ_FILES", "3000"))
 SEED = int(os.environ.get("FUZZ_SEED", "20261123"))

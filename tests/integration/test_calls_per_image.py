@@ -40,7 +40,7 @@ from tests.support.polling import eventually
 from tests.support.redis_servers import own_database
 from tests.support.wire import Wire
 from worker.consume import consume
-from worker.pool import RenderPool
+from worker.pool.renderer import RenderPool
 
 pytestmark = pytest.mark.slow
 

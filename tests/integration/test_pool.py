@@ -26,11 +26,11 @@ from common.settings import load
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.profiles import swelling_profile
-from worker.child import memory_bytes
-from worker.decoding.picture import Frame
-from worker.encoding import encode
-from worker.files import Files, shared_beside
-from worker.pool import RenderPool
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.encoding import encode
+from worker.pool.child import memory_bytes
+from worker.pool.files import Files, shared_beside
+from worker.pool.renderer import RenderPool
 
 pytestmark = pytest.mark.slow
 
@@ -206,7 +206,7 @@ async def test_a_picture_that_takes_too_much_computing_is_refused_and_the_next_i
 
 
 async def test_a_picture_that_takes_too_long_to_share_is_refused_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("worker.pool.share", _obey)
+    monkeypatch.setattr("worker.pool.renderer.share", _obey)
 
     async with RenderPool(load(worker_processes=1, render_seconds=0.3), _obey) as pool:
         with pytest.raises(PictureRefused) as refused:
@@ -541,7 +541,7 @@ from pathlib import Path
 import uvloop
 from tests.integration.test_pool import OWNER, STEPS, _obey
 from common.settings import load
-from worker.pool import RenderPool
+from worker.pool.renderer import RenderPool
 
 async def main(folder):
     stop = asyncio.Event()

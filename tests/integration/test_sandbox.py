@@ -25,8 +25,8 @@ from common.images import Rendered
 from common.settings import load
 from tests.support.outcomes import LIMITS, outcome
 from tests.support.seeds import hostile, seeds
-from worker.files import Files
-from worker.pool import RenderPool
+from worker.pool.files import Files
+from worker.pool.renderer import RenderPool
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="only Linux has the sandbox")]
 

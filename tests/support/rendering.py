@@ -12,7 +12,7 @@ from common import processing
 from common.errors import PictureRefused
 from common.formats import Limits
 from common.images import FailureCode, Rendered
-from worker.imaging import render_file
+from worker.imaging.rendering import render_file
 
 LIMITS = Limits()
 RED, GREEN, BLUE, WHITE = (255, 0, 0), (0, 255, 0), (0, 0, 255), (255, 255, 255)

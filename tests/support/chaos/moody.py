@@ -13,9 +13,10 @@ from cli.main import main
 from common.formats import Limits
 from common.images import Rendered
 from tests.support.pictures import jpeg_segment, photo_jpeg, with_segments
-from worker import app, imaging
-from worker.files import Files
-from worker.pool import RenderPool
+from worker import app
+from worker.imaging import rendering as imaging
+from worker.pool.files import Files
+from worker.pool.renderer import RenderPool
 
 DEADLY, SLOW, SLOW_SECONDS = b"kills its renderer", b"takes its time", 8.0
 PROGRAM = ["env", f"PYTHONPATH={Path(__file__).parents[3]}", sys.executable, "-m", __name__]

@@ -19,7 +19,7 @@ from common import processing
 from common.formats import Limits
 from common.images import FailureCode, Rendered
 from tests.support.pictures import photo, photo_jpeg, photo_png, raw_png
-from worker.imaging import render_file
+from worker.imaging.rendering import render_file
 
 GOOD, LARGE, CORRUPT, GREEDY, REFUSED = "good", "large", "corrupt", "greedy", "refused"
 # How many uploads of a hundred are of each kind.

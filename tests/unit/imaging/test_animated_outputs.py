@@ -14,9 +14,9 @@ from common.formats.header import Disposal, StoredFrame
 from common.images import FailureCode
 from tests.support.pictures import photo
 from tests.support.rendering import BLUE, RED, is_near, refusal, render
-from worker.decoding.canvas import composed
-from worker.decoding.picture import Frame
-from worker.encoding import encode
+from worker.imaging.decoding.canvas import composed
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.encoding import encode
 
 KEPT = (Format.GIF, Format.PNG, Format.WEBP)
 

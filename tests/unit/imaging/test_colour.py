@@ -37,7 +37,7 @@ from tests.support.profiles import (
     swelling_profile,
 )
 from tests.support.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, quarters
-from worker.decoding.colour import profile_in
+from worker.imaging.decoding.colour import profile_in
 
 COLOURS = [(200, 100, 50), (60, 180, 90), (10, 20, 200), (128, 128, 128), (250, 40, 40), (0, 0, 0), (255, 255, 255)]
 

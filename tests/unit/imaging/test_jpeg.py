@@ -18,9 +18,9 @@ from common.formats.jpeg import JpegHeader, read_jpeg
 from common.images import FailureCode
 from tests.support.pictures import exif_block, jpeg, jpeg_segment, photo, photo_jpeg, stored, with_exif, with_segments
 from tests.support.rendering import QUARTERS, RED, corners, image, is_near, refusal
-from worker.decoding import damage_is_refused, decode
-from worker.decoding.jpeg_scans import Scans, coefficient_bytes
-from worker.steps import carried_out
+from worker.imaging.decoding import damage_is_refused, decode
+from worker.imaging.decoding.jpeg_scans import Scans, coefficient_bytes
+from worker.imaging.steps.drawing import carried_out
 
 # As cjpeg makes them.
 KINDS = [
@@ -226,8 +226,8 @@ def test_running_out_of_memory_is_no_damage() -> None:
     picture = jpeg(Image.new("RGB", (7000, 7000)), progressive=True)
     program = """
 import resource, sys
-from worker import child
-from worker.decoding import damage_is_refused, decode
+from worker.pool import child
+from worker.imaging.decoding import damage_is_refused, decode
 from common.formats import Limits
 from common.processing import parse
 child._load_decoders()

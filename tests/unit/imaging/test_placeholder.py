@@ -9,7 +9,7 @@ from PIL import Image, ImageStat
 
 from tests.support.pictures import photo, png
 from tests.support.rendering import BLUE, GREEN, RED, render
-from worker.placeholder import placeholder_of
+from worker.imaging.placeholder import placeholder_of
 
 
 def pattern(mode: str, width: int, height: int) -> Image.Image:

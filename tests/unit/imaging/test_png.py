@@ -17,7 +17,7 @@ from common.images import FailureCode
 from common.processing import parse
 from tests.support.pictures import PNG_SIGNATURE, chunk, photo, photo_png, png, raw_png, stored
 from tests.support.rendering import LIMITS, QUARTERS, corners, image, is_near, quarters, refusal
-from worker.decoding import decode
+from worker.imaging.decoding import decode
 
 # First column and row of each pass of an interlaced PNG, and steps.
 ADAM7 = ((0, 0, 8, 8), (4, 0, 8, 8), (0, 4, 4, 8), (2, 0, 4, 4), (0, 2, 2, 4), (1, 0, 2, 2), (0, 1, 1, 2))

@@ -9,7 +9,7 @@ from PIL import Image, ImageChops
 
 from common.formats import Size
 from tests.support.pictures import photo
-from worker.resampling import Box, Gray, resampled
+from worker.imaging.steps.resampling import Box, Gray, resampled
 
 SIDES = st.integers(1, 90)
 

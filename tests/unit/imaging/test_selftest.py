@@ -11,11 +11,11 @@ from common.formats import Format, Limits, Size
 from common.images import Rendered
 from common.processing import Processing
 from common.steps import Filter
-from worker.decoding import DECODERS
-from worker.decoding.picture import Frame
-from worker.imaging import render_file
-from worker.selftest import check_rendering
-from worker.steps import FUNCTIONS
+from worker.imaging.decoding import DECODERS
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.rendering import render_file
+from worker.imaging.selftest import check_rendering
+from worker.imaging.steps.drawing import FUNCTIONS
 
 
 class RendererInThisProcess:

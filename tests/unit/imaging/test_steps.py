@@ -10,7 +10,7 @@ from common.processing import STEPS, TRIM, parse
 from common.steps import Filter
 from tests.support.pictures import photo, png
 from tests.support.rendering import BLUE, GREEN, RED, WHITE, corners, image, is_near, quarters, refusal, render
-from worker.steps import FUNCTIONS, carried_out
+from worker.imaging.steps.drawing import FUNCTIONS, carried_out
 
 BLACK = (0, 0, 0)
 

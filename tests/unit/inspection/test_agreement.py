@@ -10,7 +10,7 @@ from common.formats.header import Header
 from gateway.inspection import inspect
 from tests.support.mutations import mutated
 from tests.support.seeds import seeds
-from worker.decoding import damage_is_refused, decode
+from worker.imaging.decoding import damage_is_refused, decode
 
 DATA = Path(__file__).parents[2] / "data"
 # Small enough that decoding what passes takes no time.

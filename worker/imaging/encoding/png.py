@@ -13,8 +13,8 @@ from PIL import Image
 from common.formats import Format, Limits
 from common.formats.header import FileBytes
 from common.formats.png import SIGNATURE, chunk_of, read_png
-from worker.decoding.picture import Frame
-from worker.encoding.surface import changed_box
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.encoding.surface import changed_box
 
 # Higher levels take several times as long, and save a few per cent of the size.
 _COMPRESSION = 3

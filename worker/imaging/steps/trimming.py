@@ -10,8 +10,8 @@ from common.formats import Limits, Size
 from common.formats.header import Box
 from common.processing import TRIM, Processing
 from common.steps import Crop, Filter, Step
-from worker.decoding.picture import Frame
-from worker.steps import carried_out
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.steps.drawing import carried_out
 
 
 def without_trims(wanted: Processing, size: Size, frames: Callable[[], Iterator[Frame]], count: int, limits: Limits) -> Processing:

@@ -13,10 +13,10 @@ from PIL.GifImagePlugin import GifImageFile
 
 from common.formats.gif import GifFrame, GifHeader
 from common.processing import Processing
-from worker.decoding.canvas import composed
-from worker.decoding.colour import to_srgb
-from worker.decoding.damage import errors_as_damage
-from worker.decoding.picture import Frame
+from worker.imaging.decoding.canvas import composed
+from worker.imaging.decoding.colour import to_srgb
+from worker.imaging.decoding.damage import errors_as_damage
+from worker.imaging.decoding.picture import Frame
 
 _HAS_COLOURS, _IS_INTERLACED = 0x80, 0x40
 _END = b"\0;"

@@ -12,7 +12,7 @@ from PIL import Image
 
 from common.formats import Size
 from common.formats.header import Disposal, StoredFrame
-from worker.decoding.picture import Frame
+from worker.imaging.decoding.picture import Frame
 
 
 def composed(size: Size, mode: str, stored: Sequence[StoredFrame], decode: Callable[[Any], Image.Image]) -> Iterator[Frame]:

@@ -1,5 +1,5 @@
 """Carries out the steps of a processing on pixels. Each name in common.processing.STEPS has a function of that name here,
-except `trim`, which becomes a crop first (see worker/trimming.py).
+except `trim`, which becomes a crop first (see worker/imaging/steps/trimming.py).
 
 A function takes the picture (mode L, LA, RGB or RGBA), its step, and the size that the result must have. It returns a new picture,
 or the same one if there is nothing to do. The new picture may have another of these modes, but alpha stays. A function that mixes
@@ -14,7 +14,7 @@ from PIL import Image, ImageFilter
 from common.formats import Size
 from common.processing import Processing
 from common.steps import Crop, Filter, Fit, Pad, Resize, Rotate
-from worker.resampling import covered, resampled
+from worker.imaging.steps.resampling import covered, resampled
 
 Function = Callable[[Image.Image, Any, Size], Image.Image]
 FUNCTIONS: dict[str, Function] = {}

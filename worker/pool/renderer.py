@@ -29,11 +29,11 @@ from common.images import Failure, FailureCode, Rendered
 from common.processing import Processing
 from common.settings import Settings
 from common.telemetry import CHILDREN_LOST, POOL_RESTARTS, log
-from worker.answers import crashed, parse_answer, take_result
-from worker.child import MESSAGE_BYTES, DiskFull, Outcome, RenderFunction
-from worker.files import Files, open_files, shared_beside
-from worker.imaging import render
-from worker.shared import share, shared_processing
+from worker.imaging.rendering import render
+from worker.imaging.shared import share, shared_processing
+from worker.pool.answers import crashed, parse_answer, take_result
+from worker.pool.child import MESSAGE_BYTES, DiskFull, Outcome, RenderFunction
+from worker.pool.files import Files, open_files, shared_beside
 
 # `render_seconds` limits CPU time. A render takes longer on a busy machine, but if it takes this many times as long, it hangs.
 HANG_FACTOR = 10
@@ -173,7 +173,7 @@ class _Child:
         environment["PYTHONPATH"] = os.pathsep.join(sys.path)
         # Blocks of up to a kilobyte would go into a cache that doesn't overwrite them (see `keep_freed_memory`).
         environment["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=0"
-        command = sys.executable, "-P", "-c", f"from worker.child import serve_forks; serve_forks({self._module!r})"
+        command = sys.executable, "-P", "-c", f"from worker.pool.child import serve_forks; serve_forks({self._module!r})"
         self._requests, theirs = socket.socketpair()
         self._fork()
         try:

@@ -17,14 +17,14 @@ from common.errors import PictureRefused, readable_size
 from common.formats import Limits
 from common.images import FailureCode, Rendered
 from common.processing import TRIM, Processing
-from worker.decoding import damage_is_refused
-from worker.decoding.picture import Frame
-from worker.encoding import colour_below, encode
-from worker.files import Files, open_files
-from worker.placeholder import placeholder_of
-from worker.shared import decode_or_share
-from worker.steps import carried_out
-from worker.trimming import without_trims
+from worker.imaging.decoding import damage_is_refused
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.encoding import colour_below, encode
+from worker.imaging.placeholder import placeholder_of
+from worker.imaging.shared import decode_or_share
+from worker.imaging.steps.drawing import carried_out
+from worker.imaging.steps.trimming import without_trims
+from worker.pool.files import Files, open_files
 
 
 def render_file(source: Path, target: Path, processing_text: str, limits: Limits) -> Rendered:

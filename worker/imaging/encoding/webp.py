@@ -6,8 +6,8 @@ from typing import Any
 
 from PIL import Image, _webp
 
-from worker.decoding.picture import Frame
-from worker.encoding.surface import has_alpha
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.encoding.surface import has_alpha
 
 # The default is 4. It makes files 5 % smaller, but takes three times as long, which for 50 megapixels is most of the time limit.
 # And an animation may have hundreds of frames.

@@ -13,8 +13,8 @@ from typing import Any
 from PIL import Image, ImageChops
 from PIL.GifImagePlugin import getdata
 
-from worker.decoding.picture import Frame
-from worker.encoding.surface import changed_box, has_alpha
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.encoding.surface import changed_box, has_alpha
 
 _COLOURS = 256
 _LEVELS = bytes(level for level in range(256) for _ in range(3))

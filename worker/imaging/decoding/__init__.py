@@ -15,15 +15,15 @@ from common.formats.header import Header
 from common.formats.reading import read_header
 from common.images import FailureCode
 from common.processing import Processing
-from worker.decoding.bmp import decode_bmp
-from worker.decoding.damage import Damaged
-from worker.decoding.gif import decode_gif
-from worker.decoding.heif import decode_heif
-from worker.decoding.jpeg import decode_jpeg
-from worker.decoding.picture import Frame
-from worker.decoding.png import decode_png
-from worker.decoding.tiff import decode_tiff
-from worker.decoding.webp import decode_webp
+from worker.imaging.decoding.bmp import decode_bmp
+from worker.imaging.decoding.damage import Damaged
+from worker.imaging.decoding.gif import decode_gif
+from worker.imaging.decoding.heif import decode_heif
+from worker.imaging.decoding.jpeg import decode_jpeg
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.decoding.png import decode_png
+from worker.imaging.decoding.tiff import decode_tiff
+from worker.imaging.decoding.webp import decode_webp
 
 DECODERS: dict[Format, Callable[[bytes, Any, Processing], Iterator[Frame]]] = {
     Format.JPEG: decode_jpeg,

@@ -15,13 +15,13 @@ import pillow_avif  # type: ignore[import-untyped] # noqa: F401 - writes AVIF, w
 from PIL import Image
 
 from common.formats import Format
-from worker.decoding.damage import lack_of_memory_is_told
-from worker.decoding.picture import Frame, check_memory
-from worker.encoding.gif import write_gif
-from worker.encoding.png import write_apng, write_png
-from worker.encoding.surface import flattened, without_hidden_colours
-from worker.encoding.tiff import write_tiff
-from worker.encoding.webp import write_animated_webp, write_webp
+from worker.imaging.decoding.damage import lack_of_memory_is_told
+from worker.imaging.decoding.picture import Frame, check_memory
+from worker.imaging.encoding.gif import write_gif
+from worker.imaging.encoding.png import write_apng, write_png
+from worker.imaging.encoding.surface import flattened, without_hidden_colours
+from worker.imaging.encoding.tiff import write_tiff
+from worker.imaging.encoding.webp import write_animated_webp, write_webp
 
 _HAVE_NO_ALPHA = (Format.JPEG, Format.BMP)
 # libaom's fastest for still pictures. With 6, the plugin's choice, files are 4 % smaller and take twenty times as long.

@@ -13,9 +13,9 @@ from PIL.BmpImagePlugin import BmpImageFile
 from common.formats import Size
 from common.formats.bmp import BmpHeader
 from common.processing import Processing
-from worker.decoding.colour import profile_in, to_srgb
-from worker.decoding.damage import Damaged, errors_as_damage
-from worker.decoding.picture import Frame, still
+from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.damage import Damaged, errors_as_damage
+from worker.imaging.decoding.picture import Frame, still
 
 _PIXELS_AT, _COMPRESSION_AT = 10, 30
 # What follows a zero in place of a run.

@@ -17,11 +17,11 @@ from common.formats.header import FileBytes
 from common.formats.jpeg import read_jpeg
 from common.formats.tiff import TiffHeader
 from common.processing import Processing
-from worker.decoding.colour import profile_in, to_srgb
-from worker.decoding.damage import Damaged, errors_as_damage
-from worker.decoding.fax import decode_fax
-from worker.decoding.jpeg import check_whole_jpeg
-from worker.decoding.picture import Frame, still
+from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.damage import Damaged, errors_as_damage
+from worker.imaging.decoding.fax import decode_fax
+from worker.imaging.decoding.jpeg import check_whole_jpeg
+from worker.imaging.decoding.picture import Frame, still
 
 # Turns off Pillow's limit, because common.formats checks the service's own.
 Image.MAX_IMAGE_PIXELS = None

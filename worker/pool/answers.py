@@ -10,7 +10,7 @@ from pydantic import TypeAdapter
 from common.errors import RenderInterrupted
 from common.formats import Format
 from common.images import Failure, FailureCode, Rendered
-from worker.child import Outcome
+from worker.pool.child import Outcome
 
 _ANSWER = TypeAdapter[Outcome | bool | int](Outcome | bool | int)
 _SHORT_BASE64 = r"([A-Za-z0-9+/]{4}){0,15}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"

@@ -13,7 +13,7 @@ from common.errors import RenderFailed, WrongConfiguration
 from common.formats import Format
 from common.ports import Renderer
 from common.processing import parse
-from worker.decoding import DECODERS
+from worker.imaging.decoding import DECODERS
 
 # 32 × 32 pixels: red, green / blue, white.
 _PICTURE = b64decode(

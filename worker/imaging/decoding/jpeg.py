@@ -11,12 +11,12 @@ from common.formats.header import upright
 from common.formats.jpeg import JpegHeader
 from common.processing import Processing
 from common.steps import Fit, Resize
-from worker.decoding.colour import profile_in, to_srgb
-from worker.decoding.colour_space import adobe_rgb
-from worker.decoding.damage import Damaged
-from worker.decoding.jpeg_scans import Scans, ceil_div, coefficient_bytes
-from worker.decoding.picture import Frame, as_stored, check_memory, pillows_decoder, still
-from worker.resampling import Gray, covered, resampled
+from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.colour_space import adobe_rgb
+from worker.imaging.decoding.damage import Damaged
+from worker.imaging.decoding.jpeg_scans import Scans, ceil_div, coefficient_bytes
+from worker.imaging.decoding.picture import Frame, as_stored, check_memory, pillows_decoder, still
+from worker.imaging.steps.resampling import Gray, covered, resampled
 
 # By the number of components: the mode, and Pillow's raw mode. CMYK is stored inverted, as Adobe does and all others follow.
 _MODES = {1: ("L", "L"), 3: ("RGB", "RGB"), 4: ("CMYK", "CMYK;I")}

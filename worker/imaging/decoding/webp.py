@@ -8,9 +8,9 @@ from PIL import Image, _webp
 
 from common.formats.webp import WebpHeader
 from common.processing import Processing
-from worker.decoding.colour import profile_in, to_srgb
-from worker.decoding.damage import Damaged, errors_as_damage
-from worker.decoding.picture import Frame, check_memory, mapped, turned_upright
+from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.damage import Damaged, errors_as_damage
+from worker.imaging.decoding.picture import Frame, check_memory, mapped, turned_upright
 
 # For libwebp's two canvases, and later for the frame that is being decoded and the copy that is returned.
 _BYTES_PER_PIXEL = 8

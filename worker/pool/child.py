@@ -27,8 +27,8 @@ from typing import BinaryIO, NoReturn, cast
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits
 from common.images import Failure, FailureCode, Rendered
-from worker.files import Files
-from worker.sandbox import Sandbox
+from worker.pool.files import Files
+from worker.pool.sandbox import Sandbox
 
 # Takes the files, the canonical text of the processing and the limits. Returns what it wrote to the target, or None if that isn't a
 # result.
@@ -172,9 +172,16 @@ def _load_decoders() -> None:
     """Imports all that a render may need, which it can't do in the sandbox. numpy's threads for linear algebra would take more
     memory than all else, and are never used."""
     os.environ["OPENBLAS_NUM_THREADS"] = "1"
-    for name in ("numpy", "worker.imaging", "PIL.WebPImagePlugin", "encodings.ascii", "encodings.latin_1", "encodings.utf_16_be"):
+    for name in (
+        "numpy",
+        "worker.imaging.rendering",
+        "PIL.WebPImagePlugin",
+        "encodings.ascii",
+        "encodings.latin_1",
+        "encodings.utf_16_be",
+    ):
         import_module(name)
-    import_module("worker.decoding.png").load_crate()
+    import_module("worker.imaging.decoding.png").load_crate()
     import_module("PIL.Image").preinit()
 
 

@@ -19,10 +19,10 @@ from common.formats.header import Header
 from common.formats.reading import read_header
 from common.processing import GRAYSCALE, Processing
 from common.steps import Filter, Fit, Resize
-from worker import steps
-from worker.decoding import damage_is_refused, decode
-from worker.decoding.picture import Frame, mapped
-from worker.files import Files, size_of
+from worker.imaging.decoding import damage_is_refused, decode
+from worker.imaging.decoding.picture import Frame, mapped
+from worker.imaging.steps import drawing as steps
+from worker.pool.files import Files, size_of
 
 # In pixels. Smaller pictures are decoded faster than they are shared.
 _SMALLEST = 1_000_000

@@ -17,10 +17,10 @@ from pillow_avif import _avif  # type: ignore[import-untyped] # its plugin looks
 from common.formats import Size
 from common.formats.heif import HeifHeader, Layer, Tile
 from common.processing import Processing
-from worker.decoding.colour import profile_in, to_srgb
-from worker.decoding.colour_space import numbered
-from worker.decoding.damage import Damaged, errors_as_damage
-from worker.decoding.picture import Frame, check_memory, still, turned_upright
+from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.colour_space import numbered
+from worker.imaging.decoding.damage import Damaged, errors_as_damage
+from worker.imaging.decoding.picture import Frame, check_memory, still, turned_upright
 
 # For the decoders' own planes, with 16 bits a sample and three samples a pixel, and for a second picture during conversion.
 _BYTES_PER_PIXEL = 12

@@ -1,0 +1,1 @@
+"""The child processes that render: their pool, their sandbox and their messages."""
