@@ -1,4 +1,4 @@
-"""What each step and format costs a megapixel, beside the figures of common/cost.py. A photo in colour, on one thread."""
+"""What each step and format costs a megapixel, beside the figures of common/domain/cost.py. A photo in colour, on one thread."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -10,9 +10,9 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.results import show, write_results
-from common import cost
+from common.domain import cost
+from common.domain.processing import Processing, parse
 from common.formats import Format, Limits
-from common.processing import Processing, parse
 from tests.support.pictures import photo
 from worker.imaging.decoding import decode
 from worker.imaging.decoding.picture import Frame

@@ -13,9 +13,9 @@ import uvloop
 from fastapi import Depends, FastAPI, Request
 
 from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
-from common.images import Principal
-from common.serving import listen, serve
-from common.settings import Settings, load
+from common.config.settings import Settings, load
+from common.domain.image import Principal
+from common.runtime.serving import listen, serve
 from gateway.protocol import LimitedProtocol
 
 PATH = "/empty"

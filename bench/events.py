@@ -23,9 +23,9 @@ from bench.results import show, write_results
 from bench.running import Running, rss_bytes, running
 from common.adapters.redis.notifier import CHANNEL
 from common.adapters.sql import SqlImageStore
-from common.images import Image, Result
-from common.loopback import DIRECT
-from common.serving import allow_open_files
+from common.domain.image import Image, Result
+from common.runtime.loopback import DIRECT
+from common.runtime.serving import allow_open_files
 from gateway.events import MAX_STREAMS
 from tests.support.builders import image
 from tests.support.databases import opened

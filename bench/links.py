@@ -23,9 +23,9 @@ from bench.installed import IMGPROXY, NGINX, THUMBOR
 from bench.load import Plan
 from bench.results import show, write_results
 from bench.running import Running, running
-from common.links import link_path
-from common.loopback import DIRECT
-from common.resources import IMAGES
+from common.domain.link import link_path
+from common.domain.resources import IMAGES
+from common.runtime.loopback import DIRECT
 from tests.support.pictures import jpeg, photo
 from tests.support.polling import wait_until
 from tests.support.stack import Process, free_port

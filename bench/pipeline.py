@@ -29,7 +29,7 @@ from bench import installed, processes
 from bench.results import show, write_results
 from bench.services import server_processes
 from bench.systems import Clients, Starting, System, celery, ours
-from common.settings import load
+from common.config.settings import load
 from tests.support.pictures import jpeg, photo
 
 PROCESSES = ("gateway", "worker", "postgres", "rabbitmq", "redis", "minio", "keycloak")

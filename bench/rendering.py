@@ -24,10 +24,10 @@ from typing import Any
 import uvloop
 
 from bench.processes import cpu_seconds, rss_bytes, tree
-from common import processing
+from common.config.settings import load
+from common.domain import processing
+from common.domain.image import Rendered
 from common.formats import Limits
-from common.images import Rendered
-from common.settings import load
 from worker.imaging.rendering import render, render_file
 from worker.pool.child import RenderFunction, keep_freed_memory
 from worker.pool.files import Files

@@ -20,8 +20,8 @@ from bench.engine import ROUNDS, SECONDS_PER_TURN, Task, Turns
 from bench.installed import OURS, PEERS
 from bench.results import show, write_results
 from bench.running import Running, running
-from common.loopback import DIRECT
-from common.resources import IMAGES
+from common.domain.resources import IMAGES
+from common.runtime.loopback import DIRECT
 from tests.support.pictures import jpeg, photo
 
 SIZE = 4000, 3000

@@ -18,8 +18,8 @@ import httpx
 
 from bench import processes
 from bench.services import own_names, server_processes
-from common.loopback import DIRECT
-from common.settings import load
+from common.config.settings import load
+from common.runtime.loopback import DIRECT
 from tests.support.polling import wait_until
 from tests.support.stack import PROGRAM, Process, free_port
 

@@ -26,10 +26,10 @@ from bench.running import stopped_by_signals
 from bench.services import own_names, server_processes
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql import SqlImageStore
-from common.ids import uuid7
-from common.images import ImageStatus, Priority
-from common.messages import Job
-from common.settings import load
+from common.config.settings import load
+from common.domain.ids import uuid7
+from common.domain.image import ImageStatus, Priority
+from common.domain.message import Job
 from tests.support.databases import opened, recorded
 
 ROWS, QUICK_ROWS = [1_000, 100_000, 2_000_000], [1_000, 20_000]

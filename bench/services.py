@@ -21,9 +21,9 @@ from pydantic import SecretStr
 
 from bench.processes import listening
 from common.adapters.sql import SqlImageStore
-from common.loopback import DIRECT
+from common.config.settings import Settings
 from common.ports import Bucket
-from common.settings import Settings
+from common.runtime.loopback import DIRECT
 from common.wiring import migrate
 
 # Those above are the tests'.

@@ -21,8 +21,8 @@ from bench import installed, processes
 from bench.running import Running, cpu_seconds_by_process, running, stopped_by_signals
 from bench.services import own_names, server_processes
 from common.adapters.redis.notifier import CHANNEL
-from common.loopback import DIRECT
-from common.settings import Settings, load
+from common.config.settings import Settings, load
+from common.runtime.loopback import DIRECT
 from tests.support.polling import wait_until
 from tests.support.stack import Process, free_port
 

@@ -3,9 +3,9 @@
 import httpx
 
 from cli.errors import RequestFailed, WrongUsage
-from common.loopback import DIRECT
-from common.settings import Settings
-from common.tls import trusting_also
+from common.config.settings import Settings
+from common.runtime.loopback import DIRECT
+from common.runtime.tls import trusting_also
 from image_processor_client import AsyncClient, ImageProcessorError, Password, Refused
 
 TIMEOUT_SECONDS = 60

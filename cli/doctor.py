@@ -9,10 +9,10 @@ from urllib.parse import urlsplit
 import httpx
 import typer
 
-from common.loopback import DIRECT
+from common.config.settings import Settings
 from common.ports import Bucket
-from common.settings import Settings
-from common.tls import trusting
+from common.runtime.loopback import DIRECT
+from common.runtime.tls import trusting
 from common.usecases.examine import Finding, Level, advice_on, examine
 from common.wiring import open_ports
 

@@ -16,10 +16,10 @@ import typer
 from cli.errors import RequestFailed, WrongUsage
 from cli.installation import DATA, run_with_ports, settings_for
 from cli.text import counted, printable
-from common.images import FailureCode, Image
+from common.config.settings import Settings
+from common.domain.image import FailureCode, Image
+from common.observability.telemetry import configure_logging
 from common.ports import Ports
-from common.settings import Settings
-from common.telemetry import configure_logging
 from common.usecases.retry_failed import FailedFilter, find_failed, retry_failed
 
 _AGE = re.compile(r"([0-9]{1,6})([smhdw])")

@@ -15,11 +15,11 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from uvicorn.supervisors import Multiprocess
 
 from cli.scratch import scratch_folder
+from common.config.settings import Settings
 from common.errors import Unavailable
-from common.serving import allow_open_files, copies_of, listen, measured_lag, server_config
-from common.settings import Settings
-from common.telemetry import configure_logging, log
-from common.tracing import exporting
+from common.observability.telemetry import configure_logging, log
+from common.observability.tracing import exporting
+from common.runtime.serving import allow_open_files, copies_of, listen, measured_lag, server_config
 from common.wiring import open_ports
 
 PROTOCOL = "gateway.protocol:LimitedProtocol"

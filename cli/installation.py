@@ -8,9 +8,9 @@ from urllib.parse import urlsplit
 
 import typer
 
+from common.config.settings import Settings, load
 from common.errors import WrongConfiguration
 from common.ports import Ports
-from common.settings import Settings, load
 from common.wiring import open_ports
 
 T = TypeVar("T")

@@ -17,11 +17,11 @@ from cli import failed, renditions, webhooks
 from cli.errors import FORESEEN, last_words
 from cli.installation import DATA, settings_for
 from cli.scratch import scratch_folder
-from common.links import canonical_linked
-from common.processing import DEFAULT
-from common.settings import Settings, load
-from common.telemetry import configure_logging
-from common.tracing import exporting, propagate_w3c_alone
+from common.config.settings import Settings, load
+from common.domain.link import canonical_linked
+from common.domain.processing import DEFAULT
+from common.observability.telemetry import configure_logging
+from common.observability.tracing import exporting, propagate_w3c_alone
 
 OUT = Annotated[Path, typer.Option(metavar="DIR", help="where to write results; replaces nothing but earlier results")]
 PROCESSING = Annotated[

@@ -9,8 +9,8 @@ import typer
 from cli.installation import DATA, run_with_ports, settings_for
 from cli.text import counted
 from common.errors import InvalidParameter, InvalidProcessing
+from common.observability.telemetry import configure_logging
 from common.ports import Ports
-from common.telemetry import configure_logging
 from common.usecases.add_to_all import Progress, add_to_all
 
 app = typer.Typer(help="Make further pictures from images that are stored already.", no_args_is_help=True)

@@ -18,10 +18,10 @@ from cli.errors import RequestFailed
 from cli.gateway import SWITCH_SECONDS
 from cli.push import push
 from cli.push.report import Report
+from common.config.settings import Settings, load
+from common.domain.image import DEFAULT_NAME
 from common.errors import WrongConfiguration
-from common.images import DEFAULT_NAME
-from common.serving import listen, serve
-from common.settings import Settings, load
+from common.runtime.serving import listen, serve
 from common.wiring import migrate, open_dev_issuer, open_ports
 from gateway.app import create_app
 from gateway.protocol import LimitedProtocol

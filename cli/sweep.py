@@ -8,8 +8,8 @@ import typer
 from cli.errors import RequestFailed
 from cli.installation import run_with_ports
 from cli.text import counted
+from common.config.settings import Settings
 from common.ports import Ports
-from common.settings import Settings
 from common.usecases.sweep import Findings, sweep
 
 

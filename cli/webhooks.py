@@ -9,10 +9,10 @@ import typer
 from cli.errors import RequestFailed
 from cli.installation import DATA, run_with_ports, settings_for
 from cli.text import counted, printable
+from common.config.settings import Settings
+from common.domain.webhook import Delivery, DeliveryStatus, Webhook
+from common.observability.telemetry import configure_logging
 from common.ports import Ports
-from common.settings import Settings
-from common.telemetry import configure_logging
-from common.webhooks import Delivery, DeliveryStatus, Webhook
 
 PAGE = 500
 

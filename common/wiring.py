@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING
 
+from common.config.settings import Settings
+from common.domain.webhook import ANSWER_SECONDS
 from common.ports import BlobStore, Ports, WebClient
-from common.settings import Settings
-from common.webhooks import ANSWER_SECONDS
 
 if TYPE_CHECKING:
     from common.adapters.dev_issuer import DevIssuer

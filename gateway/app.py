@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 
 from fastapi import Depends, FastAPI, Request, Response, Security
 
-from common.images import Principal
+from common.config.settings import Settings
+from common.domain.image import Principal
+from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
-from common.probes import METRICS, PROBES, metrics
-from common.settings import Settings
 from common.usecases.check_dependencies import Dependencies
 from gateway.dependencies import Gateway, gateway_of
 from gateway.documentation import add_docs, security_schemes

@@ -13,7 +13,7 @@ from fastapi.openapi.docs import get_swagger_ui_html, get_swagger_ui_oauth2_redi
 from fastapi.openapi.models import OAuthFlowAuthorizationCode, OAuthFlowPassword, OAuthFlows
 from fastapi.security import HTTPBearer, OAuth2
 
-from common.settings import Settings
+from common.config.settings import Settings
 from gateway.page import KnownFiles
 from gateway.reading import add_read
 

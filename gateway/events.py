@@ -16,12 +16,12 @@ from uuid import UUID
 from fastapi import Response
 from starlette.types import Receive, Scope, Send
 
+from common.domain.image import Principal
 from common.errors import EventsExpired, Unavailable
-from common.images import Principal
+from common.observability.telemetry import EVENT_STREAMS, EVENTS_SENT, log
 from common.ports import Ports
-from common.telemetry import EVENT_STREAMS, EVENTS_SENT, log
+from common.runtime.waiters import Waiters
 from common.usecases.read_events import PAGE_EVENTS, ToldEvent, visible_owner
-from common.waiters import Waiters
 from gateway.http.negotiation import EVENT_STREAM
 from gateway.http.streaming import disconnected
 from gateway.pauses import Pauses, PausingTurns

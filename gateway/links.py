@@ -18,11 +18,11 @@ from uuid import UUID
 from fastapi import Request
 from starlette.requests import ClientDisconnect
 
+from common.domain.image import AskedBy, Image, Principal, Priority
+from common.domain.processing import Processing
 from common.errors import ImageNotFound, InvalidProcessing, QuotaExceeded, Unavailable
 from common.formats import Format
-from common.images import AskedBy, Image, Principal, Priority
 from common.ports import CACHED_SECONDS, Blob
-from common.processing import Processing
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, expected_bytes, further_rendition
 from common.usecases.fetch_content import Content, content_of, opened
 from gateway.http.negotiation import picture_formats

@@ -19,13 +19,13 @@ from starlette.requests import ClientDisconnect
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from common.config.settings import Settings
+from common.domain.ids import uuid7
+from common.domain.link import PREFIX
 from common.errors import HeadersTooLarge, ImageProcessorError, Unavailable
-from common.ids import uuid7
-from common.links import PREFIX
-from common.probes import PROBES
-from common.settings import Settings
-from common.telemetry import HTTP_REQUESTS, HTTP_SECONDS, log
-from common.tracing import NO_SPAN, Span, mark_failed, span
+from common.observability.probes import PROBES
+from common.observability.telemetry import HTTP_REQUESTS, HTTP_SECONDS, log
+from common.observability.tracing import NO_SPAN, Span, mark_failed, span
 from gateway.loopback import LOOPBACK_ORIGIN, wrong_host
 from gateway.pauses import CountTime
 from gateway.places import GroupTurns, Turn

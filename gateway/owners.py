@@ -5,7 +5,7 @@ from collections import OrderedDict
 from uuid import UUID
 
 from common.errors import Unavailable
-from common.image_store import ImageStore
+from common.ports.image_store import ImageStore
 
 # Of how many images the owner is remembered. Each takes about 300 bytes.
 MOST_KNOWN = 100_000

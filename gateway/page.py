@@ -13,7 +13,7 @@ from starlette.exceptions import HTTPException
 from starlette.staticfiles import StaticFiles
 from starlette.types import Scope
 
-from common.settings import Settings
+from common.config.settings import Settings
 from gateway.reading import add_read
 
 STATIC = "/static"

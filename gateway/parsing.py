@@ -12,8 +12,8 @@ from httptools import HttpParserError, HttpParserUpgrade
 from starlette.types import Message, Send
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
-from common.ids import uuid7
-from common.telemetry import HTTP_REQUESTS, log
+from common.domain.ids import uuid7
+from common.observability.telemetry import HTTP_REQUESTS, log
 from gateway.problems import BAD_REQUEST, HEADERS_TOO_LARGE, Kind, problem
 from gateway.slow_reads import PausingFlow
 

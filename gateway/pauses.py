@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from common.adapters.threads import Timed
-from common.images import Principal
+from common.domain.image import Principal
 from gateway.places import Turns
 
 # A request may compute for so long in one piece.

@@ -9,8 +9,8 @@ from weakref import WeakSet, WeakValueDictionary
 
 from starlette.requests import ClientDisconnect
 
+from common.domain.image import Principal
 from common.errors import Unavailable
-from common.images import Principal
 
 # A download takes up to a quarter of a megabyte of memory while its client reads slowly. The few that read ahead take more.
 MAX_DOWNLOADS = 1000

@@ -17,6 +17,7 @@ from starlette.exceptions import HTTPException
 from starlette.routing import Match
 from starlette.types import Scope
 
+from common.domain.link import PREFIX
 from common.errors import (
     AddressRefused,
     BadMultipart,
@@ -53,8 +54,7 @@ from common.errors import (
     WebhookNotFound,
     WrongConfiguration,
 )
-from common.links import PREFIX
-from common.telemetry import log
+from common.observability.telemetry import log
 from gateway.schemas import FieldError, Problem
 
 MEDIA_TYPE = "application/problem+json"

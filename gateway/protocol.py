@@ -12,15 +12,15 @@ from starlette.types import Message, Send
 from uvicorn.protocols.http.httptools_impl import RequestResponseCycle
 from uvicorn.server import ServerState
 
-from common.serving import most_connections
-from common.settings import Settings
+from common.config.settings import Settings
+from common.runtime.serving import most_connections
 from gateway.middleware import USUAL_HEAD_BYTES
 from gateway.parsing import HEADER_BYTES, ParsingProtocol
 from gateway.places import abandon
 from gateway.room import Connection, Memory, make_room
 from gateway.socket_buffers import ClosedConnection, buffers_of, empty_on_close
 
-# A client has to read about 128 KiB of its answer in this time. Half of that is in the system's buffer (common/serving.py).
+# A client has to read about 128 KiB of its answer in this time. Half of that is in the system's buffer (common/runtime/serving.py).
 UNREAD_SECONDS = 30.0
 # The memory of a connection and of a running request, beside what the client has sent.
 CONNECTION_BYTES = 8 * 1024

@@ -13,9 +13,9 @@ from typing import Any
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel
 
-from common.images import Image, Principal
+from common.domain.image import Image, Principal
+from common.domain.resources import Addresses, ImageResource
 from common.ports import Bucket
-from common.resources import Addresses, ImageResource
 from common.usecases.fetch_content import Content
 from gateway.dependencies import Gateway
 from gateway.http.conditions import is_known, part_asked

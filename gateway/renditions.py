@@ -3,13 +3,13 @@
 import re
 from typing import Any
 
-from common import processing
+from common.config.settings import Settings
+from common.domain import processing
+from common.domain.image import Principal, Priority
+from common.domain.processing import Processing
 from common.errors import Forbidden, InvalidParameter
-from common.images import Principal, Priority
-from common.processing import Processing
-from common.settings import Settings
 
-# For the API's description. common.processing has the exact rules.
+# For the API's description. common.domain.processing has the exact rules.
 PROCESSING = r"^(@[A-Za-z0-9_-]{1,64}|[a-z]+(:[0-9a-z.+-]+)*([|][a-z]+(:[0-9a-z.+-]+)*)*)?$"
 DESCRIBED: dict[str, Any] = {"pattern": PROCESSING, "maxLength": processing.MAX_TEXT}
 NAME = r"[a-z][a-z0-9_-]{0,31}"

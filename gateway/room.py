@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable
 from typing import Protocol
 
-from common.telemetry import log
+from common.observability.telemetry import log
 
 # Of the limit, how much stays in use. Several connections are closed at once, because finding them takes time.
 KEPT = 0.9

@@ -4,7 +4,7 @@ from typing import Literal
 
 from pydantic import BaseModel
 
-from common.resources import ImageResource
+from common.domain.resources import ImageResource
 
 USAGE = "/api/v1/usage"
 

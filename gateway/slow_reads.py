@@ -8,7 +8,7 @@ from typing import ClassVar, Protocol
 
 from uvicorn.protocols.http.flow_control import FlowControl
 
-from common.images import Principal
+from common.domain.image import Principal
 from gateway.places import Turns
 
 # A connection pauses for this time for every so many chunks of a request, and after each read of a body that nobody needs.

@@ -13,8 +13,8 @@ from functools import partial
 from fastapi import Request
 from starlette.datastructures import Headers
 
-from common.images import Image, Principal
-from common.telemetry import WAIT_SECONDS, WAITS
+from common.domain.image import Image, Principal
+from common.observability.telemetry import WAIT_SECONDS, WAITS
 from common.usecases.wait_until_final import wait_until_final
 from gateway.dependencies import Gateway
 from gateway.http.streaming import disconnected

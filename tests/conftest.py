@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 import pytest
 import structlog
 
-from common.settings import Settings, load
+from common.config.settings import Settings, load
 
 
 def pytest_collection_finish() -> None:

@@ -8,12 +8,12 @@ from contextlib import asynccontextmanager
 from datetime import timedelta
 from functools import partial
 
-from common.images import RetryPolicy
-from common.messages import Job
+from common.config.settings import Settings
+from common.domain.image import RetryPolicy
+from common.domain.message import Job
+from common.observability.telemetry import log
 from common.ports import Ports, Renderer
-from common.serving import listen, serve
-from common.settings import Settings
-from common.telemetry import log
+from common.runtime.serving import listen, serve
 from common.usecases.claim_image import FairClaims
 from common.usecases.delete_image import finish_due_deletions
 from common.usecases.deliver_webhooks import Deliveries, DeliveryPolicy

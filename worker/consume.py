@@ -8,11 +8,11 @@ from typing import Any
 
 import structlog
 
+from common.domain.message import Job, decode
 from common.errors import Unavailable, UnreadableMessage
-from common.messages import Job, decode
+from common.observability.telemetry import DELIVERIES, log
+from common.observability.tracing import span
 from common.ports import Delivery, JobSource
-from common.telemetry import DELIVERIES, log
-from common.tracing import span
 
 Handle = Callable[[Job], Awaitable[None]]
 # After an outage the next message would most likely meet the same outage.

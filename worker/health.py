@@ -3,8 +3,8 @@
 from starlette.applications import Starlette
 from starlette.routing import Route
 
+from common.observability.probes import PROBES
 from common.ports import Ports
-from common.probes import PROBES
 from common.usecases.check_dependencies import Dependencies
 
 

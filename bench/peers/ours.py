@@ -4,8 +4,8 @@ from importlib.metadata import version
 
 from measure import PICTURE, RESULT, STEPS, measured
 
+from common.domain.processing import parse
 from common.formats import Limits
-from common.processing import parse
 from worker.imaging.rendering import render_file
 from worker.imaging.shared import share, shared_processing
 from worker.pool.child import keep_freed_memory

@@ -13,10 +13,10 @@ from cli.connection import connect, fetch_token
 from cli.errors import RequestFailed, WrongUsage
 from cli.push import push
 from cli.push.report import Report
+from common.config.settings import Settings
+from common.domain.image import DEFAULT_NAME
 from common.errors import InvalidParameter
-from common.images import DEFAULT_NAME
-from common.loopback import DIRECT
-from common.settings import Settings
+from common.runtime.loopback import DIRECT
 from gateway.renditions import check_name
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 

@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from common.adapters.priorities import PriorityBuffer
-from common.images import Image, Priority
-from common.messages import Job, dead_letter_headers, encode
+from common.domain.image import Image, Priority
+from common.domain.message import Job, dead_letter_headers, encode
 from common.ports import CACHED_SECONDS, Delivery
-from common.waiters import Waiters
+from common.runtime.waiters import Waiters
 
 
 class MemoryStatusCache:

@@ -3,7 +3,7 @@
 from collections import deque
 from typing import Generic, TypeVar
 
-from common.images import Priority
+from common.domain.image import Priority
 
 T = TypeVar("T")
 

@@ -23,7 +23,7 @@ import httpx
 from common.adapters.tls_client import start_tls
 from common.adapters.web_share import Share
 from common.errors import AddressRefused, NoAnswer
-from common.tls import trusting_also
+from common.runtime.tls import trusting_also
 
 LONGEST_URL = 2000
 # To encode a host takes time that grows with the square of its length.

@@ -3,13 +3,13 @@
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
-from common.cost import check_cost, result_bytes
+from common.domain.cost import check_cost, result_bytes
+from common.domain.ids import uuid7
+from common.domain.image import AskedBy, Image, ImageStatus, Priority
+from common.domain.processing import Processing
 from common.errors import ImageNotFound
 from common.formats import Format, Limits
-from common.ids import uuid7
-from common.images import AskedBy, Image, ImageStatus, Priority
 from common.ports import Ports
-from common.processing import Processing
 from common.usecases.announce import announce
 from common.usecases.submit_upload import FIRST_DISPATCH, publish
 

@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
+from common.domain.image import AskedBy, Image, Priority
+from common.domain.processing import Processing
 from common.errors import ImageNotFound, InvalidProcessing, QuotaExceeded, TooManyRenditions
-from common.images import AskedBy, Image, Priority
+from common.observability.telemetry import about, log
 from common.ports import Ports
-from common.processing import Processing
-from common.telemetry import about, log
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, further_rendition
 
 PAGE = 500

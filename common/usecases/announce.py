@@ -1,9 +1,9 @@
 """Tell readers that an image has changed: update the cache, and wake readers that wait for its final state."""
 
+from common.domain.image import AskedBy, Image
 from common.errors import Unavailable
-from common.images import AskedBy, Image
+from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, LOST_NOTIFICATIONS, log
 from common.ports import Ports
-from common.telemetry import CACHE_LOST_INVALIDATIONS, LOST_NOTIFICATIONS, log
 
 
 async def announce(ports: Ports, image: Image) -> None:

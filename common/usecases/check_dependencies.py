@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from functools import partial
 
 from common.errors import Full, NotMigrated, Unavailable, WrongConfiguration
+from common.observability.telemetry import log
 from common.ports import JobSource, Ports
-from common.telemetry import log
 
 # Uploads and reads need these. They go on without the others.
 ESSENTIAL = ("database", "object_store")

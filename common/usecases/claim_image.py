@@ -28,10 +28,10 @@ from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 
-from common.image_store import ImageStore
-from common.images import AskedBy, Image, Priority
-from common.messages import Job
-from common.tracing import span
+from common.domain.image import AskedBy, Image, Priority
+from common.domain.message import Job
+from common.observability.tracing import span
+from common.ports.image_store import ImageStore
 
 BACKLOG_AFTER = timedelta(seconds=1)
 # After so many messages in a row whose own image was next anyway, the backlog may be over.

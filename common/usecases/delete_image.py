@@ -13,10 +13,10 @@ import asyncio
 from datetime import timedelta
 from uuid import UUID
 
+from common.domain.image import Image, Principal
 from common.errors import ImageNotFound, Unavailable
-from common.images import Image, Principal
+from common.observability.telemetry import DELETED, about, log
 from common.ports import Bucket, Ports
-from common.telemetry import DELETED, about, log
 from common.usecases.announce import announce
 
 # How long to wait before trying again to remove what couldn't be removed.

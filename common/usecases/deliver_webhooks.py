@@ -14,13 +14,13 @@ from weakref import WeakValueDictionary
 
 from standardwebhooks import Webhook as Signer
 
+from common.domain.image import Image
+from common.domain.webhook import ANSWER_SECONDS, PATIENCE, RETRIES, Delivery, Webhook
 from common.errors import AddressRefused, NoAnswer, Unavailable
-from common.images import Image
+from common.observability.telemetry import WEBHOOK_DELIVERIES, log
 from common.ports import Ports
-from common.telemetry import WEBHOOK_DELIVERIES, log
 from common.usecases.describe_event import describe_event
 from common.usecases.wait_for_database import sleep_or_stop
-from common.webhooks import ANSWER_SECONDS, PATIENCE, RETRIES, Delivery, Webhook
 
 # How many deliveries a worker sends at once, and how many of them to the same webhook.
 AT_ONCE = 100

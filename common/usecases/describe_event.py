@@ -7,9 +7,9 @@ from uuid import UUID
 
 from pydantic import BaseModel
 
-from common.images import Event, EventType, Image
+from common.domain.image import Event, EventType, Image
+from common.domain.resources import Addresses, ImageResource, RenditionResource
 from common.ports import Ports
-from common.resources import Addresses, ImageResource, RenditionResource
 
 # Addresses that need a token or work for a while only. An event may be read much later.
 _TEMPORARY = {"result": {"download_url"}}

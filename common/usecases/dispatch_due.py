@@ -12,11 +12,11 @@ from collections.abc import AsyncIterator, Hashable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from common.domain.image import Failure, FailureCode, Image, Priority, RetryPolicy
 from common.errors import Unavailable
-from common.images import Failure, FailureCode, Image, Priority, RetryPolicy
+from common.observability.telemetry import DISPATCHED, about, log
+from common.observability.tracing import span
 from common.ports import Ports
-from common.telemetry import DISPATCHED, about, log
-from common.tracing import span
 from common.usecases.announce import announce
 from common.usecases.claim_image import BACKLOG_AFTER
 from common.usecases.end_attempt import fail_image, send_dead_letter

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from common.errors import Unavailable
+from common.observability.telemetry import ROWS_WITHOUT_OBJECT, SWEEPS, log
 from common.ports import Ports
-from common.telemetry import ROWS_WITHOUT_OBJECT, SWEEPS, log
 from common.usecases.expire_images import expire_images
 from common.usecases.sweep import sweep
 

@@ -6,10 +6,10 @@ Another worker may have claimed the image meanwhile. Then the fence refuses all 
 import asyncio
 from datetime import timedelta
 
+from common.domain.image import Failure, Image, RetryPolicy
 from common.errors import Unavailable
-from common.images import Failure, Image, RetryPolicy
+from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log
 from common.ports import Bucket, Ports
-from common.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log
 from common.usecases.announce import announce
 
 # The worker sends a failed image's dead letter at once. If the broker hasn't confirmed it after this time, the dispatcher sends it.

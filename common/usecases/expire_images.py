@@ -6,9 +6,9 @@ This marks them as deleted, and the loop of deletions removes their objects. An 
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
-from common.images import Image
+from common.domain.image import Image
+from common.observability.telemetry import EXPIRED, about, log
 from common.ports import Ports
-from common.telemetry import EXPIRED, about, log
 from common.usecases.announce import announce
 
 BATCH = 100

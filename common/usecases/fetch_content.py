@@ -5,8 +5,8 @@ from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass
 from uuid import UUID
 
+from common.domain.image import Image, Principal
 from common.errors import BlobNotFound, ImageNotFound, ProcessingFailed, ResultNotReady
-from common.images import Image, Principal
 from common.ports import CHUNK_BYTES, Blob, Bucket, Ports
 from common.usecases.get_image import get_image
 

@@ -4,10 +4,10 @@ import time
 from collections.abc import Callable
 from uuid import UUID
 
+from common.domain.image import Image, Principal
 from common.errors import ImageNotFound, Unavailable
-from common.images import Image, Principal
+from common.observability.telemetry import CACHE_READS, log
 from common.ports import CACHED_SECONDS, Ports
-from common.telemetry import CACHE_READS, log
 
 
 def _always(image: Image) -> bool:

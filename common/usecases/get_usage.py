@@ -1,7 +1,7 @@
 """Say how much an owner has stored."""
 
+from common.domain.image import Principal, Usage
 from common.errors import Forbidden
-from common.images import Principal, Usage
 from common.ports import Ports
 
 

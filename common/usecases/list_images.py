@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
+from common.domain.image import Image, ImageStatus, Principal
 from common.errors import Forbidden
-from common.image_store import PAGE_ROWS
-from common.images import Image, ImageStatus, Principal
 from common.ports import Ports
+from common.ports.image_store import PAGE_ROWS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

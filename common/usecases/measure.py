@@ -2,10 +2,18 @@
 
 import math
 
+from common.domain.image import Priority
 from common.errors import Unavailable
-from common.images import Priority
+from common.observability.telemetry import (
+    BACKLOG,
+    DISPATCH_LAG_SECONDS,
+    OLDEST_SECONDS,
+    QUEUE_DEPTH,
+    UNDELIVERED_SECONDS,
+    UNFINISHED,
+    log,
+)
 from common.ports import Ports
-from common.telemetry import BACKLOG, DISPATCH_LAG_SECONDS, OLDEST_SECONDS, QUEUE_DEPTH, UNDELIVERED_SECONDS, UNFINISHED, log
 
 QUEUES = [*Priority, "dead"]
 

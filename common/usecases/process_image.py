@@ -17,13 +17,12 @@ from pathlib import Path
 from typing import Self
 from uuid import UUID
 
-from common import processing
+from common.domain import processing
+from common.domain.image import AskedBy, Failure, FailureCode, Image, Result, RetryPolicy
+from common.domain.message import Job
+from common.domain.processing import Processing
 from common.errors import DISK_FULL, BlobNotFound, Full, InvalidProcessing, PictureRefused, RenderInterrupted, Unavailable
-from common.images import AskedBy, Failure, FailureCode, Image, Result, RetryPolicy
-from common.messages import Job
-from common.ports import Bucket, Ports, Renderer
-from common.processing import Processing
-from common.telemetry import (
+from common.observability.telemetry import (
     IN_PROGRESS,
     LEASES_LOST,
     PROCESS_SECONDS,
@@ -33,7 +32,8 @@ from common.telemetry import (
     about,
     log,
 )
-from common.tracing import span
+from common.observability.tracing import span
+from common.ports import Bucket, Ports, Renderer
 from common.usecases.announce import announce
 from common.usecases.claim_image import FairClaims
 from common.usecases.end_attempt import age_seconds, fail_image, record_final, requeue_at_once, retry_after_outage, retry_or_fail

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
 
-from common.images import EventType, Image, Principal
+from common.domain.image import EventType, Image, Principal
 from common.ports import Ports
 from common.usecases.describe_event import describe_event
 

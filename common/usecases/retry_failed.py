@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from common.images import Image
+from common.domain.image import Image
+from common.observability.telemetry import about, log
 from common.ports import Ports
-from common.telemetry import about, log
 from common.usecases.announce import announce
 
 PAGE = 100

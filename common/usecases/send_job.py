@@ -1,9 +1,9 @@
 """Publish an image's message, with the trace that it belongs to."""
 
-from common.images import Image
-from common.messages import Job
+from common.domain.image import Image
+from common.domain.message import Job
+from common.observability.tracing import span, traceparent
 from common.ports import Ports
-from common.tracing import span, traceparent
 
 
 async def send_job(ports: Ports, image: Image) -> None:

@@ -7,11 +7,11 @@ from contextlib import AbstractAsyncContextManager, nullcontext
 from datetime import timedelta
 from pathlib import Path
 
+from common.domain.image import IdempotencyKey, Image
 from common.errors import ImageProcessorError, Unavailable
-from common.images import IdempotencyKey, Image
+from common.observability.telemetry import PUBLISH_DEFERRED, REPLAYED, log
+from common.observability.tracing import span
 from common.ports import Bucket, Ports
-from common.telemetry import PUBLISH_DEFERRED, REPLAYED, log
-from common.tracing import span
 from common.usecases.send_job import send_job
 
 # The gateway publishes at once. If the broker hasn't confirmed that after this time, the dispatcher publishes.

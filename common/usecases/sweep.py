@@ -17,10 +17,10 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from uuid import UUID
 
+from common.domain.image import Image
 from common.errors import BlobNotFound
-from common.images import Image
+from common.observability.telemetry import KEYS_EXPIRED, SWEPT, about, log
 from common.ports import Bucket, Ports
-from common.telemetry import KEYS_EXPIRED, SWEPT, about, log
 
 # The worker's pictures wait while it reads rows. So it reads few at a time, and pauses in between.
 BATCH = 200

@@ -3,8 +3,8 @@
 import asyncio
 
 from common.errors import Unavailable
+from common.observability.telemetry import log
 from common.ports import Ports
-from common.telemetry import log
 
 INTERVAL_SECONDS = 2.0
 

@@ -5,10 +5,10 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from uuid import UUID
 
+from common.domain.image import Image
 from common.errors import Unavailable
-from common.images import Image
+from common.observability.telemetry import WAITS
 from common.ports import Ports
-from common.telemetry import WAITS
 
 # A notification may get lost, so a waiting reader also looks for itself after this time.
 LOOK_AGAIN_SECONDS = 2.0

@@ -4,10 +4,10 @@ from typing import Any
 
 from fastapi import APIRouter, Request, Response
 
-from common import processing
+from common.domain import processing
+from common.domain.image import Image
+from common.domain.resources import IMAGES, ImageResource, StatusResource
 from common.formats import Format
-from common.images import Image
-from common.resources import IMAGES, ImageResource, StatusResource
 from common.usecases.delete_image import delete_image
 from common.usecases.fetch_content import content_of, find_content, find_original
 from gateway.dependencies import Caller, ImageId, InGateway

@@ -10,9 +10,9 @@ from fastapi import APIRouter, Request, Response
 from fastapi.routing import APIRoute
 from pydantic import BaseModel, ConfigDict, Field
 
+from common.domain.link import AUTO, PREFIX, canonical_linked, is_signed, parse_linked, without_end
 from common.errors import InvalidLink, LinkExpired
 from common.formats import Format
-from common.links import AUTO, PREFIX, canonical_linked, is_signed, parse_linked, without_end
 from common.usecases.add_rendition import expected_bytes
 from common.usecases.fetch_content import content_of
 from gateway.dependencies import Caller, Gateway, ImageId, InGateway, gateway_of, image_id_of

@@ -6,8 +6,8 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import StringConstraints
 
-from common.images import ImageStatus
-from common.resources import IMAGES
+from common.domain.image import ImageStatus
+from common.domain.resources import IMAGES
 from common.usecases.get_usage import get_usage
 from common.usecases.list_images import list_images
 from gateway.cursors import cursor_of, position_in

@@ -7,9 +7,9 @@ from typing import Any
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
+from common.domain.image import AskedBy, Image, Principal, Priority
+from common.domain.resources import RenditionResource
 from common.errors import ImageNotFound
-from common.images import AskedBy, Image, Principal, Priority
-from common.resources import RenditionResource
 from common.usecases.add_rendition import add_rendition, further_rendition
 from common.usecases.fetch_content import content_of, find_rendition
 from gateway.dependencies import Caller, Gateway, ImageId, InGateway

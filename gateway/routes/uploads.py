@@ -9,16 +9,16 @@ from typing import Annotated, Any
 
 from fastapi import APIRouter, Header, Request, Response
 
-from common import processing
+from common.config.settings import Settings
+from common.domain import processing
+from common.domain.ids import uuid7
+from common.domain.image import DEFAULT_NAME, AskedBy, Image, Principal, Priority
+from common.domain.processing import Processing
+from common.domain.resources import IMAGES, ImageResource
 from common.errors import InvalidParameter, TooManyRenditions
 from common.formats import Format
-from common.ids import uuid7
-from common.images import DEFAULT_NAME, AskedBy, Image, Principal, Priority
-from common.processing import Processing
-from common.resources import IMAGES, ImageResource
-from common.settings import Settings
-from common.telemetry import UPLOAD_BYTES, UPLOADS, UPLOADS_SHED, log
-from common.tracing import traceparent
+from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, UPLOADS_SHED, log
+from common.observability.tracing import traceparent
 from common.usecases.add_rendition import expected_bytes, further_rendition
 from common.usecases.submit_upload import submit_upload
 from gateway.dependencies import Caller, Gateway, InGateway

@@ -9,10 +9,10 @@ from uuid import UUID
 from fastapi import APIRouter, Path, Request, Response
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
+from common.domain.ids import uuid7
+from common.domain.image import Event, EventType, Principal
+from common.domain.webhook import EVERYBODY, Delivery, DeliveryStatus, Webhook
 from common.errors import Forbidden, InvalidParameter, WebhookNotFound
-from common.ids import uuid7
-from common.images import Event, EventType, Principal
-from common.webhooks import EVERYBODY, Delivery, DeliveryStatus, Webhook
 from gateway.cursors import cursor_of, position_in
 from gateway.dependencies import Caller, Gateway, InGateway
 from gateway.http.bodies import describes_json, json_body

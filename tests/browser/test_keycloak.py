@@ -11,7 +11,7 @@ import httpx
 import pytest
 from playwright.sync_api import Page, expect
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.browser.test_interruptions import UPLOADS, refuse_once
 from tests.browser.test_page import file, row, send
 from tests.conftest import require_services

@@ -265,7 +265,7 @@ def test_the_programs_accounts_may_do_what_they_need_and_no_more(stack: Producti
     worker = stack.containers("worker")[0]
     program = (
         "import asyncio, asyncpg, minio\n"
-        "from common.settings import load\n"
+        "from common.config.settings import load\n"
         "settings = load()\n"
         "async def make_table():\n"
         "    await (await asyncpg.connect(settings.postgres_url.get_secret_value())).execute('CREATE TABLE more (id int)')\n"

@@ -10,8 +10,8 @@ import pytest
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
-from common.image_store import ImageStore, Upkeep
-from common.settings import Settings
+from common.config.settings import Settings
+from common.ports.image_store import ImageStore, Upkeep
 from tests.conftest import require_url
 from tests.support.databases import execute, postgres_database
 from tests.support.fakes import FakeImageStore

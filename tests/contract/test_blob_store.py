@@ -11,9 +11,9 @@ import pytest
 
 from common.adapters.files import FileBlobStore
 from common.adapters.minio import MinioBlobStore
+from common.config.settings import Settings
 from common.errors import BlobNotFound
 from common.ports import BlobStore, Bucket
-from common.settings import Settings
 from tests.support.fakes import FakeBlobStore
 
 MIB = 1024 * 1024

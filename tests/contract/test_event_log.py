@@ -8,11 +8,11 @@ from sqlalchemy import insert
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import EVENTS
+from common.domain.ids import uuid7
+from common.domain.image import Event, EventType
 from common.errors import EventsExpired
-from common.events import BEGINNING, EventLog
-from common.ids import uuid7
-from common.image_store import ImageStore
-from common.images import Event, EventType
+from common.ports.event_log import BEGINNING, EventLog
+from common.ports.image_store import ImageStore
 from tests.support.fakes import FakeEventLog
 from tests.support.polling import eventually
 

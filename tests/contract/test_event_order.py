@@ -12,9 +12,9 @@ from sqlalchemy import select, update
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.rows import EVENTS, IMAGES
-from common.events import BEGINNING
-from common.image_store import ImageStore
-from common.images import Image
+from common.domain.image import Image
+from common.ports.event_log import BEGINNING
+from common.ports.image_store import ImageStore
 from tests.support.image_stores import RESULT, claimed, completed
 
 WEEK = timedelta(days=7)

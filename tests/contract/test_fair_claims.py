@@ -8,9 +8,9 @@ from datetime import timedelta
 
 import pytest
 
-from common.image_store import ImageStore
-from common.images import DEATHS_BEFORE_ALONE, AskedBy, Image, ImageStatus, Priority
-from common.messages import Job
+from common.domain.image import DEATHS_BEFORE_ALONE, AskedBy, Image, ImageStatus, Priority
+from common.domain.message import Job
+from common.ports.image_store import ImageStore
 from common.usecases.claim_image import FairClaims
 from tests.support.builders import image, several
 from tests.support.image_stores import ERROR, HOUR, PAST, RESULT, age_messages, due

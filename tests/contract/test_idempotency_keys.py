@@ -6,9 +6,9 @@ from datetime import timedelta
 
 import pytest
 
+from common.domain.image import IdempotencyKey, Image
 from common.errors import IdempotencyMismatch
-from common.image_store import ImageStore
-from common.images import IdempotencyKey, Image
+from common.ports.image_store import ImageStore
 from tests.support.builders import image
 from tests.support.image_stores import HOUR, PAST, RESULT, age_keys
 

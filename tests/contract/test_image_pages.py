@@ -6,9 +6,9 @@ from uuid import UUID
 
 import pytest
 
-from common.ids import uuid7
-from common.image_store import ImageStore
-from common.images import Image, ImageStatus
+from common.domain.ids import uuid7
+from common.domain.image import Image, ImageStatus
+from common.ports.image_store import ImageStore
 from tests.support.image_stores import EVERY_STATE, HOUR, added
 
 OWNERS = ("alice", "bob")

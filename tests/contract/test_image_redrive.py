@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from common.ids import uuid7
-from common.image_store import ImageStore
-from common.images import LEASE_ENDED, AttemptError, Image, ImageStatus
+from common.domain.ids import uuid7
+from common.domain.image import LEASE_ENDED, AttemptError, Image, ImageStatus
+from common.ports.image_store import ImageStore
 from tests.support.image_stores import (
     ERROR,
     EVERY_STATE,

@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pytest
 
-from common.image_store import ImageStore
-from common.images import IdempotencyKey, Image
+from common.domain.image import IdempotencyKey, Image
+from common.ports.image_store import ImageStore
 from tests.support.builders import image
 from tests.support.fakes import FakeImageStore
 from tests.support.image_stores import HOUR, PAST, Make, claimed, completed, due, in_every_state

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from common.ids import uuid7
-from common.image_store import ImageStore
-from common.images import Image, ImageStatus, Priority
+from common.domain.ids import uuid7
+from common.domain.image import Image, ImageStatus, Priority
+from common.ports.image_store import ImageStore
 from tests.support.builders import image
 from tests.support.image_stores import (
     ERROR,

@@ -17,9 +17,9 @@ from hypothesis.stateful import Bundle, RuleBasedStateMachine, initialize, invar
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
+from common.domain.image import IdempotencyKey, Image, ImageStatus, Priority
 from common.errors import IdempotencyMismatch
-from common.image_store import ImageStore
-from common.images import IdempotencyKey, Image, ImageStatus, Priority
+from common.ports.image_store import ImageStore
 from tests.support.builders import image
 from tests.support.fakes import FakeImageStore
 from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, age_keys

@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
+from common.domain.image import IdempotencyKey, Image, Usage
 from common.errors import QuotaExceeded
 from common.formats import Limits
-from common.image_store import ImageStore
-from common.images import IdempotencyKey, Image, Usage
+from common.ports.image_store import ImageStore
 from common.usecases.add_rendition import RenditionPolicy, add_rendition
 from tests.support.builders import image, rendition_of
 from tests.support.gateway import World
@@ -102,7 +102,7 @@ async def test_a_failed_rendition_needs_room_to_be_tried_again(images: ImageStor
 
 
 async def test_very_many_tiny_renditions_count_for_their_rows(images: ImageStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.images.FREE_RENDITIONS", 1)
+    monkeypatch.setattr("common.domain.image.FREE_RENDITIONS", 1)
     upload = await failed(images, size_bytes=35)
     assert await images.usage("alice") == Usage(images=1, stored_bytes=35)
 

@@ -7,7 +7,7 @@ import pytest
 from redis.asyncio import Redis
 
 from common.adapters.redis import RedisClient, RedisStatusNotifier, notifier
-from common.ids import uuid7
+from common.domain.ids import uuid7
 from tests.contract.test_status_notifier import until_heard
 from tests.support.polling import eventually
 from tests.support.redis_servers import Tap, proxy_to_redis

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
+from common.domain.ids import uuid7
+from common.domain.image import AskedBy, Image, ImageStatus, Priority, Usage
 from common.errors import QuotaExceeded, TooManyRenditions
-from common.ids import uuid7
-from common.image_store import ImageStore
-from common.images import AskedBy, Image, ImageStatus, Priority, Usage
+from common.ports.image_store import ImageStore
 from gateway.owners import MOST_WANTED
 from tests.support.builders import image, rendition_of, several
 from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, added, completed, due

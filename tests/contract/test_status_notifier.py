@@ -9,7 +9,7 @@ import pytest
 
 from common.adapters.memory import MemoryStatusNotifier
 from common.adapters.redis import RedisClient, RedisStatusNotifier
-from common.ids import uuid7
+from common.domain.ids import uuid7
 from common.ports import StatusNotifier
 from tests.support.polling import eventually
 

@@ -11,9 +11,9 @@ from jose.utils import base64url_decode, base64url_encode
 
 from common.adapters.dev_issuer import DevIssuer
 from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
+from common.config.settings import Settings
 from common.errors import Unauthorized
 from common.ports import TokenVerifier
-from common.settings import Settings
 
 
 @dataclass(frozen=True)

@@ -7,9 +7,9 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from common.ids import uuid7
-from common.image_store import ImageStore, Upkeep
-from common.images import IdempotencyKey, Image, ImageStatus
+from common.domain.ids import uuid7
+from common.domain.image import IdempotencyKey, Image, ImageStatus
+from common.ports.image_store import ImageStore, Upkeep
 from tests.support.builders import image
 from tests.support.image_stores import EVERY_STATE, HOUR, PAST, added, age_keys, claimed, completed, failed, queued
 

@@ -9,12 +9,12 @@ from sqlalchemy import insert, select, update
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import DELIVERIES, EVENTS, WEBHOOKS
+from common.domain.ids import uuid7
+from common.domain.image import EventType
+from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.errors import TooManyWebhooks
-from common.events import BEGINNING
-from common.ids import uuid7
-from common.image_store import ImageStore
-from common.images import EventType
-from common.webhooks import Delivery, DeliveryStatus, Webhook
+from common.ports.event_log import BEGINNING
+from common.ports.image_store import ImageStore
 from tests.support.image_stores import HOUR, completed, failed
 from tests.support.webhooks import webhook
 

@@ -14,7 +14,7 @@ import httpx
 import pytest
 
 from common.adapters.sql.migrate import upgrade
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.conftest import require_services
 from tests.support.redis_servers import own_database
 from tests.support.stack import Stack

@@ -11,7 +11,7 @@ from uuid import uuid4
 
 import pytest
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.e2e.conftest import migrate, own_services
 from tests.support.broker import open_broker
 from tests.support.commands import run_command

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.e2e.conftest import migrate, own_services
 from tests.support.chaos.proxy import Proxy
 from tests.support.commands import Ended, run_command

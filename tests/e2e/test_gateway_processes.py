@@ -17,7 +17,7 @@ from prometheus_client.multiprocess import MultiProcessCollector
 from prometheus_client.parser import text_string_to_metric_families
 
 from bench import processes
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.e2e.conftest import own_services
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until

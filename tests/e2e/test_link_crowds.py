@@ -8,8 +8,8 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from common.serving import allow_open_files
-from common.settings import Settings
+from common.config.settings import Settings
+from common.runtime.serving import allow_open_files
 from tests.e2e.conftest import migrate, own_services
 from tests.support.databases import poll
 from tests.support.pictures import photo_jpeg

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.e2e.conftest import migrate, own_services
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import Stack

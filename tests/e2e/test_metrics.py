@@ -16,7 +16,7 @@ import yaml
 from jose import jwt
 from prometheus_client.parser import text_string_to_metric_families
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.conftest import require
 from tests.e2e.conftest import migrate, own_services
 from tests.support.observability import FOLDER, ROOT, dashboards, expressions, filled_in, rules, run_promtool

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import PROGRAM, Stack, free_port
 

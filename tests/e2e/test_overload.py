@@ -13,7 +13,7 @@ import httpx
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.e2e.conftest import management, migrate, own_services
 from tests.support.chaos.proxy import Proxy
 from tests.support.pictures import photo_jpeg

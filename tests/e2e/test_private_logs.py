@@ -11,7 +11,7 @@ import httpx
 import pytest
 from PIL import Image, PngImagePlugin
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until

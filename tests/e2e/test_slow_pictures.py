@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.cost import STEP_COSTS
+from common.domain.cost import STEP_COSTS
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import Stack

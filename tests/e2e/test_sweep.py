@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from common.ids import uuid7
+from common.domain.ids import uuid7
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import Stack, free_port

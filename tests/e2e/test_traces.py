@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.e2e.conftest import migrate, own_services
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until

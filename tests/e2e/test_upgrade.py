@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.e2e.conftest import migrate, own_services
 from tests.support.later_version import LATER_PROGRAM
 from tests.support.pictures import photo_jpeg

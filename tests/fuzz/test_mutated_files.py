@@ -16,11 +16,11 @@ from pathlib import Path
 import pytest
 
 from bench.processes import tree
-from common import processing
+from common.config.settings import load
+from common.domain import processing
+from common.domain.image import FailureCode, Rendered
 from common.errors import PictureRefused, RenderInterrupted, TooLarge, UnsupportedMedia
 from common.formats import Limits
-from common.images import FailureCode, Rendered
-from common.settings import load
 from gateway.inspection import inspect
 from tests.support.mutations import mutated
 from tests.support.seeds import seeds

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from common.adapters.sql.migrate import upgrade
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.conftest import require_url
 from tests.support.databases import postgres_database
 

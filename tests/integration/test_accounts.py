@@ -28,7 +28,7 @@ from minio.minioadmin import MinioAdmin
 from redis import Redis
 from redis.exceptions import NoPermissionError, ResponseError
 
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.conftest import require_services
 from tests.support.broker import MANAGEMENT_PORT
 from tests.support.databases import execute

@@ -24,9 +24,9 @@ from redis.asyncio import Redis
 
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql.migrate import upgrade
-from common.images import Principal, RetryPolicy
-from common.messages import Job
-from common.settings import Settings, load
+from common.config.settings import Settings, load
+from common.domain.image import Principal, RetryPolicy
+from common.domain.message import Job
 from common.usecases.claim_image import FairClaims
 from common.usecases.process_image import ProcessPolicy, process_image
 from common.wiring import open_ports

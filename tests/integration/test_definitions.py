@@ -12,9 +12,9 @@ from uuid import uuid4
 import pytest
 
 from common.adapters.rabbitmq import RabbitMqQueue
+from common.domain.image import Priority
+from common.domain.message import Job, decode
 from common.errors import WrongConfiguration
-from common.images import Priority
-from common.messages import Job, decode
 from tests.support.broker import Broker, open_broker
 from tests.support.polling import eventually
 

@@ -19,10 +19,10 @@ import uvloop
 from fastapi import Response
 from uvicorn.server import ServerState
 
+from common.domain.image import Principal
 from common.errors import Unauthorized
-from common.images import Principal
 from common.ports import Blob
-from common.serving import listen, server_config
+from common.runtime.serving import listen, server_config
 from gateway import parsing, protocol, slow_reads
 from gateway.http import multipart
 from gateway.parsing import MAX_HEAD_BYTES, MAX_HEADERS

@@ -10,8 +10,8 @@ import httpx
 import pytest
 
 from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
+from common.config.settings import Settings
 from common.ports import TokenVerifier
-from common.settings import Settings
 from tests.support.builders import image
 from tests.support.gateway import PICTURE, World, running, slug
 from tests.support.minting import SUBJECT, with_claims

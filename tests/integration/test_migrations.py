@@ -17,9 +17,9 @@ from sqlalchemy import Connection, column, exc, inspect, select, table
 from common.adapters.sql.engine import open_engine
 from common.adapters.sql.migrate import config_for, current_revision, head_revision, upgrade
 from common.adapters.sql.rows import IMAGES, METADATA, new_row
+from common.config.settings import Settings
+from common.domain.image import IdempotencyKey, ImageStatus
 from common.errors import NotMigrated, Unavailable
-from common.images import IdempotencyKey, ImageStatus
-from common.settings import Settings
 from tests.conftest import require_url
 from tests.support.builders import image
 from tests.support.databases import opened, postgres_database

@@ -18,11 +18,11 @@ import uvloop
 from PIL import Image
 
 from bench.processes import tree
-from common import processing
+from common.config.settings import load
+from common.domain import processing
+from common.domain.image import FailureCode, Rendered
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.formats import Format, Limits
-from common.images import FailureCode, Rendered
-from common.settings import load
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.profiles import swelling_profile
@@ -540,7 +540,7 @@ import asyncio, signal, sys
 from pathlib import Path
 import uvloop
 from tests.integration.test_pool import OWNER, STEPS, _obey
-from common.settings import load
+from common.config.settings import load
 from worker.pool.renderer import RenderPool
 
 async def main(folder):

@@ -18,10 +18,10 @@ import pytest
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
-from common.events import BEGINNING
-from common.ids import uuid7
-from common.images import Failure, FailureCode, IdempotencyKey, ImageStatus, Priority, Result
-from common.webhooks import Webhook
+from common.domain.ids import uuid7
+from common.domain.image import Failure, FailureCode, IdempotencyKey, ImageStatus, Priority, Result
+from common.domain.webhook import Webhook
+from common.ports.event_log import BEGINNING
 from tests.support.builders import image, several
 from tests.support.databases import execute, opened, postgres_database, recorded
 from tests.support.polling import eventually

@@ -16,9 +16,9 @@ import pytest
 
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.rabbitmq.topology import DEAD_QUEUE
-from common.ids import uuid7
-from common.images import Priority
-from common.messages import Job
+from common.domain.ids import uuid7
+from common.domain.image import Priority
+from common.domain.message import Job
 from tests.support.broker import MANAGEMENT_PORT, Broker, open_broker
 from tests.support.polling import eventually
 from tests.support.stack import free_port

@@ -16,9 +16,9 @@ from prometheus_client import REGISTRY
 
 from common.adapters.rabbitmq import RabbitMqQueue, consumer
 from common.adapters.rabbitmq.connection import Link
+from common.domain.image import Priority
+from common.domain.message import Job, decode
 from common.errors import Full, Unavailable
-from common.images import Priority
-from common.messages import Job, decode
 from common.ports import Delivery
 from tests.support.broker import Broker, open_broker
 from tests.support.builders import failed_image

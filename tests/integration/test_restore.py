@@ -16,12 +16,12 @@ import pytest
 import redis.asyncio
 from prometheus_client import REGISTRY
 
+from common.config.settings import Settings, load
+from common.domain.ids import uuid7
+from common.domain.image import Failure, FailureCode, Image, ImageStatus, Priority
+from common.domain.processing import parse
 from common.errors import ImageNotFound
-from common.ids import uuid7
-from common.images import Failure, FailureCode, Image, ImageStatus, Priority
 from common.ports import Bucket, Ports
-from common.processing import parse
-from common.settings import Settings, load
 from common.usecases.delete_image import delete_image
 from common.usecases.fetch_content import find_content, opened
 from common.wiring import migrate, open_ports

@@ -12,8 +12,8 @@ from sqlalchemy import exc
 
 from common.adapters.sql.engine import open_engine
 from common.adapters.sql.migrate import config_for, upgrade
-from common.images import ImageStatus, Priority
-from common.settings import Settings
+from common.config.settings import Settings
+from common.domain.image import ImageStatus, Priority
 from tests.conftest import require_url
 from tests.support.databases import opened, postgres_database
 from tests.support.image_stores import HOUR, RESULT

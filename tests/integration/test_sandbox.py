@@ -18,11 +18,11 @@ from pathlib import Path
 
 import pytest
 
-from common import processing
+from common.config.settings import load
+from common.domain import processing
+from common.domain.image import Rendered
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Limits
-from common.images import Rendered
-from common.settings import load
 from tests.support.outcomes import LIMITS, outcome
 from tests.support.seeds import hostile, seeds
 from worker.pool.files import Files

@@ -20,10 +20,10 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.rows import IMAGES
+from common.config.settings import Settings
+from common.domain.ids import uuid7
+from common.domain.image import AskedBy, Image, ImageStatus, Principal
 from common.errors import Unavailable, WrongConfiguration
-from common.ids import uuid7
-from common.images import AskedBy, Image, ImageStatus, Principal
-from common.settings import Settings
 from common.usecases.list_images import list_images
 from tests.support.builders import image, several
 from tests.support.databases import OTHERS, execute, opened, poll, postgres_database, transaction

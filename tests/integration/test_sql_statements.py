@@ -8,8 +8,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from common.adapters.sql import SqlImageStore
+from common.domain.image import IdempotencyKey, ImageStatus
 from common.errors import IdempotencyMismatch
-from common.images import IdempotencyKey, ImageStatus
 from tests.support.builders import image
 from tests.support.databases import opened
 from tests.support.sockets import Server, proxy_to

@@ -12,8 +12,8 @@ import pytest
 from sqlalchemy import event, exc
 
 from common.adapters.sql import SqlImageStore
+from common.domain.image import IdempotencyKey
 from common.errors import IdempotencyMismatch, QuotaExceeded, Unavailable
-from common.images import IdempotencyKey
 from tests.support.builders import image
 from tests.support.databases import OTHERS, execute, opened, poll, transaction
 

@@ -11,8 +11,8 @@ import pytest
 from pamqp import encode
 
 from common.adapters.rabbitmq import RabbitMqQueue
-from common.images import Priority
-from common.messages import Job, decode
+from common.domain.image import Priority
+from common.domain.message import Job, decode
 from tests.support.broker import Broker, open_broker
 from tests.support.polling import eventually
 

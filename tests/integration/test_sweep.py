@@ -14,11 +14,11 @@ import pytest
 
 from common.adapters.files import FileBlobStore
 from common.adapters.minio import MinioBlobStore
+from common.config.settings import Settings
+from common.domain.ids import uuid7
+from common.domain.image import FailureCode, Image, ImageStatus
 from common.errors import PictureRefused, Unavailable
-from common.ids import uuid7
-from common.images import FailureCode, Image, ImageStatus
 from common.ports import CHUNK_BYTES, Blob, BlobStore, Bucket, Ports
-from common.settings import Settings
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.expire_images import expire_images
 from common.usecases.sweep import Findings, sweep

@@ -20,8 +20,8 @@ from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.redis import RedisClient, RedisStatusCache
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
+from common.config.settings import Settings
 from common.errors import NotMigrated, Unavailable
-from common.settings import Settings
 from tests.support.pictures import photo_jpeg
 from tests.support.sockets import Server, proxy_to
 from tests.support.stack import PROGRAM, Stack

@@ -8,9 +8,9 @@ from uuid import uuid4
 import pytest
 
 from common.adapters.rabbitmq import RabbitMqQueue
+from common.domain.image import Priority
+from common.domain.message import Job
 from common.errors import Unavailable, WrongConfiguration
-from common.images import Priority
-from common.messages import Job
 from tests.support.broker import Broker, open_broker
 
 QUEUES = ("images.high", "images.normal", "images.low")

@@ -12,11 +12,11 @@ import httpx
 import pytest
 
 from cli.standalone import embedded_settings
+from common.config.settings import Settings, load
+from common.domain.image import Principal, Priority
+from common.domain.message import Job
 from common.errors import Unavailable
-from common.images import Principal, Priority
-from common.messages import Job
 from common.ports import Ports
-from common.settings import Settings, load
 from common.usecases import submit_upload
 from common.wiring import migrate, open_ports
 from gateway.app import create_app

@@ -16,10 +16,10 @@ from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.rows import CHORES
 from common.adapters.web import HttpWebClient
-from common.images import Event
+from common.domain.image import Event
+from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.usecases.deliver_webhooks import Deliveries, DeliveryPolicy
 from common.usecases.do_chores import UpkeepPolicy, do_chores
-from common.webhooks import Delivery, DeliveryStatus, Webhook
 from tests.support.databases import opened, postgres_database
 from tests.support.gateway import World
 from tests.support.image_stores import completed, failed

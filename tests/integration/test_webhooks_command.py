@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 from cli.errors import RequestFailed
 from cli.main import app
 from common.adapters.sql.migrate import upgrade
-from common.webhooks import Webhook
+from common.domain.webhook import Webhook
 from tests.support.databases import opened
 from tests.support.image_stores import completed
 from tests.support.webhooks import webhook

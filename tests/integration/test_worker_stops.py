@@ -4,7 +4,7 @@ import asyncio
 from datetime import timedelta
 from pathlib import Path
 
-from common.settings import load
+from common.config.settings import load
 from tests.support.world import World
 from worker.app import open_renderer, run_worker
 

@@ -7,7 +7,7 @@ from typing import Any
 import httpx
 import pytest
 
-from common.settings import Settings
+from common.config.settings import Settings
 from gateway.app import create_app
 from tests.support.gateway import World
 from tests.support.manifests import (

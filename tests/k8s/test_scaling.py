@@ -8,8 +8,8 @@ import pytest
 import yaml
 
 from common.adapters.rabbitmq.topology import DEAD_QUEUE, queue_name
-from common.images import ImageStatus, Priority
-from common.telemetry import BACKLOG
+from common.domain.image import ImageStatus, Priority
+from common.observability.telemetry import BACKLOG
 from tests.support.manifests import ALL, CHOICES, K8S, Document, chosen, config_maps_of, name_of, of_kind, rendered, shown
 
 PROMETHEUS_ADAPTER = K8S / "components" / "backlog-hpa" / "prometheus-adapter-values.yaml"

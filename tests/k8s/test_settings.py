@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from common.settings import SECRETS, Settings, load
+from common.config.settings import SECRETS, Settings, load
 from gateway.waiting import LONGEST_WAIT_SECONDS
 from tests.support.compose_secrets import SCRIPT
 from tests.support.manifests import (

@@ -3,8 +3,8 @@
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from common.ids import uuid7
-from common.images import AttemptError, Failure, FailureCode, Image, ImageStatus, Priority
+from common.domain.ids import uuid7
+from common.domain.image import AttemptError, Failure, FailureCode, Image, ImageStatus, Priority
 
 
 def image(**changes: Any) -> Image:

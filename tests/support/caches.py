@@ -2,7 +2,7 @@
 
 from uuid import UUID
 
-from common.images import Image
+from common.domain.image import Image
 from common.ports import StatusCache
 
 

@@ -10,11 +10,7 @@ from typing import Any
 from urllib.parse import urlencode
 from uuid import UUID
 
-from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, QuotaExceeded, TooManyRenditions, Unauthorized
-from common.events import BEGINNING
-from common.formats import Size
-from common.image_store import PAGE_ROWS, Backlog
-from common.images import (
+from common.domain.image import (
     DEFAULT_NAME,
     LEASE_ENDED,
     AskedBy,
@@ -30,8 +26,12 @@ from common.images import (
     Result,
     Usage,
 )
+from common.domain.processing import Processing
+from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, QuotaExceeded, TooManyRenditions, Unauthorized
+from common.formats import Size
 from common.ports import CHUNK_BYTES, Blob, Bucket
-from common.processing import Processing
+from common.ports.event_log import BEGINNING
+from common.ports.image_store import PAGE_ROWS, Backlog
 
 KEY_LIFE = timedelta(hours=24)
 

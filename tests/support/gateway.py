@@ -13,10 +13,10 @@ from fastapi import FastAPI
 from starlette.datastructures import State
 
 from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
+from common.config.settings import Settings
+from common.domain.image import Failure, FailureCode, Image, Principal, Result
 from common.errors import Unavailable
-from common.images import Failure, FailureCode, Image, Principal, Result
 from common.ports import Bucket, Ports
-from common.settings import Settings
 from common.usecases.check_dependencies import Dependencies
 from gateway.app import create_app
 from gateway.dependencies import Gateway

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 from uuid import UUID
 
-from common.serving import listen, serve
+from common.runtime.serving import listen, serve
 from gateway.protocol import LimitedProtocol
 from tests.support.gateway import PICTURE, World
 

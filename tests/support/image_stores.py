@@ -10,8 +10,8 @@ from sqlalchemy import update
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import IMAGES, KEYS
-from common.image_store import ImageStore
-from common.images import Failure, FailureCode, Image, ImageStatus, Result
+from common.domain.image import Failure, FailureCode, Image, ImageStatus, Result
+from common.ports.image_store import ImageStore
 from tests.support.builders import image
 from tests.support.fakes import FakeImageStore
 

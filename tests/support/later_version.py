@@ -7,7 +7,7 @@ from typing import Any
 
 from cli.main import main
 from common.adapters.rabbitmq import queue
-from common.messages import Job, decode
+from common.domain.message import Job, decode
 from worker import consume
 
 # -P keeps this folder out of the import path, as it has a module named gateway.

@@ -6,9 +6,9 @@ from datetime import timedelta
 from itertools import pairwise
 from uuid import UUID
 
+from common.domain.image import FailureCode, Image, ImageStatus, RetryPolicy
+from common.domain.message import decode
 from common.errors import ImageNotFound
-from common.images import FailureCode, Image, ImageStatus, RetryPolicy
-from common.messages import decode
 from common.ports import Bucket
 from common.usecases.delete_image import finish_due_deletions
 from common.usecases.dispatch_due import DispatchPolicy, dispatch_due

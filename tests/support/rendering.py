@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 from PIL import Image
 
-from common import processing
+from common.domain import processing
+from common.domain.image import FailureCode, Rendered
 from common.errors import PictureRefused
 from common.formats import Limits
-from common.images import FailureCode, Rendered
 from worker.imaging.rendering import render_file
 
 LIMITS = Limits()

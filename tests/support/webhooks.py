@@ -5,9 +5,9 @@ from typing import Any
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.web import HttpWebClient
-from common.ids import uuid7
-from common.images import EventType
-from common.webhooks import Webhook
+from common.domain.ids import uuid7
+from common.domain.image import EventType
+from common.domain.webhook import Webhook
 
 SECRET = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 FINAL = (EventType.IMAGE_COMPLETED, EventType.IMAGE_FAILED)

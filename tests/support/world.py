@@ -11,13 +11,13 @@ from typing import Any
 from uuid import UUID
 
 from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
+from common.domain.ids import uuid7
+from common.domain.image import FailureCode, IdempotencyKey, Image, ImageStatus, Principal, Priority, Rendered, RetryPolicy
+from common.domain.message import Job, decode
+from common.domain.processing import Processing, parse
 from common.errors import PictureRefused, RenderInterrupted
-from common.ids import uuid7
-from common.images import FailureCode, IdempotencyKey, Image, ImageStatus, Principal, Priority, Rendered, RetryPolicy
-from common.messages import Job, decode
+from common.observability.tracing import traceparent
 from common.ports import Ports
-from common.processing import Processing, parse
-from common.tracing import traceparent
 from common.usecases.claim_image import FairClaims
 from common.usecases.dispatch_due import DispatchPolicy
 from common.usecases.process_image import ProcessPolicy, process_image

@@ -13,8 +13,8 @@ import pytest
 from fastapi.routing import iter_route_contexts
 
 from common.adapters.dev_issuer import DevIssuer
-from common.ids import uuid7
-from common.processing import DEFAULT
+from common.domain.ids import uuid7
+from common.domain.processing import DEFAULT
 from gateway.app import create_app
 from gateway.problems import METHODS
 from gateway.routes.webhooks import WEBHOOKS

@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
+from common.domain.image import AskedBy, Image, ImageStatus, Priority
+from common.domain.processing import parse
 from common.formats import Limits
-from common.images import AskedBy, Image, ImageStatus, Priority
-from common.processing import parse
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, further_rendition
 from common.usecases.get_image import get_image
 from tests.support.world import ALICE, LEASE, STALE, World

@@ -10,9 +10,9 @@ import pytest
 
 from cli.main import main
 from common.adapters.sql.migrate import upgrade
+from common.domain.image import AskedBy, ImageStatus, Priority
+from common.domain.processing import parse
 from common.formats import Limits
-from common.images import AskedBy, ImageStatus, Priority
-from common.processing import parse
 from common.usecases import add_to_all as module
 from common.usecases.add_rendition import RenditionPolicy
 from common.usecases.add_to_all import Progress, add_to_all

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from cli.main import app
-from common.settings import Settings
+from common.config.settings import Settings
 from tests.support.observability import FOLDER, ROOT, alerts, rules, run_promtool
 from tests.unit.test_operations_page import command_exists
 

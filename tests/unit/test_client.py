@@ -13,7 +13,7 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from common.resources import ImageResource, ImageResult, Placeholder, RenditionResource
+from common.domain.resources import ImageResource, ImageResult, Placeholder, RenditionResource
 from common.usecases.describe_event import EventResource
 from image_processor_client import (
     AsyncClient,

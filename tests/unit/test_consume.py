@@ -7,10 +7,10 @@ from uuid import UUID
 
 import pytest
 
+from common.domain.ids import uuid7
+from common.domain.image import Priority
+from common.domain.message import Job, decode, encode
 from common.errors import ImageNotFound, Unavailable
-from common.ids import uuid7
-from common.images import Priority
-from common.messages import Job, decode, encode
 from common.ports import Delivery
 from worker import consume as consume_module
 from worker.consume import consume

@@ -2,11 +2,11 @@
 
 import pytest
 
-from common import cost
-from common.cost import check_cost
+from common.domain import cost
+from common.domain.cost import check_cost
+from common.domain.processing import DEFAULT, parse
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
-from common.processing import DEFAULT, parse
 
 RENDER_SECONDS = 30
 ALL_PIXELS = (8660, 5773)

@@ -13,13 +13,13 @@ from pathlib import Path
 
 import pytest
 
+from common.domain.ids import uuid7
+from common.domain.image import AskedBy, FailureCode, Image, ImageStatus, Priority, RetryPolicy
+from common.domain.message import Job
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
 from common.formats import Limits
-from common.ids import uuid7
-from common.image_store import ImageStore, Upkeep
-from common.images import AskedBy, FailureCode, Image, ImageStatus, Priority, RetryPolicy
-from common.messages import Job
 from common.ports import BlobStore, Bucket, JobQueue, Ports, StatusCache, StatusNotifier
+from common.ports.image_store import ImageStore, Upkeep
 from common.usecases.add_rendition import RenditionPolicy, add_rendition
 from common.usecases.claim_image import FairClaims
 from common.usecases.delete_image import delete_image, finish_due_deletions

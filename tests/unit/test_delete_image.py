@@ -13,9 +13,9 @@ from unittest.mock import patch
 
 import pytest
 
+from common.domain.ids import uuid7
+from common.domain.image import Image, ImageStatus, Principal
 from common.errors import ImageNotFound, Unavailable
-from common.ids import uuid7
-from common.images import Image, ImageStatus, Principal
 from common.ports import CACHED_SECONDS, Bucket, Ports
 from common.usecases.delete_image import BATCH, FEW_ATTEMPTS, GRACE, delete_image, finish_due_deletions
 from common.usecases.dispatch_due import dispatch_due

@@ -6,8 +6,8 @@ from uuid import UUID
 
 import pytest
 
-from common.ids import uuid7
-from common.images import AskedBy, Event, EventType
+from common.domain.ids import uuid7
+from common.domain.image import AskedBy, Event, EventType
 from common.usecases.describe_event import describe_event
 from tests.support.builders import rendition_of
 from tests.support.gateway import MOMENT, RESOURCES, World, running

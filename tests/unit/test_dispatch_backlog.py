@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from common.adapters.priorities import PriorityBuffer
+from common.domain.image import Image, ImageStatus, Priority
+from common.domain.message import decode
 from common.errors import Unavailable
-from common.images import Image, ImageStatus, Priority
-from common.messages import decode
 from common.usecases.claim_image import BACKLOG_AFTER, FairClaims
 from common.usecases.dispatch_due import BATCH, HOLD, dispatch_due, notice_lost_messages
 from common.usecases.process_image import ProcessPolicy, process_image

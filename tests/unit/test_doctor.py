@@ -10,7 +10,7 @@ import pytest
 import respx
 
 from cli.doctor import examine_issuer, examine_public_store
-from common.settings import Settings
+from common.config.settings import Settings
 from common.usecases.examine import Level
 
 SETTINGS = Settings(_env_file=None, keycloak_url="http://keycloak:8080")

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from cli.doctor import examine_encryption
-from common.settings import Settings
+from common.config.settings import Settings
 from common.usecases.examine import Level
 
 SAFE: dict[str, Any] = {

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from common.domain.image import ImageStatus
 from common.errors import Full, NotMigrated, Unavailable
-from common.images import ImageStatus
 from common.usecases.examine import Finding, Level, examine
 from tests.support.world import World
 

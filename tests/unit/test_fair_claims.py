@@ -11,8 +11,8 @@ from unittest.mock import patch
 import pytest
 
 from common.adapters.priorities import PriorityBuffer
-from common.images import Image, Priority, Result
-from common.messages import Job
+from common.domain.image import Image, Priority, Result
+from common.domain.message import Job
 from common.usecases.claim_image import FairClaims
 from tests.support.builders import image
 from tests.support.clock import SkippingLoop

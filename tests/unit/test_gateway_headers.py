@@ -9,7 +9,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.errors import RateLimited
-from common.serving import listen, serve
+from common.runtime.serving import listen, serve
 from gateway.protocol import LimitedProtocol
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, away, running
 

@@ -14,12 +14,12 @@ from uuid import UUID
 import httpx
 import pytest
 
-from common.ids import uuid7
-from common.images import AskedBy, Failure, FailureCode, ImageStatus, Principal, Priority, Result
-from common.links import link_path
+from common.config.settings import DEVELOPMENT_LINK_KEY
+from common.domain.ids import uuid7
+from common.domain.image import AskedBy, Failure, FailureCode, ImageStatus, Principal, Priority, Result
+from common.domain.link import link_path
+from common.domain.processing import parse
 from common.ports import Blob, Bucket
-from common.processing import parse
-from common.settings import DEVELOPMENT_LINK_KEY
 from common.usecases.fetch_content import find_original
 from gateway import links
 from gateway.dependencies import AHEAD_BYTES

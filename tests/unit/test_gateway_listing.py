@@ -9,8 +9,8 @@ from uuid import UUID
 import httpx
 import pytest
 
+from common.domain.ids import uuid7
 from common.errors import InvalidParameter
-from common.ids import uuid7
 from gateway.cursors import cursor_of, position_in
 from tests.support.builders import image
 from tests.support.gateway import ADMIN, ALICE, BOB, MOMENT, World, away, running, slug

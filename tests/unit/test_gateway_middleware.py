@@ -10,8 +10,8 @@ from prometheus_client import REGISTRY
 from starlette.types import Message, Scope
 from structlog.testing import capture_logs
 
+from common.domain.image import FailureCode
 from common.errors import PictureRefused, Unavailable
-from common.images import FailureCode
 from common.ports import Blob
 from gateway.problems import QUOTED_CHARACTERS
 from tests.support.gateway import ALICE, World, running, slug

@@ -5,8 +5,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from common.domain.ids import uuid7
 from common.errors import Unavailable
-from common.ids import uuid7
 from gateway.owners import Owners
 
 

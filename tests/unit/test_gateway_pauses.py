@@ -10,7 +10,7 @@ from uuid import UUID
 
 import pytest
 
-from common.images import Principal
+from common.domain.image import Principal
 from gateway.pauses import PAUSE_FACTOR, QUICK_SECONDS, CountTime
 from tests.support.gateway import ALICE, BOB, PICTURE, World, running
 
@@ -92,7 +92,7 @@ async def test_metrics_are_not_made_all_the_time(world: World, pauses: list[floa
 
 
 async def test_only_so_many_wait_for_metrics(world: World) -> None:
-    with patch("common.probes.choose_encoder", return_value=(lambda _: b"", "text/plain")):
+    with patch("common.observability.probes.choose_encoder", return_value=(lambda _: b"", "text/plain")):
         answers = await asyncio.gather(*(world.http.get("/metrics") for _ in range(101)))
 
     assert {answer.status_code for answer in answers} == {200, 503}

@@ -19,14 +19,14 @@ from starlette.types import Message, Receive, Scope, Send
 
 from common.adapters.files import FileBlobStore
 from common.adapters.threads import THREADS
+from common.config.settings import Settings
+from common.domain.ids import uuid7
+from common.domain.image import Image, Principal, Usage
 from common.errors import Unauthorized, Unavailable
 from common.formats import Limits
 from common.formats.header import Header
-from common.ids import uuid7
-from common.images import Image, Principal, Usage
 from common.ports import Blob
-from common.serving import OPEN_FILES
-from common.settings import Settings
+from common.runtime.serving import OPEN_FILES
 from common.usecases.fetch_content import Content, find_content, find_original
 from common.usecases.get_image import get_image
 from gateway.dependencies import ADMITTED_AT_ONCE, AHEAD_BYTES, CHUNKS_AT_ONCE, READS_AT_ONCE

@@ -14,10 +14,10 @@ import pytest
 from fastapi import Response
 from uvicorn.server import ServerState
 
+from common.domain.ids import uuid7
+from common.domain.image import EventType, Image, Principal
 from common.errors import RateLimited
-from common.ids import uuid7
-from common.images import EventType, Image, Principal
-from common.serving import server_config
+from common.runtime.serving import server_config
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent
 from gateway.dependencies import ADMITTED_AT_ONCE
@@ -401,7 +401,7 @@ async def test_a_very_long_path_is_refused_before_it_is_decoded(clients: Clients
 
 async def test_no_metrics_are_made_for_clients_that_have_left(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
     going_on = threading.Event()
-    monkeypatch.setattr("common.probes.choose_encoder", lambda _: (lambda _: bytes(going_on.wait(10)), "text/plain"))
+    monkeypatch.setattr("common.observability.probes.choose_encoder", lambda _: (lambda _: bytes(going_on.wait(10)), "text/plain"))
     crowd = [clients.send(head("/metrics", {})) for _ in range(5)]
     await clients.ask(USAGE, ALICE)
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from common import probes
 from common.errors import NotMigrated
+from common.observability import probes
 from common.usecases import check_dependencies
 from tests.support.gateway import World, away, running
 

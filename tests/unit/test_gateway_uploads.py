@@ -14,9 +14,9 @@ import pytest
 from starlette.types import Message, Receive, Scope, Send
 from structlog.testing import capture_logs
 
+from common.domain.image import Image, ImageStatus, Principal, Priority
+from common.domain.processing import DEFAULT
 from common.errors import UnsupportedMedia
-from common.images import Image, ImageStatus, Principal, Priority
-from common.processing import DEFAULT
 from gateway.dependencies import READS_AT_ONCE
 from tests.support.gateway import ADMIN, ALICE, PICTURE, World, away, running, slug
 from tests.support.hostile_files import apng

@@ -12,7 +12,7 @@ import pytest
 from starlette.datastructures import Headers
 
 from common.adapters.memory import MemoryStatusNotifier
-from common.ids import uuid7
+from common.domain.ids import uuid7
 from gateway.waiting import wait_seconds
 from tests.support.gateway import ALICE, BOB, RESULT, World, running, slug
 from tests.support.polling import eventually

@@ -5,7 +5,7 @@ from uuid import RFC_4122
 
 import pytest
 
-from common.ids import uuid7
+from common.domain.ids import uuid7
 
 NOW_MILLISECONDS = 1_900_000_000_000
 

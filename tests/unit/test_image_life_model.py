@@ -22,10 +22,10 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule, run_state_machine_as_test
 
 from common.adapters.memory import MemoryQueue
+from common.domain.image import AskedBy, ImageStatus, Priority, RetryPolicy
+from common.domain.message import Job
 from common.errors import ImageNotFound
 from common.formats import Limits
-from common.images import AskedBy, ImageStatus, Priority, RetryPolicy
-from common.messages import Job
 from common.ports import Ports
 from common.usecases.add_rendition import RenditionPolicy, add_rendition
 from common.usecases.claim_image import FairClaims

@@ -12,7 +12,7 @@ import trustme
 
 from common.adapters.keycloak import RemoteJwks
 from common.errors import Unavailable
-from common.telemetry import JWKS_FETCHES
+from common.observability.telemetry import JWKS_FETCHES
 from tests.support.minting import ISSUER, OTHER_RSA_KEY, RSA_KEY, jwks, rsa_jwk
 
 URL = f"{ISSUER}/protocol/openid-connect/certs"

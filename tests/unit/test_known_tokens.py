@@ -12,8 +12,8 @@ from jose.utils import base64url_encode
 
 from common.adapters.keycloak import KeycloakTokenVerifier, tokens
 from common.adapters.keycloak.keys import read_jwks
+from common.domain.image import Principal
 from common.errors import Unauthorized
-from common.images import Principal
 from tests.support.minting import CLIENT, ISSUER, NOW, OTHER_RSA_KEY, RSA_KEY, SUBJECT, ec_jwk, jwks, rsa_jwk, signed, with_claims
 
 TOKEN = with_claims()

@@ -5,8 +5,8 @@ from uuid import UUID
 
 import pytest
 
+from common.domain.image import Image, ImageStatus, Principal
 from common.errors import Forbidden
-from common.images import Image, ImageStatus, Principal
 from common.usecases.delete_image import delete_image
 from common.usecases.list_images import Page, list_images
 from tests.support.world import ADMIN, ALICE, BOB, World

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from prometheus_client import REGISTRY
 
+from common.domain.image import FailureCode, ImageStatus
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
-from common.images import FailureCode, ImageStatus
 from common.usecases.measure import measure
 from tests.support.world import STALE, World
 
@@ -105,7 +105,7 @@ async def test_how_many_attempts_an_image_took(world: World) -> None:
 
 
 async def test_a_lost_lease_is_counted(tmp_path: Path) -> None:
-    from common.messages import Job
+    from common.domain.message import Job
     from common.usecases.claim_image import FairClaims
     from common.usecases.process_image import ProcessPolicy, process_image
     from tests.support.polling import eventually

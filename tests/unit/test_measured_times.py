@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from prometheus_client import REGISTRY
 
+from common.domain.image import FailureCode, Image, ImageStatus
 from common.errors import RenderInterrupted
-from common.images import FailureCode, Image, ImageStatus
-from common.serving import LAG_INTERVAL_SECONDS, listen, serve
+from common.runtime.serving import LAG_INTERVAL_SECONDS, listen, serve
 from tests.support.gateway import ALICE, running
 from tests.support.gateway import World as GatewayWorld
 from tests.support.polling import eventually

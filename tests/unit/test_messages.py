@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from common.domain.message import Job, decode, encode, read_traceparent
 from common.errors import UnreadableMessage
-from common.messages import Job, decode, encode, read_traceparent
 
 ID = UUID("01936c2e-0000-7000-8000-000000000000")
 

@@ -14,18 +14,18 @@ from prometheus_client.parser import text_string_to_metric_families
 from typer.main import get_command
 
 from cli.main import app
-from common import telemetry
-from common.images import FailureCode, ImageStatus, Priority
+from common.config.settings import Settings
+from common.domain.image import FailureCode, ImageStatus, Priority
+from common.observability import telemetry
+from common.observability.probes import READY_SECONDS
 from common.ports import Bucket
-from common.probes import READY_SECONDS
-from common.settings import Settings
 from worker.consume import Outcome
 
 PAGE = (Path(__file__).parents[2] / "docs" / "operations.md").read_text()
 # Name, labels, meaning, and what to do, which may be nothing.
 ROW = re.compile(r"^\| `(image_processor_\w+)` \|([^|]*)\| ([^|]{10,}) \|([^|]*)\|$", re.MULTILINE)
 NAMES = re.compile(r"`(\w+)`")
-EXPORTED = "import common.telemetry, prometheus_client as p; print(p.generate_latest().decode())"
+EXPORTED = "import common.observability.telemetry, prometheus_client as p; print(p.generate_latest().decode())"
 
 
 def exported() -> dict[str, tuple[str, ...]]:

@@ -15,11 +15,11 @@ import structlog
 from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
+from common.domain.image import AskedBy, FailureCode, Image, ImageStatus, Priority, Result, RetryPolicy
+from common.domain.message import Job, decode
 from common.errors import ImageNotFound, PictureRefused, RenderInterrupted, Unavailable
-from common.images import AskedBy, FailureCode, Image, ImageStatus, Priority, Result, RetryPolicy
-from common.messages import Job, decode
+from common.observability.tracing import span
 from common.ports import Bucket
-from common.tracing import span
 from common.usecases import end_attempt
 from common.usecases import process_image as process
 from common.usecases.claim_image import FairClaims

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from common.domain.processing import DEFAULT, MAX_SIDE, Processing, parse, resolve
+from common.domain.steps import POSITIONS, Crop, Filter, Fit, Pad, Resize, Rotate, Step
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size
-from common.processing import DEFAULT, MAX_SIDE, Processing, parse, resolve
-from common.steps import POSITIONS, Crop, Filter, Fit, Pad, Resize, Rotate, Step
 
 LIMITS = Limits()
 side = st.integers(1, MAX_SIDE)

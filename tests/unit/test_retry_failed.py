@@ -8,9 +8,9 @@ from uuid import UUID
 
 import pytest
 
+from common.domain.ids import uuid7
+from common.domain.image import FailureCode, Image, ImageStatus, Principal
 from common.errors import PictureRefused
-from common.ids import uuid7
-from common.images import FailureCode, Image, ImageStatus, Principal
 from common.ports import Ports
 from common.usecases.dispatch_due import dispatch_due
 from common.usecases.retry_failed import PAGE, FailedFilter, find_failed, retry_failed

@@ -9,8 +9,8 @@ import yaml
 
 from cli.main import main
 from cli.standalone import embedded_settings
+from common.config.settings import SECRETS, Settings, load
 from common.errors import WrongConfiguration
-from common.settings import SECRETS, Settings, load
 
 ROOT = Path(__file__).parents[2]
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from common.domain.image import ImageStatus, Priority
+from common.domain.processing import parse
 from common.errors import IdempotencyMismatch, ImageNotFound, QuotaExceeded, Unavailable
-from common.images import ImageStatus, Priority
-from common.processing import parse
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.get_image import get_image
 from tests.support.world import ADMIN, ALICE, BOB, STALE, World, submitted

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from common.ids import uuid7
-from common.images import ImageStatus, Priority
-from common.messages import Job
-from common.settings import load
+from common.config.settings import load
+from common.domain.ids import uuid7
+from common.domain.image import ImageStatus, Priority
+from common.domain.message import Job
 from common.usecases import claim_image
 from tests.support.polling import eventually
 from tests.support.world import World

@@ -14,9 +14,9 @@ from uuid import UUID
 import pytest
 from prometheus_client import REGISTRY
 
+from common.domain.ids import uuid7
+from common.domain.image import Image, ImageStatus
 from common.errors import Unavailable
-from common.ids import uuid7
-from common.images import Image, ImageStatus
 from common.ports import Bucket, Ports
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.do_chores import UpkeepPolicy, do_chores

@@ -8,7 +8,7 @@ import pytest
 import structlog
 from prometheus_client import Gauge
 
-from common import telemetry
+from common.observability import telemetry
 
 
 def judge(token: str) -> None:

@@ -3,8 +3,8 @@
 import pytest
 
 from common.adapters.keycloak import KeycloakTokenVerifier
+from common.domain.image import Principal
 from common.errors import Unauthorized
-from common.images import Principal
 from tests.support.minting import SUBJECT, with_claims
 from tests.support.token_table import GOOD, NOT_A_JWT, REFUSED, TOO_LARGE, verifier_of_the_table
 

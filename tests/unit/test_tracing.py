@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 import structlog
 
-from common import tracing
-from common.settings import load
-from common.telemetry import configure_logging
+from common.config.settings import load
+from common.observability import tracing
+from common.observability.telemetry import configure_logging
 from tests.support.gateway import running
 from tests.support.spans import recorded, tree
 from tests.support.stack import PROGRAM

@@ -11,8 +11,8 @@ from uuid import UUID
 
 import pytest
 
+from common.domain.image import FailureCode, Image, ImageStatus, Principal
 from common.errors import ImageNotFound, PictureRefused, Unavailable
-from common.images import FailureCode, Image, ImageStatus, Principal
 from common.ports import Ports
 from common.usecases import wait_until_final as module
 from common.usecases.delete_image import delete_image

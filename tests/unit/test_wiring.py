@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from common.settings import load
+from common.config.settings import load
 from common.wiring import open_ports
 
 PROGRAM = """
 import asyncio, sys
 from common import wiring
-from common.settings import load
+from common.config.settings import load
 
 async def main():
     settings = load(mode="embedded", data_dir=sys.argv[1], storage_type="local", storage_path=sys.argv[1] + "/blobs")

@@ -1,6 +1,6 @@
 """Renders a picture: one file in, one file out. Runs in a child process, under its limits (see pool.py).
 
-The output has the format and exactly the size that common.processing computes, and no metadata. An animation's frames pass through
+The output has the format and exactly the size that common.domain.processing computes, and no metadata. An animation's frames pass through
 one by one, so memory depends on their size, and hardly on their number.
 """
 
@@ -12,11 +12,11 @@ from itertools import islice
 from pathlib import Path
 from typing import BinaryIO
 
-from common import processing
+from common.domain import processing
+from common.domain.image import FailureCode, Rendered
+from common.domain.processing import TRIM, Processing
 from common.errors import PictureRefused, readable_size
 from common.formats import Limits
-from common.images import FailureCode, Rendered
-from common.processing import TRIM, Processing
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import colour_below, encode

@@ -9,10 +9,10 @@ import tempfile
 from base64 import b64decode
 from pathlib import Path
 
+from common.domain.processing import parse
 from common.errors import RenderFailed, WrongConfiguration
 from common.formats import Format
 from common.ports import Renderer
-from common.processing import parse
 from worker.imaging.decoding import DECODERS
 
 # 32 × 32 pixels: red, green / blue, white.

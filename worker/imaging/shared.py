@@ -13,12 +13,12 @@ from typing import BinaryIO
 
 from PIL import Image
 
-from common import processing
+from common.domain import processing
+from common.domain.processing import GRAYSCALE, Processing
+from common.domain.steps import Filter, Fit, Resize
 from common.formats import Limits, Size
 from common.formats.header import Header
 from common.formats.reading import read_header
-from common.processing import GRAYSCALE, Processing
-from common.steps import Filter, Fit, Resize
 from worker.imaging.decoding import damage_is_refused, decode
 from worker.imaging.decoding.picture import Frame, mapped
 from worker.imaging.steps import drawing as steps

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from pydantic import TypeAdapter
 
+from common.domain.image import Failure, FailureCode, Rendered
 from common.errors import RenderInterrupted
 from common.formats import Format
-from common.images import Failure, FailureCode, Rendered
 from worker.pool.child import Outcome
 
 _ANSWER = TypeAdapter[Outcome | bool | int](Outcome | bool | int)

@@ -24,9 +24,9 @@ from importlib import import_module
 from multiprocessing.connection import wait
 from typing import BinaryIO, NoReturn, cast
 
+from common.domain.image import Failure, FailureCode, Rendered
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits
-from common.images import Failure, FailureCode, Rendered
 from worker.pool.files import Files
 from worker.pool.sandbox import Sandbox
 

@@ -23,12 +23,12 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from common.config.settings import Settings
+from common.domain.image import Failure, FailureCode, Rendered
+from common.domain.processing import Processing
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
 from common.formats import Size
-from common.images import Failure, FailureCode, Rendered
-from common.processing import Processing
-from common.settings import Settings
-from common.telemetry import CHILDREN_LOST, POOL_RESTARTS, log
+from common.observability.telemetry import CHILDREN_LOST, POOL_RESTARTS, log
 from worker.imaging.rendering import render
 from worker.imaging.shared import share, shared_processing
 from worker.pool.answers import crashed, parse_answer, take_result

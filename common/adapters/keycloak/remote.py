@@ -11,9 +11,9 @@ from jose.backends.base import Key
 
 from common.adapters.keycloak.keys import Keys, read_jwks
 from common.errors import Unavailable
-from common.loopback import DIRECT
-from common.telemetry import JWKS_FETCHES, log
-from common.tls import trusting
+from common.observability.telemetry import JWKS_FETCHES, log
+from common.runtime.loopback import DIRECT
+from common.runtime.tls import trusting
 
 
 class RemoteJwks:

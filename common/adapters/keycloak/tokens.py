@@ -16,8 +16,8 @@ from jose.backends.base import Key
 from jose.utils import base64url_decode
 
 from common.adapters.keycloak.keys import EC_ALGORITHMS, RSA_ALGORITHMS, KeySource
+from common.domain.image import Principal
 from common.errors import Unauthorized
-from common.images import Principal
 
 LEEWAY_SECONDS = 10
 MAX_TOKEN_CHARACTERS = 16_384

@@ -29,7 +29,7 @@ from urllib3.exceptions import HTTPError
 from common.adapters.threads import THREADS, ObjectReader, run_to_end
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports import LINK_SECONDS, Bucket
-from common.tls import trusting
+from common.runtime.tls import trusting
 
 T = TypeVar("T")
 
@@ -57,7 +57,7 @@ class MinioBlobStore(ObjectReader):
         ca_file: Path | None = None,
     ) -> None:
         """`endpoint`: HOST:PORT, or with http:// or https:// before it. `public_endpoint`: the same as clients reach it, for links.
-        `concurrency`: how many calls run at the same time. `ca_file`: see common/tls.py. Raises WrongConfiguration."""
+        `concurrency`: how many calls run at the same time. `ca_file`: see common/runtime/tls.py. Raises WrongConfiguration."""
         self._patience = timeout_seconds / 2
         self._free = asyncio.Semaphore(concurrency)
         self._threads = ThreadPoolExecutor(concurrency, thread_name_prefix="object-store")

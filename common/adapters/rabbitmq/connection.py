@@ -20,7 +20,7 @@ from yarl import URL
 from common.adapters.rabbitmq.decoding import accept_any_properties
 from common.adapters.rabbitmq.topology import declare
 from common.errors import Unavailable, WrongConfiguration
-from common.telemetry import log
+from common.observability.telemetry import log
 
 # Without an answer the client closes the connection after three heartbeats, and the broker after two.
 HEARTBEAT_SECONDS = 15
@@ -38,7 +38,7 @@ class Broker:
 
 
 def broker_at(text: str, ca_file: Path | None = None, *, declares: bool = True) -> Broker:
-    """Reads the broker's URL. `ca_file`: see common/tls.py. Raises WrongConfiguration."""
+    """Reads the broker's URL. `ca_file`: see common/runtime/tls.py. Raises WrongConfiguration."""
     try:
         url = make_url(text, heartbeat=HEARTBEAT_SECONDS)
     except ValueError as error:

@@ -15,10 +15,10 @@ from aio_pika.abc import AbstractIncomingMessage
 from common.adapters.priorities import PriorityBuffer
 from common.adapters.rabbitmq.connection import Broker, Link, open_link, translated
 from common.adapters.rabbitmq.topology import queue_name
+from common.domain.image import Priority
+from common.domain.message import read_traceparent
 from common.errors import Unavailable
-from common.images import Priority
-from common.messages import read_traceparent
-from common.telemetry import log
+from common.observability.telemetry import log
 
 # The longest pause before connecting again.
 RECONNECT_SECONDS = 3.0

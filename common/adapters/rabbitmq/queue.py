@@ -19,12 +19,12 @@ from aio_pika.exceptions import DeliveryError, PublishError
 from common.adapters.rabbitmq.connection import Link, broker_at, open_link, translated
 from common.adapters.rabbitmq.consumer import Consumer
 from common.adapters.rabbitmq.topology import DEAD_LETTERS, DEAD_QUEUE, JOBS, queue_name
+from common.domain.ids import uuid7
+from common.domain.image import Image, Priority
+from common.domain.message import TRACEPARENT, Job, dead_letter_headers, encode
 from common.errors import Full, Unavailable, WrongConfiguration
-from common.ids import uuid7
-from common.images import Image, Priority
-from common.messages import TRACEPARENT, Job, dead_letter_headers, encode
+from common.observability.telemetry import PUBLISH_SECONDS, PUBLISHES, log
 from common.ports import Delivery
-from common.telemetry import PUBLISH_SECONDS, PUBLISHES, log
 
 # The shortest time from one failed connect to the next, and the longest that anybody waits for it.
 RETRY_SECONDS = 1.0

@@ -12,8 +12,8 @@ from typing import Any
 from aio_pika import Connection, ExchangeType
 from aiormq.exceptions import ChannelAccessRefused, ChannelNotFoundEntity, ChannelPreconditionFailed
 
+from common.domain.image import Priority
 from common.errors import WrongConfiguration
-from common.images import Priority
 
 JOBS = "images"
 DEAD_LETTERS = "images.dlx"

@@ -5,7 +5,7 @@ from uuid import UUID
 from pydantic import TypeAdapter, ValidationError
 
 from common.adapters.redis.client import RedisClient
-from common.images import Image
+from common.domain.image import Image
 from common.ports import CACHED_SECONDS
 
 IMAGE = TypeAdapter(Image)

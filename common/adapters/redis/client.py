@@ -23,7 +23,7 @@ class RedisClient(Redis):
     After a failure it raises at once for a while, so that requests don't each wait for a Redis that is away."""
 
     def __init__(self, url: str, timeout_seconds: float, ca_file: Path | None = None) -> None:
-        """Connects with the first command. Raises WrongConfiguration. `ca_file`: see common/tls.py."""
+        """Connects with the first command. Raises WrongConfiguration. `ca_file`: see common/runtime/tls.py."""
         super().__init__(connection_pool=_pool(url, ca_file))
         self._timeout_seconds = timeout_seconds
         # On the event loop's clock; 0 while Redis answers.

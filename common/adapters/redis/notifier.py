@@ -12,7 +12,7 @@ from uuid import UUID
 
 from common.adapters.memory import MemoryStatusNotifier
 from common.adapters.redis.client import AWAY, PAUSE_SECONDS, RedisClient
-from common.telemetry import log
+from common.observability.telemetry import log
 
 CHANNEL = "images:final"
 # Only writing to a connection shows that it has died silently.

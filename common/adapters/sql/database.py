@@ -16,7 +16,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.engine import connected, open_engine
 from common.adapters.sql.prepared import PreparedStatement, Statement
 from common.adapters.sql.rows import IMAGES, UtcDateTime, to_image
-from common.images import Image
+from common.domain.image import Image
 
 
 class Database:

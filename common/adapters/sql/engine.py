@@ -21,7 +21,7 @@ from sqlalchemy import URL, event, exc
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_engine
 
 from common.errors import Unavailable, WrongConfiguration
-from common.tls import trusting
+from common.runtime.tls import trusting
 
 VERIFYING = ("verify-ca", "verify-full")
 # A connection keeps its plans. One that was made while a table was small would go on reading all of it, however fast it grows.
@@ -41,7 +41,7 @@ def open_engine(url: str, pool_size: int, time_limit_seconds: float, ca_file: Pa
     """Returns an engine that hasn't connected yet.
 
     `url` is `postgresql://…` with the query parameters of libpq (`sslmode`, `sslrootcert`, …), or `sqlite:///PATH`.
-    `time_limit_seconds`: how long SQLite waits for a lock. `ca_file`: see common/tls.py."""
+    `time_limit_seconds`: how long SQLite waits for a lock. `ca_file`: see common/runtime/tls.py."""
     if url.startswith("sqlite:"):
         return _sqlite(url.removeprefix("sqlite:///"), pool_size, time_limit_seconds)
     return _postgres(url, pool_size, ca_file)

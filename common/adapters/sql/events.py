@@ -13,9 +13,9 @@ from sqlalchemy import Column, Connection, Select, delete, func, literal_column,
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.rows import EVENTS, KNOWN_EVENTS
+from common.domain.image import Event, EventType
 from common.errors import EventsExpired
-from common.events import BEGINNING
-from common.images import Event, EventType
+from common.ports.event_log import BEGINNING
 
 _C = EVENTS.c
 _place = tuple_(_C.position, _C.id)

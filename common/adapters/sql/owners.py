@@ -10,9 +10,9 @@ from sqlalchemy import case, func, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.rows import IMAGES
+from common.domain.image import Usage
 from common.errors import QuotaExceeded, Unavailable
-from common.images import Usage
-from common.telemetry import QUOTA_USED
+from common.observability.telemetry import QUOTA_USED
 
 _C = IMAGES.c
 # For PostgreSQL's advisory locks: any number that nothing else in the database uses.

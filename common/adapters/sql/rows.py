@@ -11,7 +11,7 @@ from uuid import UUID
 from sqlalchemy import BigInteger, Column, DateTime, Dialect, Integer, RowMapping, Table, Text, TypeDecorator, literal_column, text
 from sqlmodel import Field, SQLModel
 
-from common.images import AskedBy, AttemptError, EventType, Failure, FailureCode, Image, ImageStatus, Priority, Result
+from common.domain.image import AskedBy, AttemptError, EventType, Failure, FailureCode, Image, ImageStatus, Priority, Result
 
 Row = RowMapping | Mapping[str, Any]
 

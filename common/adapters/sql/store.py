@@ -36,9 +36,9 @@ from common.adapters.sql.owners import OwnerTurns, check_quota, usage_of
 from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, UPLOAD_FIRST, names_column, new_row, to_image
 from common.adapters.sql.upkeep import SqlUpkeep
 from common.adapters.sql.webhooks import SqlWebhooks
+from common.domain.image import DEFAULT_NAME, AskedBy, IdempotencyKey, Image, ImageStatus, Usage
 from common.errors import IdempotencyMismatch, NotMigrated, TooManyRenditions, Unavailable
-from common.image_store import PAGE_ROWS
-from common.images import DEFAULT_NAME, AskedBy, IdempotencyKey, Image, ImageStatus, Usage
+from common.ports.image_store import PAGE_ROWS
 
 _C = IMAGES.c
 

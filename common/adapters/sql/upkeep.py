@@ -1,4 +1,4 @@
-"""Cleans up the tables and measures them. See Upkeep in common/image_store.py."""
+"""Cleans up the tables and measures them. See Upkeep in common/ports/image_store.py."""
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
@@ -9,8 +9,8 @@ from sqlalchemy import ColumnElement, delete, func, or_, select, tuple_, type_co
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.rows import CHORES, DELIVERIES, IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, WEBHOOKS, UtcDateTime, to_image
-from common.image_store import Backlog
-from common.images import Image, ImageStatus
+from common.domain.image import Image, ImageStatus
+from common.ports.image_store import Backlog
 
 _C = IMAGES.c
 _UNFINISHED = (ImageStatus.UPLOADED, ImageStatus.QUEUED, ImageStatus.PROCESSING)

@@ -1,4 +1,4 @@
-"""Stores webhooks and deliveries: see WebhookStore in common/webhooks.py. A trigger on `events` writes the deliveries."""
+"""Stores webhooks and deliveries: see WebhookStore in common/domain/webhook.py. A trigger on `events` writes the deliveries."""
 
 import json
 from collections.abc import Collection, Sequence
@@ -10,9 +10,9 @@ from sqlalchemy import ColumnElement, and_, delete, func, insert, select, update
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.rows import DELIVERIES, KNOWN_EVENTS, WEBHOOKS, Row
+from common.domain.image import Event, EventType
+from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.errors import TooManyWebhooks
-from common.images import Event, EventType
-from common.webhooks import Delivery, DeliveryStatus, Webhook
 
 _W, _D = WEBHOOKS.c, DELIVERIES.c
 _is_known = _D.type.in_(KNOWN_EVENTS)

@@ -14,8 +14,8 @@ from uuid import UUID
 import asyncpg
 import redis
 
-from common.images import Priority
-from common.messages import Job
+from common.domain.image import Priority
+from common.domain.message import Job
 from common.ports import Ports
 from tests.support.chaos.faulty import faulty
 from tests.support.chaos.proxy import Proxy

@@ -9,8 +9,8 @@ import aio_pika
 import asyncpg
 from aio_pika.abc import AbstractChannel
 
+from common.config.settings import Settings
 from common.ports import Bucket, Ports
-from common.settings import Settings
 from common.usecases.sweep import Findings, sweep
 from common.wiring import open_ports
 from tests.support.chaos.ledger import Row

@@ -14,7 +14,7 @@ from typing import Any
 
 import httpx
 
-from common.processing import DEFAULT
+from common.domain.processing import DEFAULT
 from tests.support.chaos.ledger import FINAL, Accepted, Ledger
 from tests.support.chaos.samples import CORRUPT, GOOD, Sample, choose
 

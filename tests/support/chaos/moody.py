@@ -10,8 +10,8 @@ from functools import partial
 from pathlib import Path
 
 from cli.main import main
+from common.domain.image import Rendered
 from common.formats import Limits
-from common.images import Rendered
 from tests.support.pictures import jpeg_segment, photo_jpeg, with_segments
 from worker import app
 from worker.imaging import rendering as imaging

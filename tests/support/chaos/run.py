@@ -16,7 +16,7 @@ import httpx
 import typer
 from rich.console import Console
 
-from common.telemetry import configure_logging
+from common.observability.telemetry import configure_logging
 from tests.support.chaos.faults import make_schedule
 from tests.support.chaos.injection import Injection
 from tests.support.chaos.ledger import FINAL, Row, judge

@@ -15,9 +15,9 @@ from typing import Any
 
 from PIL import Image
 
-from common import processing
+from common.domain import processing
+from common.domain.image import FailureCode, Rendered
 from common.formats import Limits
-from common.images import FailureCode, Rendered
 from tests.support.pictures import photo, photo_jpeg, photo_png, raw_png
 from worker.imaging.rendering import render_file
 

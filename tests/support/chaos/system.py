@@ -19,7 +19,7 @@ import httpx
 import redis
 from prometheus_client.parser import text_string_to_metric_families
 
-from common.settings import Settings, load
+from common.config.settings import Settings, load
 from tests.support.chaos.inventory import DEAD_LETTERS, Inventory
 from tests.support.chaos.ledger import Accepted, Ledger, Row, judge, why_stuck
 from tests.support.chaos.proxy import Proxy

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
+from common.domain.image import FailureCode
 from common.formats import Format
 from common.formats.header import Disposal, StoredFrame
-from common.images import FailureCode
 from tests.support.pictures import photo
 from tests.support.rendering import BLUE, RED, is_near, refusal, render
 from worker.imaging.decoding.canvas import composed

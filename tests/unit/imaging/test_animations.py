@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from PIL import Image
 
+from common.domain.image import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
-from common.images import FailureCode
 from tests.support.pictures import photo
 from tests.support.rendering import BLUE, GREEN, RED, WHITE, is_near, refusal, render
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
+from common.domain.image import FailureCode
 from common.formats import Limits
-from common.images import FailureCode
 from tests.support.pictures import stored
 from tests.support.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, refusal
 

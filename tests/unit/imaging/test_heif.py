@@ -10,8 +10,8 @@ import pi_heif  # type: ignore[import-untyped] # it has annotations, and does no
 import pytest
 from PIL import Image
 
+from common.domain.image import FailureCode
 from common.formats import Format, Limits
-from common.images import FailureCode
 from tests.support.heif_files import ALPHA, Coded, box, coded, heif, item, mirrored, of_items, shown, turned
 from tests.support.pictures import exif_block, stored
 from tests.support.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, quarters, refusal, render

@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageOps, ImageStat
 
-from common import processing
+from common.domain import processing
+from common.domain.image import FailureCode
 from common.errors import PictureRefused
 from common.formats import Format, Limits
 from common.formats.header import FileBytes
 from common.formats.jpeg import JpegHeader, read_jpeg
-from common.images import FailureCode
 from tests.support.pictures import exif_block, jpeg, jpeg_segment, photo, photo_jpeg, stored, with_exif, with_segments
 from tests.support.rendering import QUARTERS, RED, corners, image, is_near, refusal
 from worker.imaging.decoding import damage_is_refused, decode
@@ -229,7 +229,7 @@ import resource, sys
 from worker.pool import child
 from worker.imaging.decoding import damage_is_refused, decode
 from common.formats import Limits
-from common.processing import parse
+from common.domain.processing import parse
 child._load_decoders()
 data = sys.stdin.buffer.read()
 pages = int(open("/proc/self/statm").read().split()[0])

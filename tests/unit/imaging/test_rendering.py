@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
-from common import processing
+from common.domain import processing
+from common.domain.image import FailureCode, Rendered
 from common.formats import Format, Limits
-from common.images import FailureCode, Rendered
 from tests.support.pictures import (
     all_stored,
     chunk,

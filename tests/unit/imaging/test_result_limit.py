@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from common.cost import result_bytes
+from common.domain.cost import result_bytes
+from common.domain.image import FailureCode
+from common.domain.processing import parse
 from common.errors import readable_size
 from common.formats import Format, Limits
-from common.images import FailureCode
-from common.processing import parse
 from tests.support.pictures import jpeg, photo, photo_png, png
 from tests.support.rendering import refusal, render
 

@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 from PIL import Image, ImageChops
 
+from common.domain.image import Rendered
+from common.domain.processing import Processing
+from common.domain.steps import Filter
 from common.errors import WrongConfiguration
 from common.formats import Format, Limits, Size
-from common.images import Rendered
-from common.processing import Processing
-from common.steps import Filter
 from worker.imaging.decoding import DECODERS
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.rendering import render_file

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
+from common.domain.processing import Processing, parse
 from common.errors import PictureRefused
 from common.formats import Limits, Size
-from common.processing import Processing, parse
 from tests.support.pictures import exif_block, jpeg, photo, png, with_exif
 from worker.imaging.rendering import render_file
 from worker.imaging.shared import share, shared_processing

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
-from common.images import FailureCode
-from common.processing import STEPS, TRIM, parse
-from common.steps import Filter
+from common.domain.image import FailureCode
+from common.domain.processing import STEPS, TRIM, parse
+from common.domain.steps import Filter
 from tests.support.pictures import photo, png
 from tests.support.rendering import BLUE, GREEN, RED, WHITE, corners, image, is_near, quarters, refusal, render
 from worker.imaging.steps.drawing import FUNCTIONS, carried_out

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from PIL import Image, ImageChops
 
+from common.domain.image import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
-from common.images import FailureCode
 from tests.support.pictures import jpeg, photo, stored, tiff_file
 from tests.support.rendering import QUARTERS, corners, image, is_near, refusal, render
 

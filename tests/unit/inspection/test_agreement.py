@@ -3,7 +3,7 @@
 import random
 from pathlib import Path
 
-from common import processing
+from common.domain import processing
 from common.errors import PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Limits
 from common.formats.header import Header

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from common.domain.image import FailureCode
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits
-from common.images import FailureCode
 from tests.support.hostile_files import animated_webp, riff_chunk, webp, webp_canvas, webp_frame, webp_picture
 from tests.support.pictures import exif_block
 from tests.support.rendering import image, refusal

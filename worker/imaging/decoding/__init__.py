@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from common.domain.image import FailureCode
+from common.domain.processing import Processing
 from common.errors import InvalidProcessing, PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.header import Header
 from common.formats.reading import read_header
-from common.images import FailureCode
-from common.processing import Processing
 from worker.imaging.decoding.bmp import decode_bmp
 from worker.imaging.decoding.damage import Damaged
 from worker.imaging.decoding.gif import decode_gif

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 
 from PIL.BmpImagePlugin import BmpImageFile
 
+from common.domain.processing import Processing
 from common.formats import Size
 from common.formats.bmp import BmpHeader
-from common.processing import Processing
 from worker.imaging.decoding.colour import profile_in, to_srgb
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
 from worker.imaging.decoding.picture import Frame, still

@@ -11,8 +11,8 @@ from functools import partial
 from PIL import Image
 from PIL.GifImagePlugin import GifImageFile
 
+from common.domain.processing import Processing
 from common.formats.gif import GifFrame, GifHeader
-from common.processing import Processing
 from worker.imaging.decoding.canvas import composed
 from worker.imaging.decoding.colour import to_srgb
 from worker.imaging.decoding.damage import errors_as_damage

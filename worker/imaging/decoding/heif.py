@@ -14,9 +14,9 @@ import pi_heif  # type: ignore[import-untyped] # it has annotations, and does no
 from PIL import Image
 from pillow_avif import _avif  # type: ignore[import-untyped] # its plugin looks through all of a file's EXIF, however large
 
+from common.domain.processing import Processing
 from common.formats import Size
 from common.formats.heif import HeifHeader, Layer, Tile
-from common.processing import Processing
 from worker.imaging.decoding.colour import profile_in, to_srgb
 from worker.imaging.decoding.colour_space import numbered
 from worker.imaging.decoding.damage import Damaged, errors_as_damage

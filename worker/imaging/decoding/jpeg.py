@@ -5,12 +5,12 @@ from typing import Any
 
 from PIL import Image
 
+from common.domain.processing import Processing
+from common.domain.steps import Fit, Resize
 from common.formats import Size
 from common.formats.exif import is_adobe_rgb
 from common.formats.header import upright
 from common.formats.jpeg import JpegHeader
-from common.processing import Processing
-from common.steps import Fit, Resize
 from worker.imaging.decoding.colour import profile_in, to_srgb
 from worker.imaging.decoding.colour_space import adobe_rgb
 from worker.imaging.decoding.damage import Damaged

@@ -7,8 +7,8 @@ from typing import Any
 
 from PIL import Image, _imaging
 
+from common.domain.steps import Point
 from common.formats import Size
-from common.steps import Point
 
 # From stored to upright. Source: EXIF 2.32, 4.6.4 (orientation).
 _TURNS = {

@@ -16,10 +16,10 @@ from PIL import Image
 from PIL.ImageFile import ImageFile
 from PIL.PngImagePlugin import PngImageFile
 
+from common.domain.processing import Processing
 from common.formats import Size, png
 from common.formats.header import StoredFrame
 from common.formats.png import PngHeader, chunk_of
-from common.processing import Processing
 from worker.imaging.decoding.canvas import composed
 from worker.imaging.decoding.colour import profile_in, to_srgb
 from worker.imaging.decoding.colour_space import profile_of_png

@@ -12,11 +12,11 @@ from collections.abc import Iterator, Sequence
 from PIL import Image
 from PIL.TiffImagePlugin import TiffImageFile
 
+from common.domain.processing import Processing
 from common.formats import Limits, tiff
 from common.formats.header import FileBytes
 from common.formats.jpeg import read_jpeg
 from common.formats.tiff import TiffHeader
-from common.processing import Processing
 from worker.imaging.decoding.colour import profile_in, to_srgb
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
 from worker.imaging.decoding.fax import decode_fax

@@ -6,8 +6,8 @@ from typing import Any
 
 from PIL import Image, _webp
 
+from common.domain.processing import Processing
 from common.formats.webp import WebpHeader
-from common.processing import Processing
 from worker.imaging.decoding.colour import profile_in, to_srgb
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
 from worker.imaging.decoding.picture import Frame, check_memory, mapped, turned_upright

@@ -1,4 +1,4 @@
-"""Carries out the steps of a processing on pixels. Each name in common.processing.STEPS has a function of that name here,
+"""Carries out the steps of a processing on pixels. Each name in common.domain.processing.STEPS has a function of that name here,
 except `trim`, which becomes a crop first (see worker/imaging/steps/trimming.py).
 
 A function takes the picture (mode L, LA, RGB or RGBA), its step, and the size that the result must have. It returns a new picture,
@@ -11,9 +11,9 @@ from typing import Any
 
 from PIL import Image, ImageFilter
 
+from common.domain.processing import Processing
+from common.domain.steps import Crop, Filter, Fit, Pad, Resize, Rotate
 from common.formats import Size
-from common.processing import Processing
-from common.steps import Crop, Filter, Fit, Pad, Resize, Rotate
 from worker.imaging.steps.resampling import covered, resampled
 
 Function = Callable[[Image.Image, Any, Size], Image.Image]

@@ -10,8 +10,8 @@ from typing import Any
 
 from PIL import Image
 
+from common.domain.steps import CENTER, Point
 from common.formats import Size
-from common.steps import CENTER, Point
 
 Box = tuple[float, float, float, float]
 _LANES = 4

@@ -6,10 +6,10 @@ from typing import Any
 
 from PIL import Image, ImageChops
 
+from common.domain.processing import TRIM, Processing
+from common.domain.steps import Crop, Filter, Step
 from common.formats import Limits, Size
 from common.formats.header import Box
-from common.processing import TRIM, Processing
-from common.steps import Crop, Filter, Step
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.steps.drawing import carried_out
 

@@ -14,13 +14,13 @@ from pathlib import Path
 from typing import Protocol
 from uuid import UUID
 
-from common.events import EventLog
+from common.domain.image import Image, Principal, Priority, Rendered
+from common.domain.message import Job
+from common.domain.processing import Processing
+from common.domain.webhook import WebhookStore
 from common.formats import Size
-from common.image_store import ImageStore, Upkeep
-from common.images import Image, Principal, Priority, Rendered
-from common.messages import Job
-from common.processing import Processing
-from common.webhooks import WebhookStore
+from common.ports.event_log import EventLog
+from common.ports.image_store import ImageStore, Upkeep
 
 
 class Bucket(StrEnum):

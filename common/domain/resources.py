@@ -7,7 +7,7 @@ from uuid import UUID
 
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
-from common.images import FailureCode, Image, ImageStatus, Priority
+from common.domain.image import FailureCode, Image, ImageStatus, Priority
 
 IMAGES = "/api/v1/images"
 

@@ -8,10 +8,10 @@ from collections import defaultdict
 from importlib.metadata import distributions
 from operator import itemgetter
 
+from common.domain.processing import MAX_SIDE, TRIM, Processing
+from common.domain.steps import Pad, Resize
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
-from common.processing import MAX_SIDE, TRIM, Processing
-from common.steps import Pad, Resize
 
 DECODING = 20
 WITH_SIMD = {"resize": 5, "blur": 15, "sharpen": 25}

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
+from common.domain.image import Image, Priority
 from common.errors import UnreadableMessage
-from common.images import Image, Priority
 
 TRACEPARENT = "traceparent"
 

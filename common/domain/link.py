@@ -11,8 +11,8 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from uuid import UUID
 
+from common.domain.processing import MAX_STEPS, Processing, parse
 from common.errors import InvalidProcessing
-from common.processing import MAX_STEPS, Processing, parse
 
 PREFIX = "/i/"
 EXPIRES = "expires"

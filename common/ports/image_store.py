@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.images import Failure, IdempotencyKey, Image, ImageStatus, Priority, Result, Usage
+from common.domain.image import Failure, IdempotencyKey, Image, ImageStatus, Priority, Result, Usage
 
 # See `ImageStore.page`.
 PAGE_ROWS = 500

@@ -10,8 +10,8 @@ from typing import Any, Literal, TextIO, TypeVar
 import structlog
 from prometheus_client import Counter, Gauge, Histogram
 
-from common import tracing
-from common.images import FailureCode, Image, ImageStatus, Priority
+from common.domain.image import FailureCode, Image, ImageStatus, Priority
+from common.observability import tracing
 
 NAME = "image_processor"
 log: structlog.stdlib.BoundLogger = structlog.get_logger(NAME)

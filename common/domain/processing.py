@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from decimal import Decimal
 
+from common.domain.steps import CENTER, POSITIONS, Crop, Filter, Fit, Pad, Point, Resize, Rotate, Step, plain
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size
-from common.steps import CENTER, POSITIONS, Crop, Filter, Fit, Pad, Point, Resize, Rotate, Step, plain
 
 DEFAULT = "resize:800|grayscale"
 DEFAULT_QUALITY = 85

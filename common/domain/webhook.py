@@ -7,7 +7,7 @@ from enum import StrEnum
 from typing import Protocol
 from uuid import UUID
 
-from common.images import Event, EventType
+from common.domain.image import Event, EventType
 
 # A webhook with this owner gets everybody's events.
 EVERYBODY = "*"

@@ -16,12 +16,12 @@ from uuid import UUID
 from pydantic import Field, SecretStr, ValidationError, field_validator, model_validator
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsConfigDict, SettingsError
 
+from common.config.sources import check_authority, config_file, secret_files
+from common.domain.link import link_path
+from common.domain.processing import Processing, parse
 from common.errors import InvalidProcessing, WrongConfiguration
 from common.formats import Limits
-from common.links import link_path
-from common.processing import Processing, parse
-from common.sources import check_authority, config_file, secret_files
-from common.tls import trusting
+from common.runtime.tls import trusting
 
 SECRETS = ("postgres_url", "redis_url", "rabbitmq_url", "minio_access_key", "minio_secret_key", "link_keys")
 # "development key!" in hex.

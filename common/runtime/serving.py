@@ -11,7 +11,7 @@ from typing import Any, Literal
 import uvicorn
 
 from common.errors import WrongConfiguration
-from common.telemetry import LOOP_LAG_SECONDS
+from common.observability.telemetry import LOOP_LAG_SECONDS
 
 # uvicorn's own, or "MODULE:CLASS".
 Protocol = type[asyncio.Protocol] | str

@@ -1,0 +1,1 @@
+"""Images, renditions, processings, links, events and webhooks. No I/O."""
