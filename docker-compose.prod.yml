@@ -2,7 +2,7 @@
 #   docker compose -f docker-compose.prod.yml up -d --build
 # With three workers; WORKERS=3 in `.env` says it for every `up`, and one without either goes back to one worker:
 #   docker compose -f docker-compose.prod.yml up -d --scale worker=3
-# With Prometheus and Grafana beside it (docs/observability.md):
+# With Prometheus and Grafana beside it (docs/operations/observability.md):
 #   docker compose -f docker-compose.prod.yml --profile observability up -d --build
 #
 # Passwords: the service `secrets` makes them at the first start and hands each service only its own; none is in this file or in an
@@ -11,18 +11,18 @@
 #   docker compose -f docker-compose.prod.yml run --rm secrets show
 # To bring your own, put them in a folder before the first start, a file each, by the names in compose/secrets.sh, and set SECRETS_DIR
 # to its path (beginning with / or ./); what is missing is made there. accounts/ has what the programs' accounts may do in each service,
-# and docs/security.md the commands that change a password.
+# and docs/operations/security.md the commands that change a password.
 #
 # Variables, of the environment or `.env`: SECRETS_DIR; GATEWAY_PORT, KEYCLOAK_PORT, RABBITMQ_CONSOLE_PORT, MINIO_CONSOLE_PORT,
 # PROMETHEUS_PORT, GRAFANA_PORT; GATEWAY_BIND and KEYCLOAK_BIND, the addresses to publish on (loopback, for a TLS proxy before them);
 # KEYCLOAK_PUBLIC_URL, where clients see Keycloak: the issuer in their tokens; PUBLIC_URL, where they see the gateway; SIMD=avx2, for processors that have it;
 # WORKERS, how many there are, and WORKER_PROCESSES, WORKER_CPUS and WORKER_MEMORY, the size of each; GATEWAY_PROCESSES, GATEWAY_CPUS
-# and GATEWAY_MEMORY, that of the gateway; and of the programs' own settings (docs/configuration.md) LOG_LEVEL, OTEL_EXPORTER_OTLP_ENDPOINT,
+# and GATEWAY_MEMORY, that of the gateway; and of the programs' own settings (docs/reference/configuration.md) LOG_LEVEL, OTEL_EXPORTER_OTLP_ENDPOINT,
 # CORS_ORIGINS, PRESETS, PRESETS_ONLY, RATE_LIMIT, HIGH_PRIORITY_ROLE, RETENTION_DAYS, EVENT_DAYS, WEBHOOK_HOSTS,
 # MAX_UPLOAD_BYTES, MAX_CONCURRENT_UPLOADS, MAX_CONNECTIONS_BYTES, MAX_PIXELS, MAX_FRAMES, MAX_TOTAL_PIXELS, MAX_RESULT_BYTES,
 # MAX_STORED_BYTES, MAX_RENDITIONS, RENDER_SECONDS, RENDER_MEMORY_BYTES, RENDER_TASKS_PER_CHILD and LINK_MAX_AGE.
 #
-# The realm that is imported has one user, `administrator`, who sees every image. docs/deployment.md says how to make the demo users for a trial.
+# The realm that is imported has one user, `administrator`, who sees every image. docs/operations/deployment.md says how to make the demo users for a trial.
 name: image-processor
 
 x-service: &service

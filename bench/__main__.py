@@ -154,7 +154,7 @@ def simulate(
     seed: Annotated[int, typer.Option(help="the same gives the same")] = 1,
     out: Out = Path("bench-results"),
 ) -> None:
-    """Cores, network, disk and waits at a rate, from what pipeline has measured; see docs/scaling.md."""
+    """Cores, network, disk and waits at a rate, from what pipeline has measured; see docs/operations/scaling.md."""
     simulations.run(out, rate or [10, 1_000, 10_000], picture, seed)
 
 

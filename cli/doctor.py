@@ -17,7 +17,7 @@ from common.usecases.examine import Finding, Level, advice_on, examine
 from common.wiring import open_ports
 
 SECONDS = 10.0
-# How far Keycloak's clock may differ before tokens are refused (docs/security.md).
+# How far Keycloak's clock may differ before tokens are refused (docs/operations/security.md).
 LEEWAY_SECONDS = 10.0
 COLOURS = {Level.OK: typer.colors.GREEN, Level.WARNING: typer.colors.YELLOW, Level.FAILED: typer.colors.RED}
 
@@ -82,7 +82,7 @@ async def examine_encryption(settings: Settings) -> Finding:
         level=Level.WARNING if settings.environment == "production" else Level.OK,
         detail=f"others on the network may read or change what is sent to {', '.join(plain)}",
         advice="On a network that others use, set postgresql://…?sslmode=verify-full, rediss://, amqps:// and https://, "
-        "and TLS_CA_FILE for a CA of your own; see docs/security.md.",
+        "and TLS_CA_FILE for a CA of your own; see docs/operations/security.md.",
     )
 
 
@@ -102,7 +102,7 @@ async def examine_public_store(settings: Settings) -> Finding:
         "X-Amz-Trailer": "x-amz-checksum-crc32",
     }
     body = b"1\r\nx\r\n0\r\nx-amz-checksum-crc32:AAAAAA==\r\n\r\n"
-    advice = "Put a proxy in front of it that passes only GET and HEAD: see docs/deployment.md, Download URLs."
+    advice = "Put a proxy in front of it that passes only GET and HEAD: see docs/operations/deployment.md, Download URLs."
     try:
         async with httpx.AsyncClient(timeout=SECONDS, mounts=DIRECT, verify=trusting(settings.tls_ca_file)) as http:
             answer = await http.put(url, params={"X-Amz-Credential": credential}, headers=headers, content=body)

@@ -1,4 +1,4 @@
-# For the profile `observability` of docker-compose.prod.yml; docs/observability.md says how the same is done elsewhere.
+# For the profile `observability` of docker-compose.prod.yml; docs/operations/observability.md says how the same is done elsewhere.
 global:
   scrape_interval: 15s
   scrape_timeout: 10s

@@ -1,7 +1,7 @@
 """Signed links, by which anybody can show a picture without a token.
 
 `/i/{signature}/{id}/{steps}`: the steps of a processing, with `/` between them. The signature covers all that follows it, so nobody
-can ask for another image or another size. Applications that know a key sign by themselves (see docs/links.md).
+can ask for another image or another size. Applications that know a key sign by themselves (see docs/guides/links.md).
 """
 
 import hmac

@@ -70,12 +70,12 @@ ADVICE = {
     "backlog": "See the database.",
 }
 
-RIGHTS_ADVICE = "Does this account have the rights that docs/security.md lists?"
+RIGHTS_ADVICE = "Does this account have the rights that docs/operations/security.md lists?"
 # Advice by a part of an adapter's reason, which contains what OpenSSL or the service said.
 REASONS = {
     **dict.fromkeys(("permission denied", "AccessDenied", "ACCESS_REFUSED - access", "NoPermissionError"), RIGHTS_ADVICE),
     "is the virtual host wrong": "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
-    "docs/security.md lists them.",
+    "docs/operations/security.md lists them.",
     "CERTIFICATE_VERIFY_FAILED": "Is its certificate by a CA in TLS_CA_FILE, and for the host name in the setting?",
     "WRONG_VERSION_NUMBER": "It answers, but not in TLS: is this its TLS port, and TLS turned on there?",
     "rejected SSL upgrade": "It answers, but has no TLS: is ssl turned on there?",

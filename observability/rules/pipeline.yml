@@ -11,7 +11,7 @@ groups:
           description: >-
             The most overdue image has been due for {{ $value | humanizeDuration }}. Run `image-processor doctor` where a worker runs: it
             says whether the worker reaches the database and RabbitMQ.
-          runbook: docs/operations.md#the-whole-system
+          runbook: docs/operations/runbook.md#the-whole-system
       - alert: NobodyMeasures
         expr: absent(image_processor_backlog{status="queued"} >= 0)
         for: 2m
@@ -20,7 +20,7 @@ groups:
           summary: Nobody knows how many images wait
           description: >-
             No worker runs, or none reaches the database. Run `image-processor doctor` where a worker runs to find out which.
-          runbook: docs/operations.md#the-whole-system
+          runbook: docs/operations/runbook.md#the-whole-system
       - alert: ImagesWaitLong
         expr: max(image_processor_oldest_seconds{status="queued"}) > 600
         for: 1m
@@ -30,7 +30,7 @@ groups:
           description: >-
             Start more workers (`--scale worker=N`), unless another alert says why the workers do nothing. Images of low priority may wait
             behind those of high priority: `image_processor_queue_depth` says which queue is long.
-          runbook: docs/operations.md#the-whole-system
+          runbook: docs/operations/runbook.md#the-whole-system
       - alert: ImageFailsAgainAndAgain
         expr: max(image_processor_oldest_seconds{status="processing"}) > 3600
         for: 1m
@@ -39,7 +39,7 @@ groups:
           summary: "An image is still being processed {{ $value | humanizeDuration }} after its upload"
           description: >-
             `image_processor_retries_total` says why its attempts fail. The workers' logs name the image ("image will be retried").
-          runbook: docs/operations.md#processing-worker
+          runbook: docs/operations/runbook.md#processing-worker
       - alert: ImagesFailForGood
         expr: sum(increase(image_processor_dead_letters_total{code="attempts-exhausted"}[1h])) > 0
         for: 1m
@@ -49,7 +49,7 @@ groups:
           description: >-
             `image-processor failed list --newer-than 1h` shows which images, and why. Correct the cause, then run `image-processor failed
             retry`.
-          runbook: docs/operations.md#processing-worker
+          runbook: docs/operations/runbook.md#processing-worker
       - alert: DeadLettersPileUp
         expr: max(image_processor_queue_depth{queue="dead"}) > 1000
         for: 15m
@@ -59,7 +59,7 @@ groups:
           description: >-
             Each message is about a failed image, most often a damaged file. `image-processor failed list` shows these images. Nothing
             needs the messages: purge the queue in RabbitMQ's console, or with `rabbitmqctl purge_queue images.dead`.
-          runbook: docs/operations.md#the-whole-system
+          runbook: docs/operations/runbook.md#the-whole-system
       - alert: WorkersDoNothing
         expr: |
           sum(max by (queue) (image_processor_queue_depth{queue=~"high|normal|low"})) > 0
@@ -71,7 +71,7 @@ groups:
           description: >-
             {{ $value | humanize }} messages wait. Check `consumer` in a worker's `/health/ready`, and the worker's log. You can restart
             the workers without losing anything.
-          runbook: docs/operations.md#probes
+          runbook: docs/operations/runbook.md#probes
       - alert: RabbitMQTakesNothing
         expr: sum by (result) (rate(image_processor_publishes_total{result!="confirmed"}[5m])) > 0
         for: 2m
@@ -82,7 +82,7 @@ groups:
             Uploads go on, but their images start later. `blocked`: RabbitMQ's memory or disk alarm. `refused`: a queue has reached its
             maximum length. `unroutable`: a queue or binding was deleted; restart a worker, which declares them. `timed-out`,
             `unavailable`: RabbitMQ is away.
-          runbook: docs/operations.md#messages-and-upkeep
+          runbook: docs/operations/runbook.md#messages-and-upkeep
       - alert: LeasesLost
         expr: sum(increase(image_processor_leases_lost_total[15m])) > 0
         for: 1m
@@ -93,7 +93,7 @@ groups:
             They were stopped, overloaded, or cut off from the database for longer than LEASE_SECONDS, and other workers took over. Some
             work was done twice, and nothing is lost. Check whether the worker's machine is short of CPU or memory (see also
             EventLoopHeldUp).
-          runbook: docs/operations.md#processing-worker
+          runbook: docs/operations/runbook.md#processing-worker
       - alert: MessagesRequeued
         expr: sum(rate(image_processor_deliveries_total{outcome="requeue"}[5m])) > 0
         for: 5m
@@ -102,7 +102,7 @@ groups:
           summary: Workers requeue messages
           description: >-
             The workers can't reach the database. Run `image-processor doctor` where a worker runs to find out why.
-          runbook: docs/operations.md#processing-worker
+          runbook: docs/operations/runbook.md#processing-worker
       - alert: MessagesRejected
         expr: sum(increase(image_processor_deliveries_total{outcome="reject"}[1h])) > 0
         for: 1m
@@ -112,7 +112,7 @@ groups:
           description: >-
             Another program writes to the queues. The messages are in `images.dead`, where RabbitMQ's console shows them. Check who has
             the password of RabbitMQ's user.
-          runbook: docs/operations.md#processing-worker
+          runbook: docs/operations/runbook.md#processing-worker
       - alert: RetriesRise
         expr: sum by (reason) (rate(image_processor_retries_total[15m])) / ignoring (reason) group_left sum(rate(image_processor_processed_total[15m])) > 0.1
         for: 15m
@@ -121,7 +121,7 @@ groups:
           summary: "{{ $value | humanizePercentage }} of all attempts have to be repeated: {{ $labels.reason }}"
           description: >-
             If the reason is the name of a service, check that service. Otherwise see the workers' logs ("image will be retried").
-          runbook: docs/operations.md#processing-worker
+          runbook: docs/operations/runbook.md#processing-worker
       - alert: ProgramErrors
         expr: sum(increase(image_processor_retries_total{reason="program-error"}[1h])) > 0
         for: 1m
@@ -131,7 +131,7 @@ groups:
           description: >-
             The workers' logs have the traceback ("attempt ended by an error in the program"). The images are retried for hours.
             Meanwhile, deploy workers without this bug, for example the previous version.
-          runbook: docs/operations.md#processing-worker
+          runbook: docs/operations/runbook.md#processing-worker
       - alert: RenderProcessesCrash
         expr: sum(increase(image_processor_children_lost_total{reason="crashed"}[1h])) > 3
         for: 1m
@@ -141,7 +141,7 @@ groups:
           description: >-
             Either a picture crashes the decoder, or the machine ran out of memory. In the second case the kernel's log says so, and
             WORKER_MEMORY is too low for WORKER_PROCESSES.
-          runbook: docs/operations.md#processing-worker
+          runbook: docs/operations/runbook.md#processing-worker
       - alert: RenderPoolsBreak
         expr: sum(increase(image_processor_pool_restarts_total[1h])) > 3
         for: 1m
@@ -150,7 +150,7 @@ groups:
           summary: Idle render processes are killed again and again
           description: >-
             Most often the kernel kills them because the machine is out of memory. Raise WORKER_MEMORY.
-          runbook: docs/operations.md#processing-worker
+          runbook: docs/operations/runbook.md#processing-worker
       - alert: NoWebhookDelivered
         expr: |
           sum(rate(image_processor_webhook_deliveries_total{outcome!="delivered"}[30m])) > 0
@@ -163,7 +163,7 @@ groups:
             Either every receiver is away, or the workers can't reach the internet: check firewalls and network policies. `image-processor
             webhooks list` names the webhooks, and `image-processor webhooks deliveries ID` the last errors. Events are sent again for
             three days.
-          runbook: docs/operations.md#messages-and-upkeep
+          runbook: docs/operations/runbook.md#messages-and-upkeep
       - alert: SweeperDoubts
         expr: sum(increase(image_processor_sweeps_total{result="doubtful"}[3h])) > 0
         for: 1m
@@ -173,7 +173,7 @@ groups:
           description: >-
             Check that this is the right database and the right object store, and whether somebody restored the database. `image-processor
             sweep --dry-run` lists the objects. If they may go, run `image-processor sweep --however-many`.
-          runbook: docs/operations.md#restore
+          runbook: docs/operations/runbook.md#restore
       - alert: ObjectsLost
         expr: max(image_processor_rows_without_object) > 0
         for: 1m
@@ -183,4 +183,4 @@ groups:
           description: >-
             The object store lost something or is the wrong one, or somebody restored the database. The workers' logs and `image-processor
             sweep --dry-run` name the images.
-          runbook: docs/operations.md#restore
+          runbook: docs/operations/runbook.md#restore

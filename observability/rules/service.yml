@@ -11,7 +11,7 @@ groups:
           description: >-
             {{ $value | humanize }} a second. `/health/ready` of a gateway says which service is away. If all are well, too many uploads
             run at once (see UploadsShed).
-          runbook: docs/operations.md#probes
+          runbook: docs/operations/runbook.md#probes
       - alert: UploadsShed
         expr: sum(rate(image_processor_uploads_shed_total[5m])) > 0
         for: 5m
@@ -21,7 +21,7 @@ groups:
           description: >-
             {{ $value | humanize }} a second. Either MAX_CONCURRENT_UPLOADS are running, or one caller has half of them. If the object
             store is slow (see SlowUploads), correct that first; otherwise start more gateways.
-          runbook: docs/operations.md#requests-gateway
+          runbook: docs/operations/runbook.md#requests-gateway
       - alert: InternalErrors
         # A route's first error creates its time series. `rate` can't see that, so the second part does.
         expr: |
@@ -34,7 +34,7 @@ groups:
           summary: "{{ $labels.route }} answers with 500"
           description: >-
             This is a bug. The gateway's log has the traceback ("unhandled error"), with the request id that the client got.
-          runbook: docs/operations.md#requests-gateway
+          runbook: docs/operations/runbook.md#requests-gateway
       - alert: SlowUploads
         expr: |
           histogram_quantile(0.95, sum by (le) (
@@ -46,7 +46,7 @@ groups:
           description: >-
             {{ $value | humanizeDuration }} at p95. Either the object store is slow (then `image_processor_process_seconds` of `fetch` and
             `put` grows, too), or clients have slow connections, or the gateways are overloaded (see EventLoopHeldUp).
-          runbook: docs/operations.md#requests-gateway
+          runbook: docs/operations/runbook.md#requests-gateway
       - alert: EventLoopHeldUp
         expr: histogram_quantile(0.99, sum by (le, job, instance) (rate(image_processor_event_loop_lag_seconds_bucket[5m]))) > 0.25
         for: 10m
@@ -55,7 +55,7 @@ groups:
           summary: "{{ $labels.job }} {{ $labels.instance }} is overloaded"
           description: >-
             Its event loop is {{ $value | humanizeDuration }} late at p99. It lacks CPU: give it more (`cpus`), or start another.
-          runbook: docs/operations.md#messages-and-upkeep
+          runbook: docs/operations/runbook.md#messages-and-upkeep
       - alert: RedisAway
         expr: |
           sum(rate(image_processor_cache_reads_total{result="unavailable"}[5m])) > 0
@@ -67,7 +67,7 @@ groups:
           description: >-
             Nothing fails, but the database serves all reads, nobody's request rate is limited, and waiting readers check every two
             seconds. `/health/ready` shows it as `cache`; Redis' log says why.
-          runbook: docs/operations.md#probes
+          runbook: docs/operations/runbook.md#probes
       - alert: KeycloakAway
         expr: |
           sum by (instance) (increase(image_processor_jwks_fetches_total{result="failed"}[15m])) > 2
@@ -79,7 +79,7 @@ groups:
           description: >-
             Tokens signed with known keys still work. But users can't get new tokens, and a gateway that starts now accepts none.
             `/health/ready` shows it as `identity_provider`. Check that Keycloak runs, and that KEYCLOAK_URL is right.
-          runbook: docs/operations.md#probes
+          runbook: docs/operations/runbook.md#probes
       - alert: FileDescriptorsRunOut
         expr: process_open_fds{job=~"gateway|worker"} / process_max_fds{job=~"gateway|worker"} > 0.8
         for: 5m
@@ -89,4 +89,4 @@ groups:
           description: >-
             {{ $value | humanizePercentage }} are in use. At 100 % it accepts no more connections. Raise the container's `nofile`, or
             lower MAX_CONCURRENT_WAITS and MAX_CONCURRENT_UPLOADS.
-          runbook: docs/operations.md#requests-gateway
+          runbook: docs/operations/runbook.md#requests-gateway

@@ -1,4 +1,4 @@
-# The service level objectives of docs/observability.md. Each has a label `slo` and three rules: events a second, bad events a second, and
+# The service level objectives of docs/operations/observability.md. Each has a label `slo` and three rules: events a second, bad events a second, and
 # the share of events that may be bad (the error budget). The other rules calculate everything else from these.
 groups:
   - name: slo-events
@@ -92,7 +92,7 @@ groups:
           description: >-
             In the last hour, "{{ $labels.slo }}" used up its error budget {{ $value | printf "%.0f" }} times as fast as it may. Other
             alerts may say why. If none fires, look at the dashboard "Image processor / Service" for the status and route.
-          runbook: docs/observability.md#service-level-objectives
+          runbook: docs/operations/observability.md#service-level-objectives
       # 10 % of the budget in a day.
       - alert: ErrorBudgetBurnsSlowly
         expr: |
@@ -105,7 +105,7 @@ groups:
           description: >-
             In the last day, "{{ $labels.slo }}" used up its error budget {{ $value | printf "%.1f" }} times as fast as it may. This can
             wait for working hours: look on the dashboards for something that is slow or fails a little, all the time.
-          runbook: docs/observability.md#service-level-objectives
+          runbook: docs/operations/observability.md#service-level-objectives
       - alert: DurabilityViolated
         expr: slo:durability:violated > 0
         for: 2m
@@ -116,4 +116,4 @@ groups:
             `max by (status) (image_processor_oldest_seconds)` says whether an image waits (start more workers) or fails again and again
             (`image_processor_retries_total` says why). If `image_processor_rows_without_object` is above 0, the object store lost
             something: `image-processor sweep --dry-run` names the images.
-          runbook: docs/operations.md#the-whole-system
+          runbook: docs/operations/runbook.md#the-whole-system

@@ -11,7 +11,7 @@ groups:
           description: >-
             Nobody can upload or read. Check whether the gateways' containers exist, and how their logs end. A gateway doesn't start if
             the database isn't migrated (`image-processor migrate`); it does start while other services are away.
-          runbook: docs/operations.md#probes
+          runbook: docs/operations/runbook.md#probes
       - alert: NoWorker
         expr: absent(up{job="worker"} == 1)
         for: 2m
@@ -21,7 +21,7 @@ groups:
           description: >-
             Uploads are accepted, and their images wait. Check whether the workers' containers exist, and how their logs end. A worker
             stops if a queue isn't set up as it needs, and its log says which.
-          runbook: docs/operations.md#probes
+          runbook: docs/operations/runbook.md#probes
       - alert: TargetDown
         expr: up == 0
         for: 5m
@@ -30,7 +30,7 @@ groups:
           summary: "{{ $labels.job }} {{ $labels.instance }} does not answer"
           description: >-
             It is stopped, hangs, or can't be reached from Prometheus. Prometheus' page "Targets" has the error.
-          runbook: docs/operations.md#probes
+          runbook: docs/operations/runbook.md#probes
       - alert: RulesFail
         expr: sum by (rule_group) (increase(prometheus_rule_evaluation_failures_total[10m])) > 0
         for: 5m
@@ -39,4 +39,4 @@ groups:
           summary: "Prometheus can't evaluate {{ $labels.rule_group }}"
           description: >-
             The alerts of this group may be silent. Prometheus' page "Rules" has the error.
-          runbook: docs/observability.md#alerts
+          runbook: docs/operations/observability.md#alerts

@@ -1,4 +1,4 @@
-"""The page's login at the real Keycloak, with an address that an operator has added as docs/page.md says."""
+"""The page's login at the real Keycloak, with an address that an operator has added as docs/guides/page.md says."""
 
 import os
 import subprocess

@@ -80,7 +80,7 @@ def test_no_name_is_there_twice() -> None:
 
 
 def test_the_page_has_each_alert_with_its_severity_and_patience() -> None:
-    page = (ROOT / "docs" / "observability.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/operations/observability.md").read_text(encoding="utf-8")
     explained = {
         name: (severity, patience) for name, severity, patience in re.findall(r"^\| `(\w+)` \| (\w+) \| (\w+) \|", page, re.M)
     }
@@ -90,7 +90,7 @@ def test_the_page_has_each_alert_with_its_severity_and_patience() -> None:
 
 def test_the_page_has_the_queries_of_the_objectives() -> None:
     """With the budgets that the rules reckon with."""
-    page = (ROOT / "docs" / "observability.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/operations/observability.md").read_text(encoding="utf-8")
     budgets = {rule.content["labels"]["slo"]: rule.expression for rule in rules() if rule.name == "slo:error_budget:ratio"}
     objectives = dict(re.findall(r"^\| `([a-z-]+)` \| .* \| ([0-9.]+) % \|", page, re.M))
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").glob("*.md"), *(ROOT / "keycloak").glob("*.md")]
+PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md"), *(ROOT / "keycloak").glob("*.md")]
 _LINK = re.compile(r"\]\((?!https?:|mailto:)([^)#\s]*)(?:#([^)\s]+))?\)")
 _RUNBOOK = re.compile(r"\b(docs/[a-z]+\.md)#([a-z0-9-]+)")
 
@@ -40,5 +40,5 @@ def test_the_runbooks_of_alerts() -> None:
 
 def test_a_wrong_link_would_be_found() -> None:
     assert leads_nowhere(ROOT / "README.md", "docs/nothing.md", "")
-    assert leads_nowhere(ROOT / "README.md", "docs/security.md", "no-such-heading")
-    assert not leads_nowhere(ROOT / "README.md", "docs/security.md", "answers")
+    assert leads_nowhere(ROOT / "README.md", "docs/operations/security.md", "no-such-heading")
+    assert not leads_nowhere(ROOT / "README.md", "docs/operations/security.md", "answers")

@@ -1,4 +1,4 @@
-"""docs/operations.md names every metric with its labels, and no other; and all series of a closed set are there from the start."""
+"""docs/operations/runbook.md names every metric with its labels, and no other; and all series of a closed set are there from the start."""
 
 import math
 import re
@@ -21,7 +21,7 @@ from common.observability.probes import READY_SECONDS
 from common.ports import Bucket
 from worker.consume import Outcome
 
-PAGE = (Path(__file__).parents[2] / "docs" / "operations.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs/operations/runbook.md").read_text()
 # Name, labels, meaning, and what to do, which may be nothing.
 ROW = re.compile(r"^\| `(image_processor_\w+)` \|([^|]*)\| ([^|]{10,}) \|([^|]*)\|$", re.MULTILINE)
 NAMES = re.compile(r"`(\w+)`")

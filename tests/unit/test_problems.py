@@ -16,7 +16,7 @@ from gateway.schemas import Problem
 
 APP = SimpleNamespace(state=SimpleNamespace(gateway=SimpleNamespace(settings=Settings(_env_file=None))))
 SCOPE = {"type": "http", "app": APP, "path": "/a b/ü", "state": {"request_id": "request-1"}}
-ERRORS_PAGE = Path(__file__).parents[2] / "docs/errors.md"
+ERRORS_PAGE = Path(__file__).parents[2] / "docs/reference/errors.md"
 CONTRACT = {
     (400, "bad-multipart"),
     (400, "bad-request"),

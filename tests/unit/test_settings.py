@@ -231,7 +231,7 @@ def test_the_examples_and_the_documentation_name_every_setting_and_no_other() ->
     names = _documented(set(Settings.model_fields))
     env = set(re.findall(r"^#?\s?([A-Z_]+)=", (ROOT / ".env.example").read_text(), re.MULTILINE))
     in_yaml = set(yaml.safe_load(re.sub(r"^# (?=[a-z_]+:)", "", (ROOT / "config.example.yaml").read_text(), flags=re.MULTILINE)))
-    table = set(re.findall(r"^\| `([A-Z_]+)` \|", (ROOT / "docs/configuration.md").read_text(), re.MULTILINE))
+    table = set(re.findall(r"^\| `([A-Z_]+)` \|", (ROOT / "docs/reference/configuration.md").read_text(), re.MULTILINE))
 
     assert {name.lower() for name in env} == names
     assert in_yaml == names - set(SECRETS)
@@ -260,11 +260,11 @@ def test_the_examples_are_the_defaults(empty_folder: Path) -> None:
 def test_the_production_stack_passes_on_the_settings_that_its_first_lines_name() -> None:
     text = (ROOT / "docker-compose.prod.yml").read_text()
     named = re.findall(
-        r"\b[A-Z_]{6,}\b", text.partition("the programs' own settings (docs/configuration.md) ")[2].partition(".\n")[0]
+        r"\b[A-Z_]{6,}\b", text.partition("the programs' own settings (docs/reference/configuration.md) ")[2].partition(".\n")[0]
     )
     passed = [name for name, value in yaml.safe_load(text)["x-settings"].items() if value is None]
 
     assert named == passed
-    # docs/security.md tells operators to set these.
+    # docs/operations/security.md tells operators to set these.
     assert {"HIGH_PRIORITY_ROLE", "MAX_STORED_BYTES", "RENDER_SECONDS", "RENDER_TASKS_PER_CHILD"} <= set(passed)
     assert {name.lower() for name in passed} <= set(Settings.model_fields)

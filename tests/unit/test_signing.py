@@ -1,4 +1,4 @@
-"""The programs in docs/links.md sign as common/domain/link.py does."""
+"""The programs in docs/guides/links.md sign as common/domain/link.py does."""
 
 import re
 import shutil
@@ -11,7 +11,7 @@ import pytest
 
 from common.config.settings import Settings
 
-PAGE = (Path(__file__).parents[2] / "docs" / "links.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs/guides/links.md").read_text()
 LINK = Settings(_env_file=None).link(UUID("01936c2e-6f0a-7c3e-8f6e-0d5b7c1f2a3b"), "resize:400x300:fill|format:auto")
 COMMANDS = {
     "python": [sys.executable],

@@ -5,7 +5,7 @@ metadata:
 spec:
   secretTargetRef:
     # https://USER:PASSWORD@HOST:PORT/VHOST of the management API; %2F for the virtual host "/". The user needs the tag `management` and
-    # permissions of any kind there, even to nothing (docs/security.md).
+    # permissions of any kind there, even to nothing (docs/operations/security.md).
     - { parameter: host, name: image-processor-keda, key: rabbitmq_management_url }
 ---
 apiVersion: keda.sh/v1alpha1
