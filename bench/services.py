@@ -22,7 +22,7 @@ from pydantic import SecretStr
 from bench.processes import listening
 from common.adapters.sql import SqlImageStore
 from common.config.settings import Settings
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 from common.runtime.loopback import DIRECT
 from common.wiring import migrate
 

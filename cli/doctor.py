@@ -10,7 +10,7 @@ import httpx
 import typer
 
 from common.config.settings import Settings
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 from common.runtime.loopback import DIRECT
 from common.runtime.tls import trusting
 from common.usecases.examine import Finding, Level, advice_on, examine

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING
 
 from common.config.settings import Settings
 from common.domain.webhook import ANSWER_SECONDS
-from common.ports import BlobStore, Ports, WebClient
+from common.ports import Ports
+from common.ports.blob_store import BlobStore
+from common.ports.web_client import WebClient
 
 if TYPE_CHECKING:
     from common.adapters.dev_issuer import DevIssuer

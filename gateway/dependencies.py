@@ -18,7 +18,8 @@ from common.config.settings import Settings
 from common.domain.image import Image, Principal
 from common.errors import ImageNotFound, Unauthorized, Unavailable
 from common.observability.telemetry import RATE_UNKNOWN, log
-from common.ports import Blob, Ports
+from common.ports import Ports
+from common.ports.blob_store import Blob
 from common.usecases.add_rendition import RenditionPolicy
 from common.usecases.fetch_content import Content, first_of, opened_in_parts
 from common.usecases.get_image import get_image

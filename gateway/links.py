@@ -22,7 +22,8 @@ from common.domain.image import AskedBy, Image, Principal, Priority
 from common.domain.processing import Processing
 from common.errors import ImageNotFound, InvalidProcessing, QuotaExceeded, Unavailable
 from common.formats import Format
-from common.ports import CACHED_SECONDS, Blob
+from common.ports.blob_store import Blob
+from common.ports.status_cache import CACHED_SECONDS
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, expected_bytes, further_rendition
 from common.usecases.fetch_content import Content, content_of, opened
 from gateway.http.negotiation import picture_formats

@@ -15,7 +15,7 @@ from pydantic import BaseModel
 
 from common.domain.image import Image, Principal
 from common.domain.resources import Addresses, ImageResource
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 from common.usecases.fetch_content import Content
 from gateway.dependencies import Gateway
 from gateway.http.conditions import is_known, part_asked

@@ -12,7 +12,8 @@ from common.config.settings import Settings
 from common.domain.image import RetryPolicy
 from common.domain.message import Job
 from common.observability.telemetry import log
-from common.ports import Ports, Renderer
+from common.ports import Ports
+from common.ports.renderer import Renderer
 from common.runtime.serving import listen, serve
 from common.usecases.claim_image import FairClaims
 from common.usecases.delete_image import finish_due_deletions

@@ -12,7 +12,7 @@ from common.domain.message import Job, decode
 from common.errors import Unavailable, UnreadableMessage
 from common.observability.telemetry import DELIVERIES, log
 from common.observability.tracing import span
-from common.ports import Delivery, JobSource
+from common.ports.broker import Delivery, JobSource
 
 Handle = Callable[[Job], Awaitable[None]]
 # After an outage the next message would most likely meet the same outage.

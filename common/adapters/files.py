@@ -20,7 +20,7 @@ from uuid import uuid4
 
 from common.adapters.threads import THREADS, ObjectReader, run_to_end
 from common.errors import DISK_FULL, BlobNotFound, Full, Unavailable
-from common.ports import CHUNK_BYTES, Bucket
+from common.ports.blob_store import CHUNK_BYTES, Bucket
 
 T = TypeVar("T")
 

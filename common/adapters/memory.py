@@ -11,7 +11,8 @@ from uuid import UUID
 from common.adapters.priorities import PriorityBuffer
 from common.domain.image import Image, Priority
 from common.domain.message import Job, dead_letter_headers, encode
-from common.ports import CACHED_SECONDS, Delivery
+from common.ports.broker import Delivery
+from common.ports.status_cache import CACHED_SECONDS
 from common.runtime.waiters import Waiters
 
 

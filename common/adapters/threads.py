@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Generic, Protocol, TypeVar
 
 from common.errors import Unavailable
-from common.ports import CHUNK_BYTES, Blob, Bucket
+from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
 
 T = TypeVar("T")
 

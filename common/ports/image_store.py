@@ -1,4 +1,4 @@
-"""The ports for the images' rows. What ports.py says about errors applies here, too."""
+"""The ports for the images' rows. What the package says about errors applies here, too."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

@@ -12,7 +12,8 @@ from functools import partial
 
 from common.errors import Full, NotMigrated, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
-from common.ports import JobSource, Ports
+from common.ports import Ports
+from common.ports.broker import JobSource
 
 # Uploads and reads need these. They go on without the others.
 ESSENTIAL = ("database", "object_store")

@@ -16,7 +16,8 @@ from uuid import UUID
 from common.domain.image import Image, Principal
 from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import DELETED, about, log
-from common.ports import Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.usecases.announce import announce
 
 # How long to wait before trying again to remove what couldn't be removed.

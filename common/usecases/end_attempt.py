@@ -9,7 +9,8 @@ from datetime import timedelta
 from common.domain.image import Failure, Image, RetryPolicy
 from common.errors import Unavailable
 from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log
-from common.ports import Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.usecases.announce import announce
 
 # The worker sends a failed image's dead letter at once. If the broker hasn't confirmed it after this time, the dispatcher sends it.

@@ -14,7 +14,8 @@ from pathlib import Path
 from uuid import uuid4
 
 from common.errors import Full, ImageProcessorError, NotMigrated, Unavailable
-from common.ports import Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import Bucket
 
 # Leases and retries use the database's clock, and tokens the gateway's.
 CLOCK_SECONDS = 2.0

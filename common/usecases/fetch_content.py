@@ -7,7 +7,8 @@ from uuid import UUID
 
 from common.domain.image import Image, Principal
 from common.errors import BlobNotFound, ImageNotFound, ProcessingFailed, ResultNotReady
-from common.ports import CHUNK_BYTES, Blob, Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
 from common.usecases.get_image import get_image
 
 # Fits into a socket's send buffer. Linux allows twice net.core.wmem_max for that, which is 416 KiB on most machines.

@@ -7,7 +7,8 @@ from uuid import UUID
 from common.domain.image import Image, Principal
 from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import CACHE_READS, log
-from common.ports import CACHED_SECONDS, Ports
+from common.ports import Ports
+from common.ports.status_cache import CACHED_SECONDS
 
 
 def _always(image: Image) -> bool:

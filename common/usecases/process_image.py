@@ -33,7 +33,9 @@ from common.observability.telemetry import (
     log,
 )
 from common.observability.tracing import span
-from common.ports import Bucket, Ports, Renderer
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.renderer import Renderer
 from common.usecases.announce import announce
 from common.usecases.claim_image import FairClaims
 from common.usecases.end_attempt import age_seconds, fail_image, record_final, requeue_at_once, retry_after_outage, retry_or_fail

@@ -11,7 +11,8 @@ from common.domain.image import IdempotencyKey, Image
 from common.errors import ImageProcessorError, Unavailable
 from common.observability.telemetry import PUBLISH_DEFERRED, REPLAYED, log
 from common.observability.tracing import span
-from common.ports import Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.usecases.send_job import send_job
 
 # The gateway publishes at once. If the broker hasn't confirmed that after this time, the dispatcher publishes.

@@ -20,7 +20,8 @@ from uuid import UUID
 from common.domain.image import Image
 from common.errors import BlobNotFound
 from common.observability.telemetry import KEYS_EXPIRED, SWEPT, about, log
-from common.ports import Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import Bucket
 
 # The worker's pictures wait while it reads rows. So it reads few at a time, and pauses in between.
 BATCH = 200

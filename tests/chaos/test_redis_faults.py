@@ -11,7 +11,7 @@ import httpx
 import pytest
 import redis
 
-from common.ports import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 from tests.support.chaos.samples import GOOD, make_samples
 from tests.support.chaos.servers import Servers
 from tests.support.chaos.system import System, running_system

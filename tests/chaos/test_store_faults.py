@@ -12,7 +12,7 @@ import pytest
 from minio import MinioAdmin
 from minio.credentials.providers import StaticProvider
 
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 from tests.support.chaos.samples import GOOD, LARGE, make_samples
 from tests.support.chaos.servers import Servers
 from tests.support.chaos.system import System, running_system

@@ -13,7 +13,7 @@ from common.adapters.files import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
 from common.errors import BlobNotFound
-from common.ports import BlobStore, Bucket
+from common.ports.blob_store import BlobStore, Bucket
 from tests.support.fakes import FakeBlobStore
 
 MIB = 1024 * 1024

@@ -17,7 +17,7 @@ import pytest
 
 from common.adapters.files import FileBlobStore
 from common.errors import Unavailable
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 
 
 @pytest.fixture
@@ -107,7 +107,7 @@ KILLED_HALF_WAY = """
 import asyncio, os, signal, sys
 from pathlib import Path
 from common.adapters import files
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 
 def killed(*_):
     os.kill(os.getpid(), signal.SIGKILL)

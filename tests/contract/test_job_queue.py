@@ -13,7 +13,7 @@ from common.adapters.memory import MemoryQueue
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.image import Priority
 from common.domain.message import Job, decode
-from common.ports import Delivery, JobQueue, JobSource
+from common.ports.broker import Delivery, JobQueue, JobSource
 from tests.support.broker import Broker, open_broker
 from tests.support.builders import failed_image
 from tests.support.polling import eventually

@@ -16,7 +16,7 @@ import pytest
 from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
-from common.ports import BlobStore, Bucket
+from common.ports.blob_store import BlobStore, Bucket
 from tests.support.polling import wait_until
 from tests.support.sockets import Handler, ScriptedHttp, Server, free_port, http_answer, proxy_to, request_line, silence
 

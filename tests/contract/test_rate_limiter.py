@@ -11,7 +11,7 @@ from redis.asyncio import Redis
 
 from common.adapters.redis import RedisClient, RedisRateLimiter, RedisStatusCache
 from common.errors import RateLimited, Unavailable
-from common.ports import RateLimiter
+from common.ports.rate_limiter import RateLimiter
 from tests.support.polling import eventually
 from tests.support.redis_servers import Tap, counted, hangs_up, proxy_to_redis, says_that_it_is_loading, speaks_no_redis
 from tests.support.sockets import Handler, Server, free_port, silence

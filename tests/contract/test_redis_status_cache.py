@@ -11,7 +11,7 @@ from redis.asyncio import Redis
 
 from common.adapters.redis import RedisClient, RedisStatusCache
 from common.errors import Unavailable, WrongConfiguration
-from common.ports import StatusCache
+from common.ports.status_cache import StatusCache
 from tests.support.builders import image
 from tests.support.polling import eventually, wait_until
 from tests.support.redis_servers import counted, hangs_up, proxy_to_redis, says_that_it_is_loading, speaks_no_redis

@@ -12,7 +12,7 @@ from redis.asyncio import Redis
 from common.adapters.memory import MemoryStatusCache
 from common.adapters.redis import RedisClient, RedisStatusCache
 from common.domain.image import Failure, FailureCode, Image, ImageStatus, Result
-from common.ports import CACHED_SECONDS, StatusCache
+from common.ports.status_cache import CACHED_SECONDS, StatusCache
 from tests.support.builders import image
 
 

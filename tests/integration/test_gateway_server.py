@@ -21,7 +21,7 @@ from uvicorn.server import ServerState
 
 from common.domain.image import Principal
 from common.errors import Unauthorized
-from common.ports import Blob
+from common.ports.blob_store import Blob
 from common.runtime.serving import listen, server_config
 from gateway import parsing, protocol, slow_reads
 from gateway.http import multipart

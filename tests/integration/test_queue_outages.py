@@ -19,7 +19,7 @@ from common.adapters.rabbitmq.connection import Link
 from common.domain.image import Priority
 from common.domain.message import Job, decode
 from common.errors import Full, Unavailable
-from common.ports import Delivery
+from common.ports.broker import Delivery
 from tests.support.broker import Broker, open_broker
 from tests.support.builders import failed_image
 from tests.support.polling import eventually

@@ -21,7 +21,8 @@ from common.domain.ids import uuid7
 from common.domain.image import Failure, FailureCode, Image, ImageStatus, Priority
 from common.domain.processing import parse
 from common.errors import ImageNotFound
-from common.ports import Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.usecases.delete_image import delete_image
 from common.usecases.fetch_content import find_content, opened
 from common.wiring import migrate, open_ports

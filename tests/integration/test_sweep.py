@@ -18,7 +18,8 @@ from common.config.settings import Settings
 from common.domain.ids import uuid7
 from common.domain.image import FailureCode, Image, ImageStatus
 from common.errors import PictureRefused, Unavailable
-from common.ports import CHUNK_BYTES, Blob, BlobStore, Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import CHUNK_BYTES, Blob, BlobStore, Bucket
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.expire_images import expire_images
 from common.usecases.sweep import Findings, sweep

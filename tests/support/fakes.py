@@ -29,7 +29,7 @@ from common.domain.image import (
 from common.domain.processing import Processing
 from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, QuotaExceeded, TooManyRenditions, Unauthorized
 from common.formats import Size
-from common.ports import CHUNK_BYTES, Blob, Bucket
+from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
 from common.ports.event_log import BEGINNING
 from common.ports.image_store import PAGE_ROWS, Backlog
 

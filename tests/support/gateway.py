@@ -16,7 +16,8 @@ from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusN
 from common.config.settings import Settings
 from common.domain.image import Failure, FailureCode, Image, Principal, Result
 from common.errors import Unavailable
-from common.ports import Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
 from gateway.app import create_app
 from gateway.dependencies import Gateway

@@ -9,7 +9,7 @@ from uuid import UUID
 from common.domain.image import FailureCode, Image, ImageStatus, RetryPolicy
 from common.domain.message import decode
 from common.errors import ImageNotFound
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 from common.usecases.delete_image import finish_due_deletions
 from common.usecases.dispatch_due import DispatchPolicy, dispatch_due
 from common.usecases.get_image import get_image

@@ -11,7 +11,7 @@ from common.domain.ids import uuid7
 from common.domain.image import Priority
 from common.domain.message import Job, decode, encode
 from common.errors import ImageNotFound, Unavailable
-from common.ports import Delivery
+from common.ports.broker import Delivery
 from worker import consume as consume_module
 from worker.consume import consume
 

@@ -18,8 +18,12 @@ from common.domain.image import AskedBy, FailureCode, Image, ImageStatus, Priori
 from common.domain.message import Job
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
 from common.formats import Limits
-from common.ports import BlobStore, Bucket, JobQueue, Ports, StatusCache, StatusNotifier
+from common.ports import Ports
+from common.ports.blob_store import BlobStore, Bucket
+from common.ports.broker import JobQueue
 from common.ports.image_store import ImageStore, Upkeep
+from common.ports.status_cache import StatusCache
+from common.ports.status_notifier import StatusNotifier
 from common.usecases.add_rendition import RenditionPolicy, add_rendition
 from common.usecases.claim_image import FairClaims
 from common.usecases.delete_image import delete_image, finish_due_deletions

@@ -16,7 +16,9 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.image import Image, ImageStatus, Principal
 from common.errors import ImageNotFound, Unavailable
-from common.ports import CACHED_SECONDS, Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.status_cache import CACHED_SECONDS
 from common.usecases.delete_image import BATCH, FEW_ATTEMPTS, GRACE, delete_image, finish_due_deletions
 from common.usecases.dispatch_due import dispatch_due
 from common.usecases.get_image import get_image

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 from tests.support.gateway import ALICE, CONTENTS, ORIGINAL, PICTURE, RESOURCES, RESULT, World, away, running, slug
 
 

@@ -9,7 +9,7 @@ from uuid import UUID
 import pytest
 
 from common.domain.image import ImageStatus
-from common.ports import LINK_SECONDS, Bucket
+from common.ports.blob_store import LINK_SECONDS, Bucket
 from tests.support.gateway import ADMIN, ALICE, BOB, CONTENTS, MOMENT, ORIGINAL, RESOURCES, RESULT, World, away, running, slug
 
 UNKNOWN = "01936c2e-0000-7000-8000-000000000000"

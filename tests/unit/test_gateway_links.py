@@ -19,7 +19,7 @@ from common.domain.ids import uuid7
 from common.domain.image import AskedBy, Failure, FailureCode, ImageStatus, Principal, Priority, Result
 from common.domain.link import link_path
 from common.domain.processing import parse
-from common.ports import Blob, Bucket
+from common.ports.blob_store import Blob, Bucket
 from common.usecases.fetch_content import find_original
 from gateway import links
 from gateway.dependencies import AHEAD_BYTES

@@ -12,7 +12,7 @@ from structlog.testing import capture_logs
 
 from common.domain.image import FailureCode
 from common.errors import PictureRefused, Unavailable
-from common.ports import Blob
+from common.ports.blob_store import Blob
 from gateway.problems import QUOTED_CHARACTERS
 from tests.support.gateway import ALICE, World, running, slug
 

@@ -25,7 +25,7 @@ from common.domain.image import Image, Principal, Usage
 from common.errors import Unauthorized, Unavailable
 from common.formats import Limits
 from common.formats.header import Header
-from common.ports import Blob
+from common.ports.blob_store import Blob
 from common.runtime.serving import OPEN_FILES
 from common.usecases.fetch_content import Content, find_content, find_original
 from common.usecases.get_image import get_image

@@ -18,7 +18,7 @@ from common.config.settings import Settings
 from common.domain.image import FailureCode, ImageStatus, Priority
 from common.observability import telemetry
 from common.observability.probes import READY_SECONDS
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 from worker.consume import Outcome
 
 PAGE = (Path(__file__).parents[2] / "docs/operations/runbook.md").read_text()

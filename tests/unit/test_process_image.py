@@ -19,7 +19,7 @@ from common.domain.image import AskedBy, FailureCode, Image, ImageStatus, Priori
 from common.domain.message import Job, decode
 from common.errors import ImageNotFound, PictureRefused, RenderInterrupted, Unavailable
 from common.observability.tracing import span
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 from common.usecases import end_attempt
 from common.usecases import process_image as process
 from common.usecases.claim_image import FairClaims

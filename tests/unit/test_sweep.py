@@ -17,7 +17,8 @@ from prometheus_client import REGISTRY
 from common.domain.ids import uuid7
 from common.domain.image import Image, ImageStatus
 from common.errors import Unavailable
-from common.ports import Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.do_chores import UpkeepPolicy, do_chores
 from common.usecases.expire_images import expire_images

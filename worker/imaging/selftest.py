@@ -12,7 +12,7 @@ from pathlib import Path
 from common.domain.processing import parse
 from common.errors import RenderFailed, WrongConfiguration
 from common.formats import Format
-from common.ports import Renderer
+from common.ports.renderer import Renderer
 from worker.imaging.decoding import DECODERS
 
 # 32 × 32 pixels: red, green / blue, white.

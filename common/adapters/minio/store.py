@@ -28,7 +28,7 @@ from urllib3.exceptions import HTTPError
 
 from common.adapters.threads import THREADS, ObjectReader, run_to_end
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
-from common.ports import LINK_SECONDS, Bucket
+from common.ports.blob_store import LINK_SECONDS, Bucket
 from common.runtime.tls import trusting
 
 T = TypeVar("T")

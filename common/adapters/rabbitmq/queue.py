@@ -24,7 +24,7 @@ from common.domain.image import Image, Priority
 from common.domain.message import TRACEPARENT, Job, dead_letter_headers, encode
 from common.errors import Full, Unavailable, WrongConfiguration
 from common.observability.telemetry import PUBLISH_SECONDS, PUBLISHES, log
-from common.ports import Delivery
+from common.ports.broker import Delivery
 
 # The shortest time from one failed connect to the next, and the longest that anybody waits for it.
 RETRY_SECONDS = 1.0

@@ -10,7 +10,8 @@ import asyncpg
 from aio_pika.abc import AbstractChannel
 
 from common.config.settings import Settings
-from common.ports import Bucket, Ports
+from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.usecases.sweep import Findings, sweep
 from common.wiring import open_ports
 from tests.support.chaos.ledger import Row

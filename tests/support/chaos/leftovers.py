@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from common.ports import Bucket
+from common.ports.blob_store import Bucket
 from tests.support.chaos.inventory import DEAD_LETTERS
 from tests.support.chaos.ledger import Row
 from tests.support.chaos.system import System

@@ -1,0 +1,57 @@
+"""The port to the object store."""
+
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from enum import StrEnum
+from pathlib import Path
+from typing import Protocol
+
+
+class Bucket(StrEnum):
+    RAW = "raw-images"
+    PROCESSED = "processed-images"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Blob:
+    """An object, or a part of one, that is open for reading. Each chunk has at most about 64 KiB."""
+
+    size_bytes: int
+    chunks: AsyncIterator[bytes]
+
+
+CHUNK_BYTES = 64 * 1024
+LINK_SECONDS = 15 * 60
+
+
+class BlobStore(Protocol):
+    """Stores objects by bucket and key. An object exists completely or not at all. Once `put` returns, it survives any crash."""
+
+    async def put(self, bucket: Bucket, key: str, source: Path, content_type: str) -> None:
+        """Stores the content of a file. Replaces the object if it exists."""
+
+    async def fetch(self, bucket: Bucket, key: str, target: Path) -> None:
+        """Writes the object's content to a file. Raises BlobNotFound."""
+
+    def open(
+        self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES
+    ) -> AbstractAsyncContextManager[Blob]:
+        """Opens the object for streaming, so that memory stays small whatever its size. Entering the context raises BlobNotFound.
+
+        `part`: reads only these bytes. They have to be within the object, and at least one.
+        `read_bytes`: how much is read at a time, and stays in memory until it is used."""
+
+    async def delete(self, bucket: Bucket, key: str) -> None:
+        """Deletes the object. Does nothing if there is none."""
+
+    def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
+        """Yields all keys, in the order of their bytes. An object that is stored or deleted meanwhile may be included or not.
+
+        `folder`: yields only keys that begin with this and a slash, and doesn't read the others."""
+
+    def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
+        """Returns a presigned URL that anybody can use for LINK_SECONDS, and whose answer has the given type and
+        Content-Disposition. Returns None if clients can't reach the store. Makes no request."""
+
+    async def check(self) -> None: ...

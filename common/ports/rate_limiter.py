@@ -1,0 +1,10 @@
+"""The port to the count of each caller's requests."""
+
+from typing import Protocol
+
+
+class RateLimiter(Protocol):
+    """Limits how many requests a caller may make in a time."""
+
+    async def admit(self, caller: str) -> None:
+        """Counts a request. Raises RateLimited if it is one too many."""

@@ -1,0 +1,24 @@
+"""The port to the cache of statuses."""
+
+from typing import Protocol
+from uuid import UUID
+
+from common.domain.image import Image
+
+# How long a cache keeps an entry. So readers never see a status that is older than this, whatever goes wrong.
+CACHED_SECONDS = 5
+
+
+class StatusCache(Protocol):
+    """Copies of rows for readers. It may lose entries at any time, and forgets each after CACHED_SECONDS."""
+
+    async def get(self, image_id: UUID) -> Image | None:
+        """The image may be marked as deleted."""
+
+    async def version(self, image_id: UUID) -> int:
+        """Returns the version that `get` would return, or 0. Reads little, however large the entry is."""
+
+    async def put(self, image: Image) -> None:
+        """Never replaces a newer version by an older one."""
+
+    async def check(self) -> None: ...

@@ -1,0 +1,15 @@
+"""The port to the issuer of tokens."""
+
+from typing import Protocol
+
+from common.domain.image import Principal
+
+
+class TokenVerifier(Protocol):
+    """Checks access tokens."""
+
+    async def verify(self, token: str) -> Principal:
+        """Returns who the token speaks for. Raises Unauthorized, whose detail says what is wrong with the token, or Unavailable if
+        the realm's keys could never be fetched."""
+
+    async def check(self) -> None: ...

@@ -1,0 +1,21 @@
+"""The port to addresses that users give."""
+
+from collections.abc import Mapping
+from typing import Protocol
+
+
+class WebClient(Protocol):
+    """Calls addresses that users gave, and keeps them out of this network.
+
+    An address has to begin with `https`, and its host has to be public. That is checked at each connection, for every IP address
+    that DNS gives, and the connection goes to one of these. Hosts that an operator has listed may also be private and use `http`.
+    Redirects aren't followed."""
+
+    def check(self, url: str) -> None:
+        """Raises AddressRefused as far as that can be said without DNS."""
+
+    async def post(self, url: str, headers: Mapping[str, str], body: bytes, owner: str) -> int:
+        """Returns the answer's status, and reads no more of the answer. Sends no headers but these and what HTTP needs.
+
+        `owner`: who gave the address. A server that takes much computing delays only this owner's calls.
+        Raises AddressRefused, and NoAnswer if there is none within a limited time. A DNS lookup or TLS handshake ends first."""
