@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# The programs behind the native services: Debian's packages, MinIO from source, Keycloak's distribution. Everything is
+# The programs behind the native services: Debian's and conda-forge's packages, and Keycloak's distribution. Everything is
 # looked for first and made only once. Sourced by scripts/services.
 
-# Not `latest`: a start must not depend on what was published this morning. MinIO's release tags are no Go versions, so
-# the Go module proxy knows its commits only.
+# Not `latest`: a start must not depend on what was published this morning.
+declare -A CONDA_VERSIONS=([minio]=2025.01.20.14.49.07 [rabbitmq]=4.2.5)
+# Without conda-forge, MinIO is built. Its release tags are no Go versions, so the Go module proxy knows its commits only.
 MINIO_VERSION=v0.0.0-20260212201848-7aac2a2c5b7c
-KEYCLOAK_VERSION=26.4.7
+KEYCLOAK_VERSION=26.7.3
 MAVEN_COPY=org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy
 
 MINIO=$CACHE/minio-$MINIO_VERSION/minio
@@ -18,15 +19,16 @@ pg_bin() {
   if [ -z "$found" ]; then found=$(command -v postgres) || return 1; fi
   dirname "$found"
 }
-rabbitmq_server() {   # Debian's own wrapper on PATH changes to the user rabbitmq, who may not read our folders
-  local candidate
-  for candidate in /usr/lib/rabbitmq/bin/rabbitmq-server "$(command -v rabbitmq-server)"; do
-    if [ -x "$candidate" ]; then
-      say "$candidate"
-      return 0
-    fi
-  done
-  return 1
+
+# A MinIO that was built comes first, because it is newer and has written the data. Debian's own wrappers for RabbitMQ change to
+# the user rabbitmq, who may not read our folders.
+PROGRAMS=${MINIO%/*}
+for name in "${!CONDA_VERSIONS[@]}"; do PROGRAMS+=:$CACHE/conda-forge/$name-server-${CONDA_VERSIONS[$name]}/bin; done
+PROGRAMS+=:/usr/lib/rabbitmq/bin:$PATH
+program() { PATH=$PROGRAMS command -v "$1"; }
+
+from_conda_forge() {   # NAME
+  "$HERE/conda_forge" "$1-server" "${CONDA_VERSIONS[$1]}" > "$STATE/conda-forge-$1.log" 2>&1 9>&-
 }
 java_is_new() {
   local version
@@ -44,8 +46,8 @@ packages_for() {
   case $1 in
     postgres) pg_bin > /dev/null || say postgresql ;;
     redis) if ! { command -v redis-server && command -v redis-cli; } > /dev/null; then say redis-server; fi ;;
-    rabbitmq) rabbitmq_server > /dev/null || say rabbitmq-server ;;
-    minio) [ -x "$MINIO" ] || command -v go > /dev/null || say golang-go ;;
+    rabbitmq) from_conda_forge rabbitmq || program rabbitmq-server > /dev/null || say rabbitmq-server ;;
+    minio) from_conda_forge minio || program minio > /dev/null || command -v go > /dev/null || say golang-go ;;
     keycloak)
       java_is_new || say default-jre-headless
       [ -d "$KEYCLOAK" ] || command -v mvn > /dev/null || say maven
@@ -106,8 +108,8 @@ keep_from_boot() {
 
 build_minio() {
   local log=$STATE/minio/build.log
-  if [ -x "$MINIO" ]; then return 0; fi
-  go_is_new || die 'minio: building it needs Go 1.24 or newer; install that and run this again'
+  if program minio > /dev/null; then return 0; fi
+  go_is_new || die 'minio: it needs micromamba, or Go 1.24 or newer to build it; install one and run this again'
   say "minio: building $MINIO_VERSION with $(go env GOVERSION), once; this takes some minutes (log in $log)"
   mkdir -p "$CACHE/build"
   (

@@ -86,11 +86,13 @@ ready_redis() { [ "$(timeout 3 redis-cli -h 127.0.0.1 -p "$REDIS_PORT" ping 2> /
 
 # ---------------------------------------------------------------- RabbitMQ
 launch_rabbitmq() {
-  local dir=$STATE/rabbitmq
+  local dir=$STATE/rabbitmq data
+  # RabbitMQ can't open the data of a much older version, so each installation has its own.
+  data=$dir/data/$(program rabbitmq-server | cksum | cut -d ' ' -f 1)
   # Erlang would start its port mapper by itself, on every address, and leave it running.
-  if command -v epmd > /dev/null && ! port_taken $EPMD_PORT; then
+  if program epmd > /dev/null && ! port_taken $EPMD_PORT; then
     mkdir -p "$STATE/epmd"
-    spawn epmd "$STATE/epmd" epmd -address 127.0.0.1 -port $EPMD_PORT
+    spawn epmd "$STATE/epmd" "$(program epmd)" -address 127.0.0.1 -port $EPMD_PORT
     await 10 port_taken $EPMD_PORT || die 'rabbitmq: epmd, which it needs, did not start'
   fi
   cat > "$dir/rabbitmq.conf" << CONF
@@ -106,9 +108,9 @@ CONF
   spawn rabbitmq "$dir/data" RUNNING_UNDER_SYSTEMD=true ERL_EPMD_ADDRESS=127.0.0.1 ERL_EPMD_PORT=$EPMD_PORT \
     RABBITMQ_NODENAME=image-processor@localhost RABBITMQ_NODE_IP_ADDRESS=127.0.0.1 RABBITMQ_DIST_PORT=$RABBITMQ_NODES_PORT \
     RABBITMQ_CONF_ENV_FILE=/dev/null RABBITMQ_CONFIG_FILE="$dir/rabbitmq.conf" RABBITMQ_ADVANCED_CONFIG_FILE="$dir/advanced.config" \
-    RABBITMQ_ENABLED_PLUGINS_FILE="$dir/enabled_plugins" RABBITMQ_MNESIA_BASE="$dir/data" RABBITMQ_LOG_BASE="$dir" RABBITMQ_LOGS=- \
+    RABBITMQ_ENABLED_PLUGINS_FILE="$dir/enabled_plugins" RABBITMQ_MNESIA_BASE="$data" RABBITMQ_LOG_BASE="$dir" RABBITMQ_LOGS=- \
     RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS='-kernel inet_dist_use_interface {127,0,0,1} +sbwt none +sbwtdcpu none +sbwtdio none' \
-    "$(rabbitmq_server)"
+    PATH="$PROGRAMS" rabbitmq-server
 }
 ready_rabbitmq() {
   get -u guest:guest "http://127.0.0.1:$RABBITMQ_CONSOLE_PORT/api/health/checks/port-listener/$AMQP_PORT" && get "http://127.0.0.1:$RABBITMQ_METRICS_PORT/metrics"
@@ -120,7 +122,7 @@ prepare_minio() { build_minio; }
 launch_minio() {
   spawn minio "$STATE/minio/data" MINIO_ROOT_USER=minioadmin MINIO_ROOT_PASSWORD=minioadmin MINIO_UPDATE=off \
     MINIO_API_DELETE_CLEANUP_INTERVAL=2s MINIO_SEND_BUF_SIZE=212992 \
-    "$MINIO" server --address "127.0.0.1:$MINIO_PORT" --console-address "127.0.0.1:$MINIO_CONSOLE_PORT" "$STATE/minio/data"
+    "$(program minio)" server --address "127.0.0.1:$MINIO_PORT" --console-address "127.0.0.1:$MINIO_CONSOLE_PORT" "$STATE/minio/data"
 }
 ready_minio() { get "http://127.0.0.1:$MINIO_PORT/minio/health/ready" && get "http://127.0.0.1:$MINIO_CONSOLE_PORT/"; }
 

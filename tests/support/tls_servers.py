@@ -17,6 +17,7 @@ import pytest
 import trustme
 
 from tests.support.polling import wait_until
+from tests.support.programs import services_path
 from tests.support.stack import Process, free_port
 
 ROOT = os.geteuid() == 0
@@ -127,9 +128,10 @@ class TlsServers:
             *(f"management.ssl.{name} = {path}" for name, path in files.items()),
         ]
         (home / "rabbitmq.conf").write_text("\n".join(lines))
-        self._spawn(stack, "epmd", ["epmd", "-address", "127.0.0.1", "-port", str(epmd)])
+        self._spawn(stack, "epmd", [_program("epmd"), "-address", "127.0.0.1", "-port", str(epmd)])
         environment = {
             "HOME": str(home),
+            "PATH": services_path(),
             "RUNNING_UNDER_SYSTEMD": "true",
             "ERL_EPMD_ADDRESS": "127.0.0.1",
             "ERL_EPMD_PORT": str(epmd),
@@ -144,9 +146,7 @@ class TlsServers:
             "RABBITMQ_LOGS": "-",
             "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-kernel inet_dist_use_interface {127,0,0,1} +sbwt none",
         }
-        # Debian's wrapper on PATH changes to the user rabbitmq, who may not read our folder.
-        program = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")
-        self._spawn(stack, "rabbitmq", [str(program) if program.exists() else "rabbitmq-server"], environment)
+        self._spawn(stack, "rabbitmq", [_program("rabbitmq-server")], environment)
 
     def _minio(self, stack: ExitStack) -> None:
         certificates = self.folder / "certificates"
@@ -157,7 +157,7 @@ class TlsServers:
         self._spawn(
             stack,
             "minio",
-            [str(_minio_program()), "server", "--certs-dir", str(certificates), "--address", address, str(self.folder / "minio")],
+            [_program("minio"), "server", "--certs-dir", str(certificates), "--address", address, str(self.folder / "minio")],
             {"MINIO_ROOT_USER": "minioadmin", "MINIO_ROOT_PASSWORD": "minioadmin", "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"},
         )
 
@@ -183,8 +183,8 @@ def _programs() -> dict[str, bool]:
     return {
         "PostgreSQL": (_postgres_programs() / "initdb").exists(),
         "Redis": shutil.which("redis-server") is not None,
-        "RabbitMQ": shutil.which("rabbitmq-server") is not None and shutil.which("epmd") is not None,
-        "MinIO": _minio_program().exists(),
+        "RabbitMQ": _program("rabbitmq-server") is not None and _program("epmd") is not None,
+        "MinIO": _program("minio") is not None,
     }
 
 
@@ -194,10 +194,8 @@ def _postgres_programs() -> Path:
     return found[-1] if found else Path(shutil.which("postgres") or "/usr/bin/postgres").parent
 
 
-def _minio_program() -> Path:
-    standard = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "image-processor")
-    cache = Path(os.environ.get("IMAGE_PROCESSOR_CACHE") or standard)
-    return max(cache.glob("minio-*/minio"), default=Path(shutil.which("minio") or "/usr/bin/minio"))
+def _program(name):
+    return shutil.which(name, path=services_path())
 
 
 def _takes_connections(port: int) -> bool:

@@ -17,14 +17,13 @@ from pathlib import Path
 
 from common.adapters.sql.migrate import upgrade
 from tests.support.polling import wait_until
+from tests.support.programs import services_path
 
 ROOT = Path(__file__).parents[3]
 NUMBERS = (1, 2, 3)
 # Of the usual set; those of another are higher by its number times this.
 USUAL_PORTS = {"postgres": 5432, "redis": 6379, "rabbitmq": 5672, "minio": 9000, "console": 15672, "epmd": 4369}
 SHIFT = 1000
-# Debian's wrapper on PATH changes to the user rabbitmq, who may not read the cookie.
-CTL = Path("/usr/lib/rabbitmq/bin/rabbitmqctl")
 
 
 @dataclass(frozen=True)
@@ -147,9 +146,9 @@ class RabbitMqServer(Server):
     def ctl(self, *arguments: str) -> str:
         """rabbitmqctl: what only somebody on the broker's own machine may do."""
         environment = os.environ | {"HOME": str(self.set.state / "rabbitmq"), "ERL_EPMD_PORT": str(self.set.port("epmd"))}
-        program = CTL if CTL.exists() else "rabbitmqctl"
+        environment["PATH"] = services_path()
         done = subprocess.run(
-            [program, "-q", "-n", "image-processor@localhost", *arguments],
+            ["rabbitmqctl", "-q", "-n", "image-processor@localhost", *arguments],
             capture_output=True,
             text=True,
             env=environment,
