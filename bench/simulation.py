@@ -20,7 +20,7 @@ from rich.table import Table
 
 from bench.results import show, write_results
 
-# CPU ms an image of 640×480, by `scripts/bench pipeline` (docs/reference/performance.md). Where there are other results, they take its place.
+# CPU ms an image of 640×480, by `scripts/bench pipeline` (docs/reference/performance.md). Other results take its place.
 DEFAULT_CPU_MS = {"gateway": 5.4, "worker": 8.7, "postgres": 1.4, "rabbitmq": 1.1, "redis": 0.4, "minio": 4.4}
 # Assumed, not measured: an upload, its result, and what the database writes to its log for an image.
 UPLOAD_BYTES, RESULT_BYTES, WAL_BYTES = 300_000, 60_000, 6_000

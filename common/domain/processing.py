@@ -1,7 +1,7 @@
 """A processing says what is made of a picture. Its text is `step *("|" step)`, where a step is `name[:arg…]`. This parses it.
 
 Each processing has one canonical text, and `parse(p.canonical) == p`.
-To add a step, write a line in STEPS here and a function of its name in worker/imaging/steps/drawing.py (see docs/reference/processing.md).
+To add a step, write a line in STEPS here and a function of its name in worker/imaging/steps/drawing.py.
 """
 
 import re

@@ -1,6 +1,6 @@
 """Reads a JPEG up to the first scan. If the file contains several pictures (MPO), the first one counts.
 
-The header doesn't say how many bytes the pixels take. So the worker also checks the scans (see worker/imaging/decoding/jpeg_scans.py).
+The header doesn't say how many bytes the pixels take. So the worker also checks the scans (worker/imaging/decoding/jpeg_scans.py).
 Source: ITU-T T.81, annex B (markers and segments); EXIF 2.32, 4.7.2 (EXIF in APP1); ICC.1:2022, annex B.4 (profiles in APP2).
 """
 

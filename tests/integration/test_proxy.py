@@ -38,7 +38,7 @@ def _blocks_of(document: str, language: str = "nginx") -> str:
 
 
 def _configuration(folder: Path, port: int, keycloak_url: str, more: str = "") -> str:
-    blocks = _blocks_of("deployment.md") + more
+    blocks = _blocks_of("operations/deployment.md") + more
     for written, here in {
         "listen 443": f"listen 127.0.0.1:{port}",
         r"/etc/ssl/\S+;": f"{folder}/server.pem;",
@@ -159,7 +159,7 @@ def test_only_the_usual_key_exchanges_are_offered(proxy: httpx.Client, group: st
 def _flood_of_the_firewall(folder: Path, flood: str) -> dict[str, float]:
     _require(NFT, "--version")
     _require(*IN_A_NAMESPACE, "true")
-    (folder / "rules").write_text(_blocks_of("deployment.md", "nftables"), encoding="utf-8")
+    (folder / "rules").write_text(_blocks_of("operations/deployment.md", "nftables"), encoding="utf-8")
     # Twice, as after a change.
     script = f'"{NFT}" -f "$1" && "{NFT}" -f "$1" && "{sys.executable}" -m tests.support.connection_flood {flood}'
     return dict(json.loads(subprocess.check_output([*IN_A_NAMESPACE, "sh", "-c", script, "-", folder / "rules"], cwd=ROOT)))
@@ -205,7 +205,7 @@ def front(tmp_path: Path, keycloak_url: str) -> Iterator[Front]:
     with HTTPServer(("127.0.0.1", 0), AutoFormat) as gateway, ExitStack() as stack:
         threading.Thread(target=gateway.serve_forever).start()
         stack.callback(gateway.shutdown)
-        of_links = _blocks_of("links.md").replace("listen 80", f"listen 127.0.0.1:{cache_port}")
+        of_links = _blocks_of("guides/links.md").replace("listen 80", f"listen 127.0.0.1:{cache_port}")
         configuration = _configuration(tmp_path, port, keycloak_url, of_links)
         trust = stack.enter_context(_nginx(tmp_path, re.sub(r":3000\b", f":{gateway.server_port}", configuration)))
         proxy = stack.enter_context(httpx.Client(base_url=f"https://127.0.0.1:{port}", verify=trust))

@@ -1,4 +1,4 @@
-"""docs/operations/runbook.md names every metric with its labels, and no other; and all series of a closed set are there from the start."""
+"""The runbook names every metric with its labels, and no other; and all series of a closed set are there from the start."""
 
 import math
 import re

@@ -1,6 +1,6 @@
 """Renders a picture: one file in, one file out. Runs in a child process, under its limits (see pool.py).
 
-The output has the format and exactly the size that common.domain.processing computes, and no metadata. An animation's frames pass through
+The output has the format and exactly the size that the processing computes, and no metadata. An animation's frames pass through
 one by one, so memory depends on their size, and hardly on their number.
 """
 

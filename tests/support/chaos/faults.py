@@ -22,7 +22,7 @@ FIRST_AT = 3.0
 CALM_SECONDS = 8.0
 
 ONCE, SHORT, LONG = (0.0, 0.0), (1.0, 4.0), (4.0, 8.0)
-# RabbitMQ 3.10 can lose a queue for good if it is killed soon after the queue was declared (docs/operations/runbook.md). So nothing else
+# RabbitMQ 3.10 can lose a queue for good if it is killed soon after the queue was declared (see the runbook). So nothing else
 # befalls it until the workers have declared the queues again, and these are on the disk.
 DECLARED_AGAIN = (20.0, 25.0)
 SLOW_SECONDS, SLOW_BYTES = 0.25, 100_000.0
