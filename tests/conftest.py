@@ -17,6 +17,14 @@ import structlog
 from common.config.settings import Settings, load
 
 
+def pytest_configure() -> None:
+    """No test, and no program that a test starts, uses this machine's AWS account or asks a cloud's metadata address."""
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        del os.environ[name]
+    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+    os.environ.update(dict.fromkeys(("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "BOTO_CONFIG"), os.devnull))
+
+
 def pytest_collection_finish() -> None:
     """Garbage collections pass over what the imports made. That takes a tenth off the time of the unit tests."""
     gc.freeze()
