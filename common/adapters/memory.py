@@ -71,6 +71,8 @@ class DeadMessage:
 class MemoryQueue:
     """A JobQueue and a JobSource. A requeued message goes to the end of its queue. Keeps the latest 1,000 dead messages."""
 
+    advice = "The queue is in this process: start it again."
+
     def __init__(self) -> None:
         self._waiting: PriorityBuffer[MemoryDelivery] = PriorityBuffer()
         self._changed = asyncio.Event()

@@ -8,7 +8,7 @@ it shows a bug in this program. `check()` returns if the service can do its work
 from dataclasses import dataclass
 
 from common.ports.blob_store import BlobStore
-from common.ports.broker import JobQueue, JobSource
+from common.ports.broker import DeadLetters, JobQueue, JobSource, QueueGauge
 from common.ports.event_log import EventLog
 from common.ports.image_store import ImageStore, Upkeep
 from common.ports.rate_limiter import RateLimiter
@@ -34,4 +34,6 @@ class Ports:
     tokens: TokenVerifier
     webhooks: WebhookStore
     web: WebClient
+    gauge: QueueGauge | None = None
+    dead_letters: DeadLetters | None = None
     limiter: RateLimiter | None = None

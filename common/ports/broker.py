@@ -1,4 +1,8 @@
-"""The port to the broker."""
+"""The ports to the broker. The rows are the truth, so a broker only has to wake a worker soon.
+
+It may lose a message, deliver it twice, or change the order. Every broker is a `JobQueue` and a `JobSource`. `QueueGauge` and
+`DeadLetters` are optional.
+"""
 
 from collections.abc import AsyncGenerator
 from typing import Protocol
@@ -8,26 +12,21 @@ from common.domain.message import Job
 
 
 class JobQueue(Protocol):
-    """Publishes messages. Returns once the broker has stored the message in a queue, and otherwise raises Unavailable within a
-    limited time."""
+    """Publishes messages."""
 
-    async def publish(self, job: Job, priority: Priority) -> None: ...
+    advice: str
+    """What an operator should check if the broker doesn't answer."""
 
-    async def publish_dead(self, image: Image) -> None:
-        """Puts a failed image's message into the dead-letter queue, for people who look there. Its headers say why it failed:
-        `x-failure-code`, `x-failure-detail`, `x-attempts`, `x-failed-at`, and `x-first-error`, `x-first-error-at`, `x-last-error`,
-        `x-last-error-at` of the attempts before."""
-
-    async def depths(self) -> dict[str, int]:
-        """The number of messages that wait in each queue: `high`, `normal`, `low` and `dead`. Delivered messages don't count."""
+    async def publish(self, job: Job, priority: Priority) -> None:
+        """Returns once the broker has the message, and otherwise raises Unavailable within a limited time."""
 
     async def check(self) -> None: ...
 
 
 class Delivery(Protocol):
-    """A message that a worker has received. The worker calls one of `ack`, `requeue` and `reject`, once.
+    """A message that a worker has received. The worker calls one of `ack`, `requeue` and `reject`, once. They raise nothing.
 
-    If it calls none, or the connection is lost before, the broker delivers the message again."""
+    If the worker dies before, the broker may deliver the message again, or leave that to the dispatcher."""
 
     @property
     def body(self) -> bytes: ...
@@ -40,13 +39,13 @@ class Delivery(Protocol):
         """The span in which the message was sent, if any."""
 
     async def ack(self) -> None:
-        """Acknowledges the message: the broker forgets it."""
+        """Says that the message isn't needed any more. The broker may have forgotten it already."""
 
     async def requeue(self) -> None:
         """Returns the message to its queue, for any worker."""
 
     async def reject(self) -> None:
-        """Moves the message to the dead-letter queue."""
+        """Sets the message aside where an operator can read it."""
 
 
 class JobSource(Protocol):
@@ -54,10 +53,26 @@ class JobSource(Protocol):
 
     @property
     def is_receiving(self) -> bool:
-        """Whether messages of every priority can arrive now."""
+        """Whether messages can arrive now."""
 
     def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
-        """Yields messages without end, those of each priority in turn. The broker sends at most `capacity` unacknowledged messages
-        of each priority. Connects again after an outage.
+        """Yields messages without end, and connects again after an outage. No priority waits behind the backlog of another, and no
+        backlog waits for a worker that is busy or dead. `capacity`: how many jobs the worker runs at once, as a hint.
 
-        Closing the iterator requeues what was received and not yielded. What was yielded can still be acknowledged."""
+        Closing the iterator leaves what wasn't yielded to other workers. What was yielded can still be answered."""
+
+
+class QueueGauge(Protocol):
+    """Without it, the queues' metrics are unknown, and a lost message is sent again only when its image is due."""
+
+    async def depths(self) -> dict[str, int]:
+        """The number of messages that wait in each queue: `high`, `normal`, `low` and `dead`. Delivered messages don't count."""
+
+
+class DeadLetters(Protocol):
+    """For a broker in whose console people look for failures. Tools go by the rows."""
+
+    async def publish_dead(self, image: Image) -> None:
+        """Puts a failed image's message into the dead-letter queue. Its headers say why it failed: `x-failure-code`,
+        `x-failure-detail`, `x-attempts`, `x-failed-at`, and `x-first-error`, `x-first-error-at`, `x-last-error`, `x-last-error-at`
+        of the attempts before."""

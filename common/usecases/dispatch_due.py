@@ -53,8 +53,8 @@ async def notice_lost_messages(ports: Ports) -> None:
 
     The broker may have lost their messages, or a busy worker may hold them."""
     try:
-        if await ports.images.next_owners(dict.fromkeys(Priority, "")):
-            depths = await ports.queue.depths()
+        if ports.gauge is not None and await ports.images.next_owners(dict.fromkeys(Priority, "")):
+            depths = await ports.gauge.depths()
             if not any(depths[queue] for queue in Priority):
                 await ports.images.make_waiting_due(BACKLOG_AFTER, BACKLOG_AFTER, BATCH)
     except Unavailable as error:

@@ -51,7 +51,8 @@ def age_seconds(image: Image) -> float:
 
 async def send_dead_letter(ports: Ports, image: Image) -> None:
     """For a failed image. Raises Unavailable if the queue or the database is away; then the image stays due."""
-    await ports.queue.publish_dead(image)
+    if ports.dead_letters is not None:
+        await ports.dead_letters.publish_dead(image)
     await ports.images.finish(image.id, image.fence)
     if image.failure is not None:
         DEAD_LETTERS.labels(image.failure.code).inc()

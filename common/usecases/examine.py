@@ -57,7 +57,8 @@ async def examine(ports: Ports, time_limit_seconds: float, *more: tuple[str, Exa
         ("backlog", lambda: _backlog(ports)),
         *more,
     ]
-    return await asyncio.gather(*(_limited(name, examination, time_limit_seconds) for name, examination in examinations))
+    advice = ADVICE | {"queue": f"{ports.queue.advice} Uploads go on without it; work waits."}
+    return await asyncio.gather(*(_limited(name, each, time_limit_seconds, advice.get(name, "")) for name, each in examinations))
 
 
 # By the name of the examination, for a service that doesn't answer.
@@ -65,7 +66,6 @@ ADVICE = {
     "database": "Is PostgreSQL running, and POSTGRES_URL right?",
     "clock": "See the database.",
     "object store": "Is the object store running; are MINIO_ENDPOINT, its keys and their rights on both buckets right?",
-    "queue": "Is RabbitMQ running, and RABBITMQ_URL right? Uploads go on without it; work waits.",
     "cache": "Is Redis running, and REDIS_URL right? Reads go on without it, more slowly.",
     "identity provider": "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right?",
     "backlog": "See the database.",
@@ -89,18 +89,18 @@ def advice_on(reason: str) -> str:
     return next((advice for words, advice in REASONS.items() if words in reason), "")
 
 
-async def _limited(name: str, examination: Examination, seconds: float) -> Finding:
+async def _limited(name: str, examination: Examination, seconds: float, if_away: str) -> Finding:
     started = time.monotonic()
     try:
         async with asyncio.timeout(seconds):
             found = await examination()
     except Exception as error:  # noqa: BLE001 - whatever one service answers, the other examinations go on
-        detail, advice = _explained(name, error, seconds)
+        detail, advice = _explained(error, seconds, if_away)
         found = Finding(level=Level.FAILED, detail=detail, advice=advice)
     return replace(found, what=name, seconds=time.monotonic() - started)
 
 
-def _explained(name: str, error: Exception, seconds: float) -> tuple[str, str]:
+def _explained(error: Exception, seconds: float, if_away: str) -> tuple[str, str]:
     """Returns what is wrong, and advice."""
     match error:
         case NotMigrated():
@@ -108,9 +108,9 @@ def _explained(name: str, error: Exception, seconds: float) -> tuple[str, str]:
         case Full():
             return error.reason, "Make room: its memory or disk has run low."
         case Unavailable():
-            return error.reason, advice_on(error.reason) or ADVICE.get(name, "")
+            return error.reason, advice_on(error.reason) or if_away
         case TimeoutError():
-            return f"no answer in {seconds:g} s", ADVICE.get(name, "")
+            return f"no answer in {seconds:g} s", if_away
         case ImageProcessorError():
             return error.detail, ""
         case _:
@@ -151,13 +151,19 @@ async def _object_store(ports: Ports) -> Finding:
 
 async def _queue(ports: Ports) -> Finding:
     await ports.queue.check()
-    depths = await ports.queue.depths()
+    if ports.gauge is None:
+        return Finding(detail="answers")
+    depths = await ports.gauge.depths()
     waiting = ", ".join(f"{count} {name}" for name, count in depths.items() if name != "dead")
-    if dead := depths["dead"]:
+    if (dead := depths["dead"]) and ports.dead_letters is None:
+        detail = f"{dead} messages that no worker could read were set aside (waiting: {waiting})"
+        advice = "Does another program write to the queues? docs/operations/brokers.md says how to read the messages."
+        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+    if dead:
         detail = f"images.dead holds {dead} messages of failed images (waiting: {waiting})"
         advice = "See which images failed: image-processor failed list. Then purge images.dead in RabbitMQ's console."
         return Finding(level=Level.WARNING, detail=detail, advice=advice)
-    return Finding(detail=f"answers, and has the right exchanges and queues (waiting: {waiting})")
+    return Finding(detail=f"answers, and has the right queues (waiting: {waiting})")
 
 
 async def _backlog(ports: Ports) -> Finding:

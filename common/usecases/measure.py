@@ -40,7 +40,7 @@ async def measure(ports: Ports) -> int:
             BACKLOG.labels(status).set(backlog.images[status])
             OLDEST_SECONDS.labels(status).set(backlog.oldest_seconds[status])
     try:
-        depths = await ports.queue.depths()
+        depths = {} if ports.gauge is None else await ports.gauge.depths()
     except Unavailable as error:
         log.debug("queues not measured", reason=error.reason)
         depths = {}

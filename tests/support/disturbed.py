@@ -10,7 +10,7 @@ from typing import Any
 from common.errors import Unavailable
 from common.ports import Ports
 
-PORTS = ("images", "upkeep", "blobs", "queue", "cache", "notifier")
+PORTS = ("images", "upkeep", "blobs", "queue", "gauge", "dead_letters", "cache", "notifier")
 
 
 class Disturbed:
@@ -24,7 +24,8 @@ class Disturbed:
         self._on_call = on_call
         self._what = what
         self._after = after
-        self.ports = replace(ports, **{name: _Port(name, getattr(ports, name), self._around) for name in PORTS})
+        present = [name for name in PORTS if getattr(ports, name) is not None]
+        self.ports = replace(ports, **{name: _Port(name, getattr(ports, name), self._around) for name in present})
 
     @asynccontextmanager
     async def _around(self, name: str) -> AsyncIterator[None]:

@@ -166,6 +166,8 @@ class World:
             events=FakeEventLog(),
             blobs=self.blobs,
             queue=self.queue,
+            gauge=self.queue,
+            dead_letters=self.queue,
             jobs=self.queue,
             cache=self.cache,
             notifier=self.notifier,

@@ -20,7 +20,7 @@ from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted,
 from common.formats import Limits
 from common.ports import Ports
 from common.ports.blob_store import BlobStore, Bucket
-from common.ports.broker import JobQueue
+from common.ports.broker import DeadLetters, JobQueue, QueueGauge
 from common.ports.image_store import ImageStore, Upkeep
 from common.ports.status_cache import StatusCache
 from common.ports.status_notifier import StatusNotifier
@@ -354,7 +354,7 @@ async def read(life: Life, ports: Ports) -> None:
 SHOWN = "images.get cache.put"
 EACH = f"blobs.put images.complete {SHOWN} notifier.notify"
 CLAIMED = "images.claim cache.put blobs.fetch"
-DIED = "images.fail cache.put notifier.notify queue.publish_dead images.finish"
+DIED = "images.fail cache.put notifier.notify dead_letters.publish_dead images.finish"
 RETRIED = "images.requeue cache.put"
 GONE = "cache.put notifier.notify"
 WALKED = f"{'blobs.keys ' * 5}upkeep.scan blobs.keys"
@@ -413,7 +413,7 @@ DEEDS = {
     "dispatch what waits": Deed(one_that_waits, dispatch, "images.take_due upkeep.now queue.publish images.mark_queued cache.put"),
     "dispatch what is given up": Deed(one_whose_workers_all_died, dispatch, f"images.take_due upkeep.now {DIED}"),
     "dispatch a dead letter": Deed(
-        one_without_its_dead_letter, dispatch, "images.take_due upkeep.now queue.publish_dead images.finish"
+        one_without_its_dead_letter, dispatch, "images.take_due upkeep.now dead_letters.publish_dead images.finish"
     ),
     **{
         f"delete a {status} one": Deed(
@@ -488,7 +488,7 @@ async def test_all_promises_are_kept(tmp_path: Path, name: str, ending: type[Dis
         if disturbed.at is None:
             break
         names.append(disturbed.at)
-        twice = disturbed.at == ("queue.publish_dead" if after else "images.finish")
+        twice = disturbed.at == ("dead_letters.publish_dead" if after else "images.finish")
 
         await life.promises.until_quiet()
         await life.promises.check_settled()
@@ -509,11 +509,13 @@ PORTS: dict[str, type] = {
     "upkeep": Upkeep,
     "blobs": BlobStore,
     "queue": JobQueue,
+    "gauge": QueueGauge,
+    "dead_letters": DeadLetters,
     "cache": StatusCache,
     "notifier": StatusNotifier,
 }
 ONLY_LOOK = {
-    *("images.check", "blobs.check", "queue.check", "queue.depths", "cache.check", "cache.version", "images.owners"),
+    *("images.check", "blobs.check", "queue.check", "gauge.depths", "cache.check", "cache.version", "images.owners"),
     *("upkeep.backlog", "images.usage", "images.page", "blobs.open", "blobs.link", "notifier.subscribe"),
 }
 # The job goes on whatever becomes of the first, see test_process_image.py; the second is done at a start, before anything else.

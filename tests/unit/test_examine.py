@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from common.adapters.memory import MemoryQueue
 from common.domain.image import ImageStatus
 from common.errors import Full, NotMigrated, Unavailable
 from common.usecases.examine import Finding, Level, examine
@@ -47,7 +48,7 @@ async def hang(*_: Any) -> None:
 CALLS = [
     ("images", "check", "database", "POSTGRES_URL"),
     ("blobs", "put", "object store", "MINIO_ENDPOINT"),
-    ("queue", "check", "queue", "RABBITMQ_URL"),
+    ("queue", "check", "queue", MemoryQueue.advice),
     ("cache", "check", "cache", "REDIS_URL"),
     ("tokens", "check", "identity provider", "KEYCLOAK_URL"),
 ]

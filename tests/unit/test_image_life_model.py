@@ -73,7 +73,7 @@ class LossyWorld(World):
         super().__init__(folder)
         self.lossy = LossyQueue()
         self.queue = self.lossy
-        self.ports = replace(self.ports, queue=self.lossy, jobs=self.lossy)
+        self.ports = replace(self.ports, queue=self.lossy, jobs=self.lossy, gauge=self.lossy, dead_letters=self.lossy)
 
     async def work(self, retry: RetryPolicy = RETRY) -> None:
         while self.lossy.messages:
@@ -311,7 +311,7 @@ class Lives(RuleBasedStateMachine):
         if not is_lost:
             messages += [message, message]
 
-    @rule(port=st.sampled_from(["images", "blobs", "queue", "cache", "notifier"]), outage=st.sampled_from(Outage))
+    @rule(port=st.sampled_from(["images", "blobs", "queue", "dead_letters", "cache", "notifier"]), outage=st.sampled_from(Outage))
     def go_away_or_come_back(self, port: str, outage: Outage) -> None:
         if self.away:
             self.away.clear()

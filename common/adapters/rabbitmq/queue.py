@@ -39,6 +39,8 @@ RESULTS = ((TimeoutError, "timed-out"), (PublishError, "unroutable"), (DeliveryE
 class RabbitMqQueue:
     """A JobQueue and a JobSource. `url` is amqp:// or amqps://."""
 
+    advice = "Is RabbitMQ running, and RABBITMQ_URL right?"
+
     def __init__(self, url: str, time_limit_seconds: float, ca_file: Path | None = None, *, declares: bool = True) -> None:
         """Raises WrongConfiguration if `url` isn't valid."""
         self._broker = broker_at(url, ca_file, declares=declares)

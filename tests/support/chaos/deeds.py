@@ -32,7 +32,7 @@ WORKER_POINTS = (
     "blobs.put",
     "images.complete",
     "images.fail",
-    "queue.publish_dead",
+    "dead_letters.publish_dead",
     "images.finish",
 )
 QUEUES = ("images.high", "images.normal", "images.low")
