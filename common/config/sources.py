@@ -1,8 +1,12 @@
 """Reads settings from other places than environment variables: from files with one secret each, and from `config.yaml`."""
 
+import codecs
+import logging
 import os
 import re
 from collections.abc import Mapping
+from difflib import get_close_matches
+from functools import cache
 from pathlib import Path
 from typing import get_args
 
@@ -13,7 +17,6 @@ from pydantic_settings import (
     EnvSettingsSource,
     InitSettingsSource,
     PydanticBaseSettingsSource,
-    YamlConfigSettingsSource,
 )
 
 from common.errors import WrongConfiguration
@@ -21,6 +24,13 @@ from common.errors import WrongConfiguration
 # One or several hosts, each with or without a port.
 _HOST = r"(?:\[[0-9A-Fa-f:.]+\]|[^:@,\[\]]*)(?::[0-9]{1,5})?"
 _AUTHORITY = re.compile(rf"(?:.*@)?{_HOST}(?:,{_HOST})*", re.DOTALL)
+# Variables of Compose, the commands and libraries, which share `.env` with the settings and look like some of them.
+_OF_OTHERS = re.compile(
+    r"(aws|compose|otel|kc|nginx)_.*|.*_(image|bind|cpus|password|user|db|client_secret)|(gateway|worker)(s|_memory)"
+    r"|(keycloak|minio|rabbitmq|redis|postgres|kafka)(_console)?_port|tls_(cert|certificate|key)_file"
+)
+
+logger = logging.getLogger(__name__)
 
 
 def check_authority(variable: str, url: str) -> None:
@@ -41,30 +51,84 @@ def secret_files(settings_cls: type[BaseSettings], variables: PydanticBaseSettin
         if name in given:
             raise WrongConfiguration(f"{name.upper()}_FILE", f"set this or {name.upper()}, not both")
         try:
-            secrets[name] = Path(path).read_text(encoding="utf-8").rstrip("\r\n")
-        except (OSError, UnicodeDecodeError) as error:
+            secrets[name] = Path(path).expanduser().read_text(encoding=encoding_of(path)).rstrip("\r\n")
+        except (OSError, UnicodeDecodeError, RuntimeError) as error:
             raise WrongConfiguration(f"{name.upper()}_FILE", f"cannot read {path}: {error}") from None
     return InitSettingsSource(settings_cls, init_kwargs=secrets)
 
 
-def config_file(settings_cls: type[BaseSettings]) -> YamlConfigSettingsSource:
-    """Reads `config.yaml` if it exists, or the file that `CONFIG_FILE` names, which has to exist."""
-    named = os.environ.get("CONFIG_FILE")
-    if named and not Path(named).is_file():
-        raise WrongConfiguration("CONFIG_FILE", f"there is no file {named}")
-    path = named or "config.yaml"
+def encoding_of(path: str | Path | None) -> str:
+    """Returns the encoding of a text file. Programs on Windows write UTF-16, a byte order mark, or their own code page."""
+    file = Path(path or "").expanduser()
+    content = file.read_bytes() if file.is_file() else b""
+    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return "utf-16"
     try:
-        source = YamlConfigSettingsSource(settings_cls, yaml_file=path)
+        content.decode()
+    except UnicodeDecodeError:
+        return "cp1252"
+    return "utf-8-sig"
+
+
+def warn_of_misspellings(
+    settings_cls: type[BaseSettings], environment: PydanticBaseSettingsSource, dotenv: PydanticBaseSettingsSource
+) -> None:
+    """Warns of variables that resemble a setting. Most of the environment belongs to others, so it needs a closer likeness."""
+    known = frozenset(settings_cls.model_fields)
+    for source, place, likeness in ((environment, "the environment", 0.9), (dotenv, ".env", 0.75)):
+        for name in source.env_vars if isinstance(source, EnvSettingsSource) else ():
+            if not {name, name.removesuffix("_file")} & known and not _OF_OTHERS.fullmatch(name):
+                _warn_once(name, known, place, likeness)
+
+
+@cache
+def _warn_once(name: str, known: frozenset[str], place: str, likeness: float) -> None:
+    for nearest in get_close_matches(name, known, 1, likeness):
+        logger.warning(f"{name.upper()} in {place} is not a setting and has no effect. Did you mean {nearest.upper()}?")
+
+
+class _TextLoader(yaml.SafeLoader):
+    """Leaves values as text, like those of variables. YAML would read `off` as false and the password `0123` as 83."""
+
+    yaml_constructors = yaml.SafeLoader.yaml_constructors | {
+        f"tag:yaml.org,2002:{kind}": yaml.SafeLoader.construct_yaml_str for kind in ("bool", "int", "float", "timestamp")
+    }
+
+
+def config_file(settings_cls: type[BaseSettings], dotenv: PydanticBaseSettingsSource) -> InitSettingsSource:
+    """Reads `config.yaml` or else `config.yml` if it exists, or the file that `CONFIG_FILE` names, which has to exist."""
+    named = os.environ.get("CONFIG_FILE") or (dotenv.env_vars.get("config_file") if isinstance(dotenv, EnvSettingsSource) else None)
+    candidates = [Path(named).expanduser()] if named else [Path("config.yaml"), Path("config.yml")]
+    found = [path for path in candidates if path.is_file()]
+    if named and not found:
+        raise WrongConfiguration("CONFIG_FILE", f"there is no file {named}")
+    if len(found) > 1:
+        logger.warning("config.yml is not read, because there is a config.yaml. Keep one of them.")
+    values: dict[str, object] = {}
+    for key, value in (_read_yaml(found[0]) if found else {}).items():
+        name = str(key).lower().replace("-", "_")
+        if name not in settings_cls.model_fields:
+            nearest = get_close_matches(name, settings_cls.model_fields, 1)
+            advice = f"did you mean {nearest[0]}?" if nearest else "see config.example.yaml"
+            raise WrongConfiguration(str(key), f"there is no such setting (in {found[0]}); {advice}")
+        if name in values:
+            raise WrongConfiguration(str(key), f"is set twice in {found[0]}; keep one")
+        # An empty value means the default.
+        if value not in (None, ""):
+            values[name] = value
+    return InitSettingsSource(settings_cls, init_kwargs=values)
+
+
+def _read_yaml(path: Path) -> dict[object, object]:
+    # YAML takes a bare * for the start of an alias.
+    text = re.sub(r"(?m)([:-] +|: +\[ *)\*(?= *\]? *(?: #.*)?$)", r'\1"*"', path.read_text(encoding=encoding_of(path)))
+    try:
+        content = yaml.load(text, _TextLoader) or {}  # noqa: S506 - a SafeLoader
     except yaml.YAMLError as error:
         place = getattr(error, "problem_mark", None)
         raise WrongConfiguration(
             "CONFIG_FILE", f"{path} is not valid YAML" + (f", see line {place.line + 1}" if place else "")
         ) from None
-    except (TypeError, ValueError):
-        raise WrongConfiguration("CONFIG_FILE", f"{path} must be lines of NAME: VALUE; see config.example.yaml") from None
-    for name in source.yaml_data:
-        if name not in settings_cls.model_fields:
-            raise WrongConfiguration(str(name), "there is no such setting; see config.example.yaml")
-    # An empty value means the default.
-    source.init_kwargs = {name: value for name, value in source.yaml_data.items() if value is not None}
-    return source
+    if not isinstance(content, dict):
+        raise WrongConfiguration("CONFIG_FILE", f"{path} must be lines of NAME: VALUE; see config.example.yaml")
+    return content

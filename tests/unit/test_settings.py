@@ -1,6 +1,7 @@
 """Where settings come from, in which order, and what a wrong one says."""
 
 import re
+import runpy
 from pathlib import Path
 from uuid import UUID
 
@@ -55,9 +56,9 @@ def test_every_secret_can_be_a_file(name: str, empty_folder: Path, monkeypatch: 
         ("GATEWAY_PORT", "70000", "GATEWAY_PORT: "),
         ("STORAGE_TYPE", "ftp", "STORAGE_TYPE: "),
         ("POSTGRES_URL", "mysql://user:hunter2@host/db", "POSTGRES_URL: must begin with postgresql://"),
-        ("REDIS_URL", "localhost", "REDIS_URL: must begin with redis://"),
+        ("REDIS_URL", "http://localhost", "REDIS_URL: must begin with redis://"),
         ("RABBITMQ_URL", "http://localhost", "RABBITMQ_URL: must begin with amqp://"),
-        ("KEYCLOAK_URL", "localhost:8080", "KEYCLOAK_URL: must begin with http://"),
+        ("KEYCLOAK_URL", "login.example.com", "KEYCLOAK_URL: must begin with http://"),
         ("MINIO_ENDPOINT", "ftp://minio", "MINIO_ENDPOINT: must be HOST:PORT"),
         ("LINK_KEYS", "hunter2", "LINK_KEYS: must be hex numbers of 32 digits or more"),
         ("LINK_KEYS", "0a" * 16 + "," + "0a" * 15, "LINK_KEYS: must be hex numbers of 32 digits or more"),
@@ -72,9 +73,9 @@ def test_every_secret_can_be_a_file(name: str, empty_folder: Path, monkeypatch: 
         ("TLS_CA_FILE", "/nowhere", "TLS_CA_FILE: cannot read /nowhere: No such file or directory"),
         ("TLS_CA_FILE", "/etc", "TLS_CA_FILE: cannot read /etc: Is a directory"),
         ("TLS_CA_FILE", __file__, f"TLS_CA_FILE: {__file__} is not a PEM file of certificates"),
-        ("MAX_UPLOAD_BYTES", "10MB", "MAX_UPLOAD_BYTES: must be a whole number, as in 10485760"),
-        ("PRESETS", "thumb=resize:200", "PRESETS: must be JSON, as in {"),
-        ("CORS_ORIGINS", "https://app.example.com", "CORS_ORIGINS: must be JSON, as in ["),
+        ("MAX_UPLOAD_BYTES", "10 pictures", "MAX_UPLOAD_BYTES: must be a size, as in 10MB"),
+        ("PRESETS", "resize:200", "PRESETS: must be NAME=VALUE"),
+        ("CORS_ORIGINS", "https://app.example.com/shop", "CORS_ORIGINS: must be origins"),
     ],
 )
 def test_a_wrong_value_is_one_line_that_names_the_variable_and_exit_2(
@@ -223,19 +224,9 @@ def test_the_issuer_is_the_public_address_and_the_keys_come_from_the_internal_on
     assert settings.jwks_url == "http://keycloak:8080/realms/ImageProcessor/protocol/openid-connect/certs"
 
 
-def _documented(settings: set[str]) -> set[str]:
-    return settings - {"mode"}
-
-
-def test_the_examples_and_the_documentation_name_every_setting_and_no_other() -> None:
-    names = _documented(set(Settings.model_fields))
-    env = set(re.findall(r"^#?\s?([A-Z_]+)=", (ROOT / ".env.example").read_text(), re.MULTILINE))
-    in_yaml = set(yaml.safe_load(re.sub(r"^# (?=[a-z_]+:)", "", (ROOT / "config.example.yaml").read_text(), flags=re.MULTILINE)))
-    table = set(re.findall(r"^\| `([A-Z_]+)` \|", (ROOT / "docs/reference/configuration.md").read_text(), re.MULTILINE))
-
-    assert {name.lower() for name in env} == names
-    assert in_yaml == names - set(SECRETS)
-    assert {name.lower() for name in table} == names
+def test_the_examples_and_the_reference_pages_are_current() -> None:
+    for name, text in runpy.run_path(str(ROOT / "scripts/lib/reference.py"))["files"]().items():
+        assert (ROOT / name).read_text() == text, f"{name} is out of date: run scripts/reference"
 
 
 def test_the_examples_load(empty_folder: Path) -> None:
@@ -246,12 +237,12 @@ def test_the_examples_load(empty_folder: Path) -> None:
 
 
 def test_the_examples_are_the_defaults(empty_folder: Path) -> None:
-    (empty_folder / ".env").write_text(re.sub(r"^# (?=[A-Z_]+=)", "", (ROOT / ".env.example").read_text(), flags=re.MULTILINE))
+    (empty_folder / ".env").write_text(re.sub(r"^# (?=[A-Z0-9_]+=)", "", (ROOT / ".env.example").read_text(), flags=re.MULTILINE))
 
     assert load() == Settings(_env_file=None)
 
     (empty_folder / ".env").unlink()
-    text = re.sub(r"^# (?=[a-z_]+:)", "", (ROOT / "config.example.yaml").read_text(), flags=re.MULTILINE)
+    text = re.sub(r"^# (?=[a-z0-9_]+:)", "", (ROOT / "config.example.yaml").read_text(), flags=re.MULTILINE)
     (empty_folder / "config.yaml").write_text(text)
 
     assert load() == Settings()

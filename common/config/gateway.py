@@ -1,0 +1,64 @@
+"""Settings for where the gateway listens, and how much it accepts."""
+
+import re
+
+from pydantic import BaseModel, Field, field_validator
+
+from common.config.spelling import SECONDS, WebAddress
+
+_RATE = re.compile(r"([1-9][0-9]{0,8}) *(?:r?/|per) *([a-z]+)")
+_WINDOWS: dict[float, str] = {1: "second", 60: "minute", 3600: "hour"}
+_ORIGIN = re.compile(r"https?://[A-Za-z0-9.\-\[\]:]+")
+# Browsers leave these ports out.
+_DEFAULT_PORT = re.compile(r"^(http://.*):80$|^(https://.*):443$")
+
+
+class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
+    gateway_host: str = Field("127.0.0.1", description="address that the gateway listens on")
+    gateway_port: int = Field(3000, ge=1, le=65535, description="port that the gateway listens on")
+    gateway_processes: int = Field(1, ge=1, le=256, description="number of processes that share the gateway's port")
+    public_url: WebAddress | None = Field(
+        None, description="the gateway's address for clients, with which links begin; default: http://localhost:GATEWAY_PORT"
+    )
+    upload_seconds: float | None = Field(
+        None, gt=0, description="time limit of one upload's body; default: none while the bytes keep coming"
+    )
+    max_concurrent_uploads: int = Field(
+        200,
+        ge=1,
+        description="maximum uploads at once in a gateway process; one caller gets at most half of them",
+    )
+    max_connections_bytes: int = Field(
+        384 << 20,
+        ge=16 << 20,
+        description="memory for the requests and unread answers of a gateway process; whoever has most loses connections first",
+    )
+    max_concurrent_waits: int = Field(
+        5000,
+        ge=1,
+        description="maximum requests that wait (Prefer: wait) in a gateway process; one caller gets at most half of them",
+    )
+    rate_limit: str = Field(
+        "6000/minute", description="maximum requests of a caller, as in 100/second; off: no limit, the default of the embedded mode"
+    )
+    cors_origins: list[str] = Field([], description="web origins whose pages may call the API; * allows all")
+
+    @field_validator("rate_limit")
+    @classmethod
+    def _rate(cls, value: str) -> str:
+        if value.lower() in ("off", "false", "no", "none", "unlimited"):
+            return "off"
+        found = _RATE.fullmatch(value.lower())
+        window = _WINDOWS.get(SECONDS.get(found[2], 0)) if found else None
+        if not found or not window:
+            raise ValueError("must be COUNT/second, COUNT/minute, COUNT/hour or off, as in 6000/minute")
+        return f"{found[1]}/{window}"
+
+    @field_validator("cors_origins")
+    @classmethod
+    def _origins(cls, value: list[str]) -> list[str]:
+        value = [_DEFAULT_PORT.sub(r"\1\2", origin.lower().rstrip("/")) for origin in value]
+        for origin in value:
+            if origin != "*" and not _ORIGIN.fullmatch(origin):
+                raise ValueError("must be origins as a browser sends them, as in https://app.example.com, or *")
+        return value

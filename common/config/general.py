@@ -1,0 +1,42 @@
+"""Settings for what every program needs."""
+
+from pathlib import Path
+from ssl import SSLError
+from typing import Literal
+
+from pydantic import BaseModel, Field, field_validator
+
+from common.config.spelling import WebAddress
+from common.runtime.tls import trusting
+
+
+class GeneralSettings(BaseModel, title="General", defer_build=True):
+    environment: Literal["development", "production"] = Field(
+        "development", description="production refuses the development passwords"
+    )
+    mode: Literal["distributed", "embedded"] = Field("distributed", description="set by `image-processor standalone`")
+    data_dir: Path = Field(Path("data"), description="folder of the embedded mode, for its database, objects and signing key")
+    tls_ca_file: Path | None = Field(
+        None, description="PEM file with the CAs of the services' certificates; default: the system's CAs"
+    )
+    shutdown_seconds: float = Field(40, gt=0, description="how long running requests and jobs may take to finish after SIGTERM")
+    service_timeout_seconds: float = Field(10, gt=0, description="time limit of one call to a service")
+    otel_exporter_otlp_endpoint: WebAddress | None = Field(
+        None, description="OpenTelemetry collector for traces, as in http://collector:4318; default: no traces"
+    )
+    log_level: Literal["debug", "info", "warning", "error"] = Field("info", description="lowest level that is logged")
+    log_format: Literal["auto", "json", "text"] = Field("auto", description="with auto, text on a terminal and JSON elsewhere")
+
+    @field_validator("tls_ca_file")
+    @classmethod
+    def _certificates(cls, value: Path | None) -> Path | None:
+        """Reads the file now. Later, a wrong file would look as if every service were away."""
+        if value is None:
+            return None
+        try:
+            trusting(value)
+        except SSLError:
+            raise ValueError(f"{value} is not a PEM file of certificates") from None
+        except OSError as error:
+            raise ValueError(f"cannot read {value}: {error.strerror or error}") from None
+        return value

@@ -1,0 +1,33 @@
+"""Settings for signed links."""
+
+import re
+from functools import cached_property
+
+from pydantic import BaseModel, Field, SecretStr, field_validator
+
+from common.config.spelling import YEAR_SECONDS, SecretList
+
+# "development key!" in hex.
+DEVELOPMENT_LINK_KEY = "646576656c6f706d656e74206b657921"
+_LINK_KEYS = re.compile(r"(?:[0-9A-Fa-f]{2}){16,}(?:,(?:[0-9A-Fa-f]{2}){16,})*")
+
+
+class LinkSettings(BaseModel, title="Links", defer_build=True):
+    link_keys: SecretList = Field(
+        SecretStr(DEVELOPMENT_LINK_KEY),
+        description="keys that sign links: 32 hex digits or more each; the first one signs, all are accepted",
+    )
+    link_max_age: int = Field(
+        2_592_000, ge=0, le=YEAR_SECONDS, description="how many seconds browsers and CDNs may keep a picture that a link shows"
+    )
+
+    @field_validator("link_keys")
+    @classmethod
+    def _keys(cls, value: SecretStr) -> SecretStr:
+        if not _LINK_KEYS.fullmatch(value.get_secret_value()):
+            raise ValueError("must be hex numbers of 32 digits or more, separated by commas, as `openssl rand -hex 32` makes them")
+        return value
+
+    @cached_property
+    def signing_keys(self) -> tuple[bytes, ...]:
+        return tuple(bytes.fromhex(key) for key in self.link_keys.get_secret_value().split(","))

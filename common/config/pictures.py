@@ -1,0 +1,51 @@
+"""Settings for which pictures are accepted, and what may be made of them."""
+
+import re
+from functools import cached_property
+
+from pydantic import BaseModel, Field, field_validator
+
+from common.domain.processing import Processing, parse
+from common.errors import InvalidProcessing
+from common.formats import Limits
+
+_PRESET_NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
+
+
+class PictureSettings(BaseModel, title="Pictures", defer_build=True):
+    max_upload_bytes: int = Field(10_485_760, ge=1, description="largest picture file that is accepted")
+    max_pixels: int = Field(50_000_000, ge=1, description="maximum pixels (width × height) of an upload or a result")
+    max_frames: int = Field(300, ge=1, description="maximum frames of an animation")
+    max_total_pixels: int = Field(200_000_000, ge=1, description="maximum pixels of all frames of an animation together")
+    max_result_bytes: int = Field(104_857_600, ge=1, description="largest file of a result")
+    max_stored_bytes: int | None = Field(
+        None, ge=1, description="maximum bytes that a caller may have stored, originals and results together; default: no limit"
+    )
+    max_renditions: int = Field(100, ge=1, le=1000, description="maximum pictures that are made from one upload")
+    presets: dict[str, str] = Field({}, description="names for processings, as in thumb=resize:200x200; clients write @name")
+    presets_only: bool = Field(False, description="refuse every processing that is not a preset; uploads may still name none")
+
+    @field_validator("presets")
+    @classmethod
+    def _presets(cls, value: dict[str, str]) -> dict[str, str]:
+        for name, text in value.items():
+            if not _PRESET_NAME.fullmatch(name):
+                raise ValueError(f"a preset's name may contain letters, digits, _ and -, unlike {name!r}")
+            try:
+                parse(text)
+            except InvalidProcessing as error:
+                raise ValueError(f"{name}: {error.detail}") from None
+        return value
+
+    @property
+    def limits(self) -> Limits:
+        return Limits(
+            pixels=self.max_pixels,
+            frames=self.max_frames,
+            total_pixels=self.max_total_pixels,
+            result_bytes=self.max_result_bytes,
+        )
+
+    @cached_property
+    def named_processings(self) -> dict[str, Processing]:
+        return {name: parse(text) for name, text in self.presets.items()}

@@ -1,0 +1,34 @@
+"""Settings for workers, their render processes and their attempts."""
+
+import os
+
+from pydantic import BaseModel, Field
+
+
+class WorkerSettings(BaseModel, title="Worker", defer_build=True):
+    worker_host: str = Field("127.0.0.1", description="address that the worker's health checks and metrics listen on")
+    worker_port: int = Field(
+        3001, ge=0, le=65535, description="port of the worker's health checks and metrics; 0 chooses a free one"
+    )
+    worker_processes: int = Field(
+        default_factory=lambda: len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1,
+        ge=1,
+        le=256,
+        description="pictures that a worker renders at once; default: one for each core",
+    )
+    render_seconds: float = Field(30, gt=0, description="maximum CPU time for rendering one picture")
+    render_memory_bytes: int = Field(1 << 30, ge=1 << 28, description="maximum memory for rendering one picture")
+    render_tasks_per_child: int = Field(20_000, ge=1, description="pictures after which a render process is replaced")
+    render_resident_bytes: int = Field(
+        3 << 27, ge=1 << 27, description="a render process that keeps more memory than this after a picture gives it back"
+    )
+    lease_seconds: float = Field(30, gt=0, description="a worker that has been silent for this long is presumed dead")
+    stale_seconds: float = Field(600, gt=0, description="how long a queued image waits before its message is sent again")
+    dispatch_interval_seconds: float = Field(
+        1, gt=0, description="how often a worker looks for images whose message has to be sent"
+    )
+    max_attempts: int = Field(5, ge=1, description="attempts after which a picture fails")
+    max_outages: int = Field(
+        2000, ge=1, description="attempts that may end through no fault of the picture, as by an outage, before it fails"
+    )
+    measure_interval_seconds: float = Field(15, gt=0, description="how often a worker measures the backlog, for its metrics")
