@@ -1,8 +1,13 @@
 """The command line."""
 
+import sys
+from pathlib import Path
+
 
 def start() -> None:
     """Runs the program. Every render process imports this module, and needs nothing of what the commands import."""
+    # The commands need the client of their own version, even if another one is installed.
+    sys.path.insert(0, str(Path(__file__).parents[1] / "client"))
     from cli.main import main
 
     main()
