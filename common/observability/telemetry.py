@@ -66,6 +66,7 @@ LOST_NOTIFICATIONS = Counter("image_processor_lost_notifications_total", "Final 
 WAITS = _from_zero(
     Counter("image_processor_waits_total", "Reads that waited for a final state, by how that ended", ["result"]),
     "woken",
+    "polled",
     "over",
     "declined",
 )
@@ -84,6 +85,7 @@ SWEEPS = _from_zero(
     Counter("image_processor_sweeps_total", "Runs of the sweeper by how they ended", ["result"]), "done", "doubtful", "unavailable"
 )
 ROWS_WITHOUT_OBJECT = _system_wide("image_processor_rows_without_object", "Final images whose objects are gone, at the last sweep")
+RATE_LIMITED = Counter("image_processor_rate_limited_total", "Requests refused because they were over their caller's rate")
 RATE_UNKNOWN = Counter("image_processor_rate_unknown_total", "Requests let through because the rate could not be looked up")
 UPLOADS_SHED = Counter("image_processor_uploads_shed_total", "Uploads refused because too many were under way")
 QUOTA_USED = Histogram(
@@ -146,10 +148,14 @@ CHILDREN_LOST = _from_zero(
     "crashed",
     "hung",
 )
+CHILDREN_OUTGROWN = Counter(
+    "image_processor_children_outgrown_total", "Renders after which the process had too much memory, and gave back what it could"
+)
 IN_PROGRESS = Gauge("image_processor_in_progress", "Images being processed now", multiprocess_mode="livesum")
 DISPATCHED = _from_zero(
     Counter("image_processor_dispatched_total", "Due images by what the dispatcher did", ["outcome"]),
     "published",
+    "put-off",
     "given-up",
     "dead-letter",
     "unavailable",
@@ -201,6 +207,10 @@ LOOP_LAG_SECONDS = Histogram(
     "How late the event loop was",
     buckets=(0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5),
 )
+
+# Series that dashboards of the first release name. `hand-back` counts the same as `requeue`. What the others counted can't happen.
+_from_zero(DELIVERIES, "hand-back", "defer")
+_from_zero(RETRIES, FailureCode.TIME_LIMIT, FailureCode.MEMORY_LIMIT)
 
 # These libraries would repeat with a traceback what the adapters log in one line, or log the content of rows and pictures.
 QUIETENED = {
