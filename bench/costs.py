@@ -1,4 +1,4 @@
-"""What each step and format costs a megapixel, beside the figures of common/domain/cost.py. A photo in colour, on one thread."""
+"""What each step and format costs a megapixel, beside the figures in common/domain. A photo in colour, on one thread."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -12,6 +12,7 @@ from rich.table import Table
 from bench.results import show, write_results
 from common.domain import cost
 from common.domain.processing import Processing, parse
+from common.domain.steps import STEPS
 from common.formats import Format, Limits
 from tests.support.pictures import photo
 from worker.imaging.decoding import decode
@@ -21,8 +22,6 @@ from worker.imaging.steps.drawing import carried_out
 from worker.pool.child import keep_freed_memory
 
 TURNS = 5
-STEPS = ["resize:50", "resize:3000", "crop:90x90+0+0", "pad:2200x1700", "grayscale", "rotate:90", "flip", "mirror"]
-STEPS += ["blur:1", "blur:100", "sharpen"]
 LIMITS = Limits()
 
 
@@ -43,10 +42,10 @@ def run(out: Path, *, quick: bool) -> None:
 def _tasks(size: tuple[int, int]) -> Iterator[tuple[str, int, float, Callable[[], object]]]:
     """→ what it is, what is reckoned with, for how many megapixels, and what does it."""
     picture, megapixels = photo(*size), size[0] * size[1] / 1e6
-    for text in STEPS:
+    for text in (example for step in STEPS.values() for example in step.examples):
         steps = parse(text)
         width, height = steps.check_size(Format.PNG, size, 1, LIMITS)
-        figure = cost.STEP_COSTS.get(steps.steps[0].name, cost.OTHER_STEP)
+        figure = cost.step_milliseconds(steps.steps[0].cost)
         yield text, figure, max(megapixels, width * height / 1e6), partial(carried_out, steps, picture, size)
     for kind in Format:
         yield f"write {kind.label}", cost.ENCODING.get(kind, cost.OTHER_ENCODING), megapixels, partial(_write, picture, kind)

@@ -8,17 +8,15 @@ from collections import defaultdict
 from importlib.metadata import distributions
 from operator import itemgetter
 
-from common.domain.processing import MAX_SIDE, TRIM, Processing
-from common.domain.steps import Pad, Resize
+from common.domain.arguments import MAX_SIDE
+from common.domain.processing import Processing
+from common.domain.steps import Cost, Pad, Resize, Trim
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
 
 DECODING = 20
-WITH_SIMD = {"resize": 5, "blur": 15, "sharpen": 25}
-WITHOUT_SIMD = {"resize": 45, "blur": 50, "sharpen": 55}
 # Gateways and workers are installed alike.
-STEP_COSTS = WITH_SIMD if any(distributions(name="pillow-simd")) else WITHOUT_SIMD
-OTHER_STEP = 3
+HAS_SIMD = any(distributions(name="pillow-simd"))
 ENCODING = {Format.JPEG: 10, Format.BMP: 5, Format.AVIF: 150}
 # Right for animations, whose frames mostly repeat what was there. A photo as PNG costs up to three times as much.
 OTHER_ENCODING = 60
@@ -40,6 +38,11 @@ KEEP_ALPHA = (Format.PNG, Format.WEBP, Format.AVIF, Format.TIFF)
 TWICE_AT = 50
 
 
+def step_milliseconds(cost: Cost) -> int:
+    """Returns what a megapixel costs with the Pillow that is installed."""
+    return cost.simd if HAS_SIMD else cost.stock
+
+
 def check_cost(processing: Processing, given: Format, size: Size, frames: int, limit_seconds: float) -> None:
     """Raises InvalidProcessing if rendering takes more CPU seconds than the limit, and names what takes most. Call
     `processing.check_size` first."""
@@ -47,11 +50,10 @@ def check_cost(processing: Processing, given: Format, size: Size, frames: int, l
     milliseconds: dict[str, float] = defaultdict(float)
     decoding = DECODING * _weight(size)
     for step, size_after in processing.sizes(size):
-        if step.name == TRIM:
-            milliseconds[step.canonical] += decoding  # once more, to find the border
-        # A resize changes one side after the other, so in between the picture may have the longer of each.
-        between = (max(size[0], size_after[0]), max(size[1], size_after[1])) if isinstance(step, Resize) else size
-        milliseconds[step.canonical] += STEP_COSTS.get(step.name, OTHER_STEP) * max(_weight(between), _weight(size_after))
+        if step.cost.decodes:
+            milliseconds[step.canonical] += decoding
+        between = step.size_between(size, size_after)
+        milliseconds[step.canonical] += step_milliseconds(step.cost) * max(_weight(between), _weight(size_after))
         size = size_after
     milliseconds[f"format:{output.label}"] += ENCODING.get(output, OTHER_ENCODING) * _weight(size)
     kept = frames if output.is_animated else 1
@@ -81,7 +83,7 @@ def _largest_size(processing: Processing, size: Size) -> Size:
     """A trim can leave any aspect ratio. A resize after it may then fill its box, and a side that it doesn't name has no limit."""
     is_trimmed = False
     for step, untrimmed in processing.sizes(size):
-        is_trimmed |= step.name == TRIM
+        is_trimmed |= isinstance(step, Trim)
         if is_trimmed and isinstance(step, Resize):
             width, height = step.width or MAX_SIDE, step.height or MAX_SIDE
             size = (min(width, size[0]), min(height, size[1])) if step.down else (width, height)

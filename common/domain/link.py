@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from uuid import UUID
 
+from common.domain.arguments import words_of
 from common.domain.processing import MAX_STEPS, Processing, parse
 from common.errors import InvalidProcessing
 
@@ -43,7 +44,7 @@ def without_end(steps: str) -> tuple[str, datetime | None]:
     if "|" in steps:
         raise InvalidProcessing("In a link, write / between the steps instead of |.")
     *before, last = steps.split("/")
-    name, _, seconds = last.partition(":")
+    name, _, seconds = _standard(last).partition(":")
     if name != EXPIRES:
         return "|".join([*before, last]), None
     if not (seconds.isascii() and seconds.isdecimal() and len(seconds) < 12):
@@ -57,18 +58,27 @@ def parse_linked(text: str) -> tuple[Processing, bool]:
 
     Raises InvalidProcessing, also if there is no step."""
     steps = text.split("|")
-    if not all(steps):
+    if not all(step.strip() for step in steps):
         raise InvalidProcessing("A link needs at least one step, and none may be empty.")
-    if AUTO not in steps:
+    if not asks_for_auto(text):
         return parse(text), False
     if len(steps) > MAX_STEPS:
         # The format that is picked becomes a step, and workers have to parse that processing.
         raise InvalidProcessing(f"The processing may have {MAX_STEPS} steps, including {AUTO}.")
-    steps.remove(AUTO)
+    del steps[[*map(_standard, steps)].index(AUTO)]
     processing = parse("|".join(steps)) if steps else Processing()
     if processing.format:
         raise InvalidProcessing(f"{AUTO}: the format may be given once.")
     return processing, True
+
+
+def asks_for_auto(text: str) -> bool:
+    """Returns whether a processing has the step `format:auto`, in any spelling."""
+    return AUTO in map(_standard, text.split("|"))
+
+
+def _standard(step: str) -> str:
+    return ":".join(words_of(step))
 
 
 def canonical_linked(text: str) -> str:

@@ -1,15 +1,16 @@
 """A processing says what is made of a picture. Its text is `step *("|" step)`, where a step is `name[:arg…]`. This parses it.
 
 Each processing has one canonical text, and `parse(p.canonical) == p`.
-To add a step, write a line in STEPS here and a function of its name in worker/imaging/steps/drawing.py.
+steps.py declares the steps that change pixels. Those that describe the output are fields of `Processing`, and are in OUTPUT.
 """
 
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from decimal import Decimal
+from typing import Any
 
-from common.domain.steps import CENTER, POSITIONS, Crop, Filter, Fit, Pad, Point, Resize, Rotate, Step, plain
+from common.domain.arguments import MAX_SIDE, within, words_of
+from common.domain.steps import STEPS, Grayscale, Resize, Step
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size
 
@@ -17,9 +18,6 @@ DEFAULT = "resize:800|grayscale"
 DEFAULT_QUALITY = 85
 # AVIF uses another scale: 75 looks like a JPEG of 85, in three quarters of the bytes.
 DEFAULT_AVIF_QUALITY = 75
-GRAYSCALE = "grayscale"
-TRIM = "trim"
-MAX_SIDE = 16_384
 MAX_TEXT = 1_000
 MAX_STEPS = 20
 
@@ -46,16 +44,16 @@ class Processing:
     def needs_colours(self) -> bool:
         """False if the picture becomes gray, and no step before that needs its colours."""
         for step in self.steps:
-            if step.name == GRAYSCALE:
+            if isinstance(step, Grayscale):
                 return False
-            if isinstance(step, Filter) and not step.works_on_gray:
+            if not step.works_on_gray:
                 return True
         return True
 
     @property
     def leading_resize(self) -> Resize | None:
         """The resize that comes first, if there is one. Making the picture gray before it makes no difference."""
-        first = next((step for step in self.steps if step.name != GRAYSCALE), None)
+        first = next((step for step in self.steps if not isinstance(step, Grayscale)), None)
         return first if isinstance(first, Resize) else None
 
     def sizes(self, size: Size) -> Iterator[tuple[Step, Size]]:
@@ -103,106 +101,6 @@ class Processing:
         return size
 
 
-# Parsing. A parser takes the step's name and its arguments. It raises InvalidProcessing with the end of a sentence that begins with
-# the step.
-
-Parser = Callable[[str, list[str]], Step]
-_NUMBER = re.compile(r"[0-9]{1,9}", re.ASCII)
-_DECIMAL = re.compile(r"[0-9]{1,9}(\.[0-9]{1,3})?", re.ASCII)
-_BOX = re.compile(r"([0-9]{1,9})(?:x([0-9]{1,9}))?|x([0-9]{1,9})", re.ASCII)
-_COLOUR = re.compile(r"[0-9a-f]{6}", re.ASCII)
-_POINT = re.compile(r"(0(?:\.[0-9]{1,3})?|1(?:\.0{1,3})?)x(0(?:\.[0-9]{1,3})?|1(?:\.0{1,3})?)", re.ASCII)
-_AREA = re.compile(r"([0-9]{1,9})x([0-9]{1,9})\+([0-9]{1,9})\+([0-9]{1,9})", re.ASCII)
-
-
-def _resize(name: str, arguments: list[str]) -> Step:
-    box = _BOX.fullmatch(arguments[0]) if arguments else None
-    if box is None:
-        raise InvalidProcessing("takes a width, a height or a box in pixels, as in resize:800, resize:x600 or resize:800x600:fill.")
-    width = box[1] and _within(int(box[1]), "the width", 1, MAX_SIDE)
-    height = (box[2] or box[3]) and _within(int(box[2] or box[3]), "the height", 1, MAX_SIDE)
-    options = arguments[1:]
-    down = options[-1:] == ["down"]
-    modes = options[:-1] if down else options
-    if modes and not (width and height):
-        raise InvalidProcessing(f"{modes[0]!r} does not go with one side; after it may come only down, as in resize:800:down.")
-    focus = _focus(modes.pop()) if len(modes) == 2 and modes[0] == Fit.FILL else CENTER
-    if len(modes) > 1 or (modes and modes[0] not in tuple(Fit)):
-        raise InvalidProcessing(
-            "after the box may come fit, fill or stretch, a position for fill, and then down, as in resize:800x600:fill:top:down."
-        )
-    return Resize(width=width or None, height=height or None, fit=Fit(modes[0]) if modes else Fit.FIT, focus=focus, down=down)
-
-
-def _focus(text: str) -> Point:
-    if text in POSITIONS:
-        return POSITIONS[text]
-    point = _POINT.fullmatch(text)
-    if point is None:
-        raise InvalidProcessing(
-            f"after fill may come {', '.join(POSITIONS)}, or a point from 0x0 (top left) to 1x1 (bottom right), as in 0.3x0.7."
-        )
-    return Decimal(plain(Decimal(point[1]))), Decimal(plain(Decimal(point[2])))
-
-
-def _pad(name: str, arguments: list[str]) -> Step:
-    box = _BOX.fullmatch(arguments[0]) if len(arguments) == 1 else None
-    if box is None or not (box[1] and box[2]):
-        raise InvalidProcessing("takes a size in pixels, WIDTHxHEIGHT, as in pad:800x600.")
-    return Pad(width=_within(int(box[1]), "the width", 1, MAX_SIDE), height=_within(int(box[2]), "the height", 1, MAX_SIDE))
-
-
-def _crop(name: str, arguments: list[str]) -> Step:
-    area = _AREA.fullmatch(arguments[0]) if len(arguments) == 1 else None
-    if area is None:
-        raise InvalidProcessing("takes an area in pixels, WIDTHxHEIGHT+X+Y, as in crop:400x300+10+20.")
-    width, height, x, y = (int(number) for number in area.groups())
-    _within(width, "the width", 1, MAX_SIDE)
-    _within(height, "the height", 1, MAX_SIDE)
-    return Crop(width=width, height=height, x=x, y=y)
-
-
-def _rotate(name: str, arguments: list[str]) -> Step:
-    if arguments not in (["90"], ["180"], ["270"]):
-        raise InvalidProcessing("takes 90, 180 or 270 degrees, clockwise, as in rotate:90.")
-    return Rotate(degrees=int(arguments[0]))
-
-
-def _without_arguments(step: Step) -> Parser:
-    def parse_step(name: str, arguments: list[str]) -> Step:
-        if arguments:
-            raise InvalidProcessing("takes no argument.")
-        return step
-
-    return parse_step
-
-
-def _filter(what: str, least: str, most: str, *, default: str | None = None, works_on_gray: bool = False) -> Parser:
-    """Returns a parser for a filter of one number, which may be left out if there is a default."""
-
-    def parse_filter(name: str, arguments: list[str]) -> Step:
-        given = arguments or ([default] if default else [])
-        if len(given) != 1 or not _DECIMAL.fullmatch(given[0]) or not Decimal(least) <= Decimal(given[0]) <= Decimal(most):
-            raise InvalidProcessing(f"takes {what} from {least} to {most}, with up to three decimals.")
-        return Filter(name=name, amount=Decimal(plain(Decimal(given[0]))), works_on_gray=works_on_gray)
-
-    return parse_filter
-
-
-STEPS: dict[str, Parser] = {
-    "resize": _resize,
-    GRAYSCALE: _without_arguments(Filter(name=GRAYSCALE)),
-    "rotate": _rotate,
-    "flip": _without_arguments(Filter(name="flip", works_on_gray=True)),
-    "mirror": _without_arguments(Filter(name="mirror", works_on_gray=True)),
-    "blur": _filter("a sigma in pixels", "0.1", "100", works_on_gray=True),
-    "sharpen": _filter("an amount", "0.1", "10", default="1"),
-    "crop": _crop,
-    "pad": _pad,
-    TRIM: _filter("a tolerance", "0", "255", default="10"),
-}
-
-
 def _format(arguments: list[str]) -> Format:
     written = [kind for kind in Format if kind.is_written]
     for kind in written:
@@ -212,26 +110,24 @@ def _format(arguments: list[str]) -> Format:
 
 
 def _quality(arguments: list[str]) -> int:
-    if len(arguments) != 1 or not _NUMBER.fullmatch(arguments[0]):
+    if len(arguments) != 1 or not re.fullmatch("[0-9]{1,9}", arguments[0]):
         raise InvalidProcessing("takes a number from 1 to 100, as in quality:80.")
-    return _within(int(arguments[0]), "the quality", 1, 100)
+    return within(int(arguments[0]), "the quality", 1, 100)
 
 
 def _background(arguments: list[str]) -> str:
-    if len(arguments) != 1 or not _COLOUR.fullmatch(arguments[0].lower()):
+    if len(arguments) != 1 or not re.fullmatch("#?[0-9a-f]{6}", arguments[0]):
         raise InvalidProcessing("takes a colour as RRGGBB, as in background:ffffff.")
-    return arguments[0].lower()
+    return arguments[0].removeprefix("#")
 
 
-def _within(number: int, what: str, least: int, most: int) -> int:
-    if not least <= number <= most:
-        raise InvalidProcessing(f"{what} must be from {least} to {most}.")
-    return number
+# By the field of `Processing` that each of them sets. They may be given once, anywhere.
+OUTPUT: dict[str, Callable[[list[str]], Any]] = {"background": _background, "format": _format, "quality": _quality}
 
 
 def parse(text: str | None) -> Processing:
     """Parses a processing. An empty text or None means the default. Raises InvalidProcessing, which names the wrong step."""
-    text = text or DEFAULT
+    text = (text or "").strip() or DEFAULT
     if len(text) > MAX_TEXT:
         raise InvalidProcessing(f"The processing may have {MAX_TEXT} characters.")
     parts = text.split("|")
@@ -247,30 +143,20 @@ def parse(text: str | None) -> Processing:
 
 
 def _shown(text: str) -> str:
-    return "".join(char if char.isprintable() else "?" for char in text[:100])
+    return "".join(char if char.isprintable() else "?" for char in text.strip()[:100])
 
 
 def _with_step(found: Processing, text: str) -> Processing:
-    name, *arguments = text.split(":")
-    match name:
-        case "format" if found.format:
-            raise InvalidProcessing("the format may be given once.")
-        case "format":
-            return replace(found, format=_format(arguments))
-        case "quality" if found.quality:
-            raise InvalidProcessing("the quality may be given once.")
-        case "quality":
-            return replace(found, quality=_quality(arguments))
-        case "background" if found.background:
-            raise InvalidProcessing("the background may be given once.")
-        case "background":
-            return replace(found, background=_background(arguments))
-        case _ if name in STEPS:
-            return replace(found, steps=(*found.steps, STEPS[name](name, arguments)))
-        case "":
-            raise InvalidProcessing("is empty; steps are parted by one | each.")
-        case _:
-            raise InvalidProcessing(f"unknown step; the steps are {', '.join((*STEPS, 'background', 'format', 'quality'))}.")
+    name, *arguments = words_of(text)
+    if name in STEPS:
+        return replace(found, steps=(*found.steps, STEPS[name].parse(arguments)))
+    if name in OUTPUT:
+        if getattr(found, name):
+            raise InvalidProcessing(f"the {name} may be given once.")
+        return replace(found, **{name: OUTPUT[name](arguments)})
+    if not name:
+        raise InvalidProcessing("is empty; steps are parted by one | each.")
+    raise InvalidProcessing(f"unknown step; the steps are {', '.join((*STEPS, *OUTPUT))}.")
 
 
 def resolve(text: str | None, presets: Mapping[str, Processing], *, presets_only: bool) -> Processing:
@@ -278,10 +164,13 @@ def resolve(text: str | None, presets: Mapping[str, Processing], *, presets_only
 
     With `presets_only`, only presets and the default are allowed. Raises InvalidProcessing."""
     names = ", ".join(f"@{name}" for name in presets) or "none"
-    if text and text.startswith("@"):
-        if text[1:] not in presets:
+    text = (text or "").strip()
+    if text.startswith("@"):
+        # The names of two presets may differ in their case alone.
+        meant = [text[1:]] if text[1:] in presets else [name for name in presets if name.lower() == text[1:].lower()]
+        if len(meant) != 1:
             raise InvalidProcessing(f"{_shown(text)}: unknown preset; the presets are: {names}.")
-        return presets[text[1:]]
+        return presets[meant[0]]
     if text and presets_only:
         raise InvalidProcessing(f"{_shown(text)}: only presets are allowed here: {names}.")
     return parse(text)

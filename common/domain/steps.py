@@ -1,15 +1,60 @@
-"""The steps of a processing: their names and arguments, and how each changes the size of a picture.
+"""The steps of a processing. A step's class says how it is written, which size it makes, and what it costs.
 
-worker/imaging/steps/drawing.py carries them out on pixels.
+To add a step, write its class and name it in STEPS. A function of its name in worker/imaging/steps/drawing.py draws it.
 """
 
-from dataclasses import dataclass, field
+import re
+from dataclasses import dataclass
 from decimal import Decimal
 from enum import StrEnum
 from fractions import Fraction
+from typing import ClassVar, NamedTuple, Self
 
+from common.domain.arguments import CENTER, MAX_SIDE, Point, plain, position_text, read_box, read_decimal, read_position, within
 from common.errors import InvalidProcessing
 from common.formats import Size
+
+
+class Cost(NamedTuple):
+    """CPU milliseconds a megapixel, with pillow-simd and with stock Pillow. `decodes`: the step decodes the upload once more."""
+
+    simd: int = 3
+    stock: int = 3
+    decodes: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Step:
+    """Unless its class says otherwise, a step has no arguments, keeps the size and costs little.
+
+    `examples`: what `scripts/bench costs` measures, and what the tests draw in every mode.
+    `works_on_gray`: whether the result of making the picture gray is the same before and after the step. If so, a JPEG can be
+    decoded without its colours."""
+
+    name: ClassVar[str]
+    examples: ClassVar[tuple[str, ...]]
+    cost: ClassVar[Cost] = Cost()
+    works_on_gray: ClassVar[bool] = False
+
+    @classmethod
+    def parse(cls, arguments: list[str]) -> Self:
+        """Takes arguments in standard spelling. Raises InvalidProcessing with the end of a sentence that begins with the step."""
+        if arguments:
+            raise InvalidProcessing("takes no argument.")
+        return cls()
+
+    @property
+    def canonical(self) -> str:
+        """Stored renditions are found by this text, so it must never change."""
+        return self.name
+
+    def size_after(self, size: Size) -> Size:
+        """Raises InvalidProcessing if the step can't be done with a picture of that size."""
+        return size
+
+    def size_between(self, before: Size, after: Size) -> Size:
+        """Returns how large the picture may be while the step works on it."""
+        return before
 
 
 class Fit(StrEnum):
@@ -21,42 +66,47 @@ class Fit(StrEnum):
     STRETCH = "stretch"
 
 
-Point = tuple[Decimal, Decimal]
-"""A place in a picture of any size, as fractions of its width and height."""
-
-_START, _MIDDLE, _END = Decimal(0), Decimal("0.5"), Decimal(1)
-CENTER = _MIDDLE, _MIDDLE
-POSITIONS: dict[str, Point] = {
-    "center": CENTER,
-    "top": (_MIDDLE, _START),
-    "bottom": (_MIDDLE, _END),
-    "left": (_START, _MIDDLE),
-    "right": (_END, _MIDDLE),
-    "top-left": (_START, _START),
-    "top-right": (_END, _START),
-    "bottom-left": (_START, _END),
-    "bottom-right": (_END, _END),
-}
-_NAMES = {point: name for name, point in POSITIONS.items()}
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Resize:
+class Resize(Step):
     """Resizes to `width`, to `height`, or into a box of both. A side that isn't given follows from the aspect ratio. With `down`,
     pictures are never enlarged. `focus`: what stays as near to the middle as possible when `fill` cuts something off."""
+
+    name = "resize"
+    examples = "resize:50", "resize:7x5:fill", "resize:3000"
+    cost = Cost(simd=5, stock=45)
+    works_on_gray = True
 
     width: int | None = None
     height: int | None = None
     fit: Fit = Fit.FIT
     focus: Point = CENTER
     down: bool = False
-    name: str = "resize"
+
+    @classmethod
+    def parse(cls, arguments: list[str]) -> Self:
+        width, height = read_box(arguments[0] if arguments else "")
+        if not (width or height):
+            raise InvalidProcessing(
+                "takes a width, a height or a box in pixels, as in resize:800, resize:x600 or resize:800x600:fill."
+            )
+        options = arguments[1:]
+        down = options[-1:] == ["down"]
+        modes = options[:-1] if down else options
+        if modes and not (width and height):
+            raise InvalidProcessing(f"{modes[0]!r} does not go with one side; after it may come only down, as in resize:800:down.")
+        focus = read_position(modes.pop(), "fill") if len(modes) == 2 and modes[0] == Fit.FILL else CENTER
+        if len(modes) > 1 or (modes and modes[0] not in tuple(Fit)):
+            raise InvalidProcessing(
+                "after the box may come fit, fill or stretch, a position for fill, and then down, "
+                "as in resize:800x600:fill:top:down."
+            )
+        return cls(width=width, height=height, fit=Fit(modes[0]) if modes else Fit.FIT, focus=focus, down=down)
 
     @property
     def canonical(self) -> str:
         box = f"{self.width or ''}" if self.height is None else f"{self.width or ''}x{self.height}"
         fit = "" if self.fit is Fit.FIT else self.fit.value
-        focus = "" if self.focus == CENTER else _NAMES.get(self.focus) or "x".join(map(plain, self.focus))
+        focus = "" if self.focus == CENTER else position_text(self.focus)
         return ":".join(part for part in (self.name, box, fit, focus, "down" if self.down else "") if part)
 
     def size_after(self, size: Size) -> Size:
@@ -78,16 +128,31 @@ class Resize:
             return min(width, _side(self.width, part)), min(height, _side(self.height, part))
         return self.width, self.height
 
+    def size_between(self, before: Size, after: Size) -> Size:
+        # One side changes after the other, so the picture may have the longer of each.
+        return max(before[0], after[0]), max(before[1], after[1])
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Crop:
+class Crop(Step):
     """Cuts out a part of `width` × `height` pixels, `x` from the left and `y` from the top."""
+
+    name = "crop"
+    examples = ("crop:90x90+1+1",)
+    works_on_gray = True
 
     width: int
     height: int
     x: int
     y: int
-    name: str = "crop"
+
+    @classmethod
+    def parse(cls, arguments: list[str]) -> Self:
+        area = re.fullmatch(r"([0-9]{1,9})x([0-9]{1,9})\+([0-9]{1,9})\+([0-9]{1,9})", ":".join(arguments))
+        if area is None:
+            raise InvalidProcessing("takes an area in pixels, WIDTHxHEIGHT+X+Y, as in crop:400x300+10+20.")
+        width, height, x, y = map(int, area.groups())
+        return cls(width=within(width, "the width", 1, MAX_SIDE), height=within(height, "the height", 1, MAX_SIDE), x=x, y=y)
 
     @property
     def canonical(self) -> str:
@@ -102,12 +167,22 @@ class Crop:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Pad:
+class Pad(Step):
     """Puts the picture in the middle of a transparent canvas of `width` × `height` pixels."""
+
+    name = "pad"
+    examples = ("pad:2200x1700",)
+    works_on_gray = True
 
     width: int
     height: int
-    name: str = "pad"
+
+    @classmethod
+    def parse(cls, arguments: list[str]) -> Self:
+        width, height = read_box(":".join(arguments))
+        if not (width and height):
+            raise InvalidProcessing("takes a size in pixels, WIDTHxHEIGHT, as in pad:800x600.")
+        return cls(width=width, height=height)
 
     @property
     def canonical(self) -> str:
@@ -123,11 +198,20 @@ class Pad:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rotate:
+class Rotate(Step):
     """Rotates clockwise by 90, 180 or 270 `degrees`."""
 
+    name = "rotate"
+    examples = ("rotate:90",)
+    works_on_gray = True
+
     degrees: int
-    name: str = "rotate"
+
+    @classmethod
+    def parse(cls, arguments: list[str]) -> Self:
+        if arguments not in (["90"], ["180"], ["270"]):
+            raise InvalidProcessing("takes 90, 180 or 270 degrees, clockwise, as in rotate:90.")
+        return cls(degrees=int(arguments[0]))
 
     @property
     def canonical(self) -> str:
@@ -137,34 +221,72 @@ class Rotate:
         return size if self.degrees == 180 else (size[1], size[0])
 
 
+class Grayscale(Step):
+    name = "grayscale"
+    examples = ("grayscale",)
+
+
+class Flip(Step):
+    name = "flip"
+    examples = ("flip",)
+    works_on_gray = True
+
+
+class Mirror(Step):
+    name = "mirror"
+    examples = ("mirror",)
+    works_on_gray = True
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Filter:
-    """A step that keeps the size. It has at most one number, whose meaning depends on the step.
+class Filter(Step):
+    """A step with one number. `takes`: what that means, its least and its most. With a `default`, it may be left out."""
 
-    `works_on_gray`: whether the result of making the picture gray is the same before and after the step. If so, a JPEG can be
-    decoded without its colours."""
+    takes: ClassVar[tuple[str, str, str]]
+    default: ClassVar[str] = ""
 
-    name: str
-    amount: Decimal | None = None
-    works_on_gray: bool = field(default=False, compare=False)
+    amount: Decimal
+
+    @classmethod
+    def parse(cls, arguments: list[str]) -> Self:
+        return cls(amount=read_decimal(":".join(arguments) if arguments else cls.default, *cls.takes))
 
     @property
     def canonical(self) -> str:
-        return self.name if self.amount is None else f"{self.name}:{plain(self.amount)}"
-
-    def size_after(self, size: Size) -> Size:
-        return size
+        return f"{self.name}:{plain(self.amount)}"
 
 
-Step = Resize | Crop | Pad | Rotate | Filter
+class Blur(Filter):
+    name = "blur"
+    takes = "a sigma in pixels", "0.1", "100"
+    examples = "blur:1", "blur:100"
+    cost = Cost(simd=15, stock=50)
+    works_on_gray = True
+
+
+class Sharpen(Filter):
+    name = "sharpen"
+    takes = "an amount", "0.1", "10"
+    default = "1"
+    examples = ("sharpen:2",)
+    cost = Cost(simd=25, stock=55)
+
+
+class Trim(Filter):
+    """Only the pixels tell what is left, so limits apply to the untrimmed size. The worker finds the border and draws a crop."""
+
+    name = "trim"
+    takes = "a tolerance", "0", "255"
+    default = "10"
+    examples = ()
+    cost = Cost(decodes=True)
+
+
+STEPS: dict[str, type[Step]] = {
+    step.name: step for step in (Resize, Grayscale, Rotate, Flip, Mirror, Blur, Sharpen, Crop, Pad, Trim)
+}
 
 
 def _side(length: int, scale: Fraction) -> int:
     """Returns a side after scaling: rounded half up, and at least 1."""
     return max(1, int(length * scale + Fraction(1, 2)))
-
-
-def plain(number: Decimal) -> str:
-    """Returns the number without an exponent, a plus sign or trailing zeros."""
-    text = f"{number:f}"
-    return text.rstrip("0").rstrip(".") if "." in text else text

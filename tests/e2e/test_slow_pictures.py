@@ -2,7 +2,8 @@
 
 import pytest
 
-from common.domain.cost import STEP_COSTS
+from common.domain.cost import step_milliseconds
+from common.domain.steps import Blur
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
@@ -11,7 +12,7 @@ pytestmark = pytest.mark.slow
 
 SMALL = photo_jpeg(64, 48)
 # Takes 10 to 20 seconds, with either Pillow.
-SLOW = "resize:6000x6000:stretch" + "|blur:100" * (270 // STEP_COSTS["blur"])
+SLOW = "resize:6000x6000:stretch" + "|blur:100" * (270 // step_milliseconds(Blur.cost))
 
 
 @pytest.fixture(autouse=True)

@@ -15,7 +15,7 @@ ALL_FRAMES = (816, 816)
 
 @pytest.fixture(autouse=True)
 def with_simd(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cost, "STEP_COSTS", cost.WITH_SIMD)
+    monkeypatch.setattr(cost, "HAS_SIMD", True)
 
 
 @pytest.mark.parametrize(
@@ -66,12 +66,12 @@ def test_what_takes_too_long_is_refused_by_step(given: Format, size: Size, frame
 def test_stock_pillow_is_enough_for_what_people_ask_for(
     given: Format, size: Size, frames: int, text: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cost, "STEP_COSTS", cost.WITHOUT_SIMD)
+    monkeypatch.setattr(cost, "HAS_SIMD", False)
     check_cost(parse(text), given, size, frames, RENDER_SECONDS)
 
 
 def test_what_takes_too_long_with_stock_pillow_is_refused_there(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cost, "STEP_COSTS", cost.WITHOUT_SIMD)
+    monkeypatch.setattr(cost, "HAS_SIMD", False)
     with pytest.raises(InvalidProcessing, match=r"^sharpen:1: takes about 4\d seconds"):
         check_cost(parse("|".join(["sharpen"] * 8)), Format.JPEG, ALL_PIXELS, 1, RENDER_SECONDS)
 

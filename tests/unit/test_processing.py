@@ -3,11 +3,13 @@
 from decimal import Decimal
 
 import pytest
-from hypothesis import given
+from hypothesis import given, seed
 from hypothesis import strategies as st
 
-from common.domain.processing import DEFAULT, MAX_SIDE, Processing, parse, resolve
-from common.domain.steps import POSITIONS, Crop, Filter, Fit, Pad, Resize, Rotate, Step
+from common.domain.arguments import MAX_SIDE, POSITIONS
+from common.domain.link import parse_linked, without_end
+from common.domain.processing import DEFAULT, Processing, parse, resolve
+from common.domain.steps import STEPS, Blur, Crop, Fit, Flip, Grayscale, Mirror, Pad, Resize, Rotate, Sharpen, Step, Trim
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size
 
@@ -23,10 +25,11 @@ steps: st.SearchStrategy[Step] = st.one_of(
     st.builds(Pad, width=side, height=side),
     st.builds(Crop, width=side, height=side, x=st.integers(0, 999_999_999), y=st.integers(0, 999_999_999)),
     st.builds(Rotate, degrees=st.sampled_from((90, 180, 270))),
-    st.just(Filter(name="grayscale")),
-    st.builds(Filter, name=st.sampled_from(("flip", "mirror"))),
-    st.builds(Filter, name=st.just("blur"), amount=st.decimals("0.1", "100", places=3)),
-    st.builds(Filter, name=st.just("sharpen"), amount=st.decimals("0.1", "10", places=3)),
+    st.just(Grayscale()),
+    st.sampled_from((Flip(), Mirror())),
+    st.builds(Trim, amount=st.decimals("0", "255", places=3)),
+    st.builds(Blur, amount=st.decimals("0.1", "100", places=3)),
+    st.builds(Sharpen, amount=st.decimals("0.1", "10", places=3)),
 )
 processings = st.builds(
     Processing,
@@ -37,15 +40,55 @@ processings = st.builds(
 )
 
 
+@seed(1)
 @given(processings)
 def test_the_canonical_text_parses_to_the_same(processing: Processing) -> None:
     assert parse(processing.canonical) == processing
     assert parse(processing.canonical).canonical == processing.canonical
 
 
-@pytest.mark.parametrize("text", [None, "", DEFAULT])
+def _respelt(text, random):
+    others = {"jpeg": "jpg", "tiff": "tif", "grayscale": "greyscale", "background:": "background:#"}
+    for standard, other in others.items():
+        text = text.replace(standard, random.choice([standard, other]))
+    ways = {"x": ["x", "X", "×"], ":": [":", " :", ":\t"], "|": ["|", " | ", "\N{NO-BREAK SPACE}|\n"]}
+    return "".join(random.choice(ways.get(char, [char, char.upper()])) for char in text)
+
+
+@seed(1)
+@given(processings, st.randoms(use_true_random=True))
+def test_every_spelling_has_the_same_canonical_text(processing, random):
+    text = _respelt(processing.canonical, random)
+
+    assert parse(f" {text} ").canonical == processing.canonical
+    picks_format = processing.format is None
+    end = _respelt("|format:auto" * picks_format, random) + "| Expires : 1893456000"
+    linked, expires_at = without_end((text + end).replace("|", "/"))
+    assert (parse_linked(linked), expires_at.year) == ((processing, picks_format), 2030)
+
+
+@seed(1)
+@given(st.sampled_from([*STEPS, "format", "quality", "background"]), st.lists(st.text("019x×+.# ٨", max_size=6), max_size=3))
+def test_any_arguments_are_refused_or_have_a_canonical_text(name, arguments):
+    try:
+        processing = parse(":".join([name, *arguments]))
+    except InvalidProcessing:
+        return
+    assert parse(processing.canonical) == processing
+
+
+def test_steps_of_different_kinds_differ():
+    assert len({parse(text) for text in ("flip", "mirror", "grayscale", "blur:1", "sharpen:1", "trim:1")}) == 6
+
+
+def test_a_link_of_spaces_does_not_mean_the_default():
+    with pytest.raises(InvalidProcessing, match="at least one step"):
+        parse_linked(" ")
+
+
+@pytest.mark.parametrize("text", [None, "", " \n", DEFAULT])
 def test_the_default(text: str | None) -> None:
-    assert parse(text) == Processing(steps=(Resize(width=800), Filter(name="grayscale")))
+    assert parse(text) == Processing(steps=(Resize(width=800), Grayscale()))
 
 
 @pytest.mark.parametrize(
@@ -66,6 +109,9 @@ def test_the_default(text: str | None) -> None:
         ("resize:9x9:fill:1.0x0.50", "resize:9x9:fill:right"),
         ("resize:9x9:fill:0.30x0", "resize:9x9:fill:0.3x0"),
         ("trim", "trim:10"),
+        (" Resize : 400 × 300 : FILL : Centre | GreyScale\n", "resize:400x300:fill|grayscale"),
+        ("Format:JPG|background:#0A0B0C|pad:09X8|mirror|rotate:90", "pad:9x8|mirror|rotate:90|background:0a0b0c|format:jpeg"),
+        ("crop:4 x 3 + 1 + 2|format:tif", "crop:4x3+1+2|format:tiff"),
         ("format:png|background:FFFFFF|flip", "flip|background:ffffff|format:png"),
     ],
 )
@@ -79,8 +125,11 @@ def test_one_text_for_one_meaning(text: str, canonical: str) -> None:
         ("explode", "explode: unknown step"),
         ("grayscale|", "step 2: is empty"),
         ("|grayscale", "step 1: is empty"),
-        ("Grayscale", "Grayscale: unknown step"),
-        (" grayscale", " grayscale: unknown step"),
+        ("flip| Explode ", "Explode: unknown step"),
+        ("flip| |flip", "step 2: is empty"),
+        ("resize:8 00", "resize:8 00: takes a width"),
+        ("background:##ffffff", "takes a colour"),
+        ("format:jpg|FORMAT:jpeg", "FORMAT:jpeg: the format may be given once"),
         ("grayscale:1", "grayscale:1: takes no argument"),
         ("flip:", "flip:: takes no argument"),
         ("resize", "resize: takes a width"),
@@ -108,7 +157,7 @@ def test_one_text_for_one_meaning(text: str, canonical: str) -> None:
         ("resize:5x0", "resize:5x0: the height must be from 1"),
         ("resize:16385", "resize:16385: the width must be from 1 to 16384"),
         ("grayscale|resize:0", "resize:0"),
-        ("resize:800\n", "resize:800?: takes a width"),
+        ("resize:8\n00", "resize:8?00: takes a width"),
         ("rotate", "rotate: takes 90"),
         ("rotate:45", "rotate:45: takes 90"),
         ("rotate:-90", "rotate:-90: takes 90"),
@@ -120,7 +169,7 @@ def test_one_text_for_one_meaning(text: str, canonical: str) -> None:
         ("crop:1x1", "crop:1x1: takes an area"),
         ("crop:0x1+0+0", "crop:0x1+0+0: the width must be"),
         ("crop:1x1+-1+0", "takes an area"),
-        ("format:jpg", "format:jpg: takes one of jpeg, png"),
+        ("format:jxl", "format:jxl: takes one of jpeg, png"),
         ("format", "format: takes one of"),
         ("format:png|format:png", "the format may be given once"),
         ("quality:0", "quality:0: the quality must be from 1 to 100"),
@@ -137,6 +186,7 @@ def test_what_is_wrong_names_the_step(text: str, said: str) -> None:
     assert said in error.value.detail
 
 
+@seed(1)
 @given(st.binary(max_size=100).map(lambda data: data.decode("utf-16-le", "replace")))
 def test_a_text_that_is_no_processing_is_refused_and_raises_nothing_else(text: str) -> None:
     with pytest.raises(InvalidProcessing):
@@ -182,6 +232,7 @@ def test_the_size_that_comes_out(text: str, size: Size, expected: Size) -> None:
     assert _size_after(text, size) == expected
 
 
+@seed(1)
 @given(boxes, st.tuples(side, side))
 def test_no_box_makes_more_than_was_asked_for(resize: Resize, size: Size) -> None:
     assert resize.width is not None
@@ -225,6 +276,14 @@ def test_all_frames_count_where_the_output_keeps_them() -> None:
 THUMB = parse("resize:100x100:fill")
 
 
+def test_a_preset_is_found_in_any_case_unless_that_has_two_meanings():
+    presets = {"thumb": THUMB, "big": parse("flip"), "BIG": parse("mirror")}
+
+    assert [resolve(text, presets, presets_only=True) for text in (" @Thumb ", "@big", "@BIG")] == [*presets.values()]
+    with pytest.raises(InvalidProcessing, match="@big, @BIG"):
+        resolve("@Big", presets, presets_only=True)
+
+
 def test_a_preset_stands_for_its_processing() -> None:
     assert resolve("@thumb", {"thumb": THUMB}, presets_only=True) == THUMB
     assert resolve("resize:5", {"thumb": THUMB}, presets_only=False) == Processing(steps=(Resize(width=5),))
@@ -235,7 +294,7 @@ def test_a_preset_stands_for_its_processing() -> None:
     ("text", "presets_only", "said"),
     [
         ("@", False, "@: unknown preset; the presets are: @thumb"),
-        ("@Thumb", False, "@Thumb: unknown preset"),
+        ("@tumb", False, "@tumb: unknown preset"),
         ("@thumb|flip", False, "unknown preset"),
         ("resize:5", True, "resize:5: only presets are allowed here: @thumb"),
     ],
@@ -247,11 +306,11 @@ def test_an_unknown_preset_names_those_there_are(text: str, presets_only: bool, 
 
 
 def test_a_number_is_kept_as_it_was_meant() -> None:
-    assert parse("blur:0.125").steps == (Filter(name="blur", amount=Decimal("0.125")),)
+    assert parse("blur:0.125").steps == (Blur(amount=Decimal("0.125")),)
 
 
 def test_a_filter_sees_colours_unless_it_works_on_gray() -> None:
-    assert Processing(steps=(Filter(name="a-new-one"), Filter(name="grayscale"))).needs_colours
-    assert not Processing(steps=(Filter(name="a-new-one", works_on_gray=True), Filter(name="grayscale"))).needs_colours
+    assert Processing(steps=(Step(), Grayscale())).needs_colours
+    assert not Processing(steps=(Flip(), Grayscale())).needs_colours
     assert parse("flip").needs_colours
     assert not parse("resize:50|grayscale|sharpen").needs_colours

@@ -14,7 +14,8 @@ from typing import BinaryIO
 
 from common.domain import processing
 from common.domain.image import FailureCode, Rendered
-from common.domain.processing import TRIM, Processing
+from common.domain.processing import Processing
+from common.domain.steps import Trim
 from common.errors import PictureRefused, readable_size
 from common.formats import Limits
 from worker.imaging.decoding import damage_is_refused
@@ -44,7 +45,7 @@ def render(files: Files, processing_text: str, limits: Limits) -> Rendered:
     kind = wanted.output_format(header.kind)
     count = header.frames if kind.is_animated else 1
     with damage_is_refused():  # what is left after a trim may become too large
-        if any(step.name == TRIM for step in wanted.steps):
+        if any(isinstance(step, Trim) for step in wanted.steps):
             again = partial(_decoded_again, files.shared, data, wanted, limits, count)
             wanted = without_trims(wanted, header.upright_size, again, count, limits)
         width, height = wanted.check_size(header.kind, header.upright_size, header.frames, limits)

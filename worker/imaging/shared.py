@@ -14,8 +14,8 @@ from typing import BinaryIO
 from PIL import Image
 
 from common.domain import processing
-from common.domain.processing import GRAYSCALE, Processing
-from common.domain.steps import Filter, Fit, Resize
+from common.domain.processing import Processing
+from common.domain.steps import Fit, Grayscale, Resize
 from common.formats import Limits, Size
 from common.formats.header import Header
 from common.formats.reading import read_header
@@ -47,7 +47,7 @@ def shared_processing(size: Size, wanted: Sequence[Processing]) -> Processing | 
     width, height = max(whole for whole, _ in sizes)
     resize = Resize(width=width, height=height, fit=Fit.STRETCH)
     needs_colours = any(each.needs_colours for _, each in sizes)
-    return Processing(steps=(resize,) if needs_colours else (resize, Filter(name=GRAYSCALE)))
+    return Processing(steps=(resize,) if needs_colours else (resize, Grayscale()))
 
 
 def _whole(size: Size, wanted: Processing) -> Size | None:

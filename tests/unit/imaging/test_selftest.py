@@ -8,7 +8,7 @@ from PIL import Image, ImageChops
 
 from common.domain.image import Rendered
 from common.domain.processing import Processing
-from common.domain.steps import Filter
+from common.domain.steps import Grayscale
 from common.errors import WrongConfiguration
 from common.formats import Format, Limits, Size
 from worker.imaging.decoding import DECODERS
@@ -41,7 +41,7 @@ async def test_a_decoder_that_a_library_has_changed_is_named(monkeypatch: pytest
 
 
 async def test_wrong_pixels_are_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    def inverted(image: Image.Image, step: Filter, size: Size) -> Image.Image:
+    def inverted(image: Image.Image, step: Grayscale, size: Size) -> Image.Image:
         return ImageChops.invert(image.convert("L"))
 
     monkeypatch.setitem(FUNCTIONS, "grayscale", inverted)

@@ -6,8 +6,8 @@ import pytest
 from PIL import Image, ImageChops, ImageStat
 
 from common.domain.image import FailureCode
-from common.domain.processing import STEPS, TRIM, parse
-from common.domain.steps import Filter
+from common.domain.processing import parse
+from common.domain.steps import STEPS, Flip, Trim
 from tests.support.pictures import photo, png
 from tests.support.rendering import BLUE, GREEN, RED, WHITE, corners, image, is_near, quarters, refusal, render
 from worker.imaging.steps.drawing import FUNCTIONS, carried_out
@@ -20,7 +20,8 @@ def _done(steps: str, picture: Image.Image) -> Image.Image:
 
 
 def test_every_step_of_the_grammar_has_a_function() -> None:
-    assert FUNCTIONS.keys() == STEPS.keys() - {TRIM}
+    assert FUNCTIONS.keys() == STEPS.keys() - {Trim.name}
+    assert all(STEPS[name].examples for name in FUNCTIONS)
 
 
 @pytest.mark.parametrize(
@@ -53,17 +54,18 @@ def test_gray_is_bt601_luma() -> None:
 
 
 @pytest.mark.parametrize("mode", ["L", "LA", "RGB", "RGBA"])
-@pytest.mark.parametrize(
-    "steps",
-    ["resize:7x5:fill", "resize:9", "grayscale", "rotate:90", "flip", "mirror", "blur:1", "sharpen:2", "crop:3x4+1+1", "pad:20x14"],
-)
+@pytest.mark.parametrize("steps", [example for step in STEPS.values() for example in step.examples])
 def test_every_step_takes_every_mode(mode: str, steps: str) -> None:
-    picture = photo(20, 14).convert(mode)
+    picture = photo(400, 100).convert(mode)
 
     done = _done(steps, picture)
 
     assert done.size == parse(steps).steps[0].size_after(picture.size)
-    assert done.mode.endswith("A") == mode.endswith("A")
+    assert done.mode.endswith("A") == (mode.endswith("A") or steps.startswith("pad:"))
+
+
+def test_a_pad_of_the_pictures_own_size_adds_no_transparency() -> None:
+    assert _done("pad:20x14", photo(20, 14)).mode == "RGB"
 
 
 @pytest.mark.parametrize("size", [(100, 40), (101, 41), (40, 100), (200, 200)])
@@ -146,7 +148,7 @@ def test_steps_run_in_the_order_written() -> None:
     assert _done("crop:10x10+0+0|resize:20", picture).size == (20, 20)
     assert _done("resize:20|crop:10x10+0+0", picture).size == (10, 10)
     assert is_near(_done("rotate:90|crop:4x4+0+0", picture).getpixel((1, 1)), BLUE)
-    assert Filter(name="flip") in parse("flip").steps
+    assert Flip() in parse("flip").steps
 
 
 @pytest.mark.parametrize("mode", ["L", "LA", "RGB", "RGBA"])

@@ -7,7 +7,7 @@ from typing import Any
 
 from PIL import Image, _imaging
 
-from common.domain.steps import Point
+from common.domain.arguments import Point
 from common.formats import Size
 
 # From stored to upright. Source: EXIF 2.32, 4.6.4 (orientation).

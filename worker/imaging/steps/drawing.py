@@ -1,4 +1,4 @@
-"""Carries out the steps of a processing on pixels. Each name in common.domain.processing.STEPS has a function of that name here,
+"""Carries out the steps of a processing on pixels. Each name in common.domain.steps.STEPS has a function of that name here,
 except `trim`, which becomes a crop first (see worker/imaging/steps/trimming.py).
 
 A function takes the picture (mode L, LA, RGB or RGBA), its step, and the size that the result must have. It returns a new picture,
@@ -12,7 +12,7 @@ from typing import Any
 from PIL import Image, ImageFilter
 
 from common.domain.processing import Processing
-from common.domain.steps import Crop, Filter, Fit, Pad, Resize, Rotate
+from common.domain.steps import Blur, Crop, Fit, Flip, Grayscale, Mirror, Pad, Resize, Rotate, Sharpen
 from common.formats import Size
 from worker.imaging.steps.resampling import covered, resampled
 
@@ -61,7 +61,7 @@ def pad(image: Image.Image, step: Pad, size: Size) -> Image.Image:
 
 
 @_is_a_step
-def grayscale(image: Image.Image, step: Filter, size: Size) -> Image.Image:
+def grayscale(image: Image.Image, step: Grayscale, size: Size) -> Image.Image:
     """BT.601 luma of the sRGB values, as Pillow converts."""
     mode = "LA" if image.mode.endswith("A") else "L"
     return image if image.mode == mode else image.convert(mode)
@@ -73,25 +73,25 @@ def rotate(image: Image.Image, step: Rotate, size: Size) -> Image.Image:
 
 
 @_is_a_step
-def flip(image: Image.Image, step: Filter, size: Size) -> Image.Image:
+def flip(image: Image.Image, step: Flip, size: Size) -> Image.Image:
     return image.transpose(Image.Transpose.FLIP_TOP_BOTTOM)
 
 
 @_is_a_step
-def mirror(image: Image.Image, step: Filter, size: Size) -> Image.Image:
+def mirror(image: Image.Image, step: Mirror, size: Size) -> Image.Image:
     return image.transpose(Image.Transpose.FLIP_LEFT_RIGHT)
 
 
 @_is_a_step
-def blur(image: Image.Image, step: Filter, size: Size) -> Image.Image:
-    return _blurred(image, float(step.amount or 0))
+def blur(image: Image.Image, step: Blur, size: Size) -> Image.Image:
+    return _blurred(image, float(step.amount))
 
 
 @_is_a_step
-def sharpen(image: Image.Image, step: Filter, size: Size) -> Image.Image:
+def sharpen(image: Image.Image, step: Sharpen, size: Size) -> Image.Image:
     """An unsharp mask: adds `amount` times what a slight blur takes away. Doesn't change alpha."""
     # With a factor above 1, `blend` goes on beyond the second picture.
-    sharpened = Image.blend(_blurred(image, _SHARPENED_SIGMA), image, 1 + float(step.amount or 0))
+    sharpened = Image.blend(_blurred(image, _SHARPENED_SIGMA), image, 1 + float(step.amount))
     if image.mode in _WEIGHED:
         sharpened.putalpha(image.getchannel("A"))
     return sharpened

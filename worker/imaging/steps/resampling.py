@@ -10,7 +10,7 @@ from typing import Any
 
 from PIL import Image
 
-from common.domain.steps import CENTER, Point
+from common.domain.arguments import CENTER, Point
 from common.formats import Size
 
 Box = tuple[float, float, float, float]

@@ -6,8 +6,8 @@ from typing import Any
 
 from PIL import Image, ImageChops
 
-from common.domain.processing import TRIM, Processing
-from common.domain.steps import Crop, Filter, Step
+from common.domain.processing import Processing
+from common.domain.steps import Crop, Step, Trim
 from common.formats import Limits, Size
 from common.formats.header import Box
 from worker.imaging.decoding.picture import Frame
@@ -20,9 +20,9 @@ def without_trims(wanted: Processing, size: Size, frames: Callable[[], Iterator[
     steps: list[Step] = []
     size_now = size
     for step in wanted.steps:
-        if step.name == TRIM and isinstance(step, Filter):
+        if isinstance(step, Trim):
             before = replace(wanted, steps=tuple(steps))
-            step = _crop((carried_out(before, frame.image, size) for frame in frames()), size_now, float(step.amount or 0))
+            step = _crop((carried_out(before, frame.image, size) for frame in frames()), size_now, float(step.amount))
         elif isinstance(step, Crop):
             step = _clipped(step, size_now)
         steps.append(step)

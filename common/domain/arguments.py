@@ -1,0 +1,85 @@
+"""Reads the arguments of steps: their spellings, sides, numbers and positions.
+
+InvalidProcessing from here has the end of a sentence that begins with the step.
+"""
+
+import re
+from decimal import Decimal
+
+from common.errors import InvalidProcessing
+
+MAX_SIDE = 16_384
+SPELLINGS = {"jpg": "jpeg", "tif": "tiff", "greyscale": "grayscale", "centre": "center"}
+
+Point = tuple[Decimal, Decimal]
+"""A place in a picture of any size, as fractions of its width and height."""
+
+_START, _MIDDLE, _END = Decimal(0), Decimal("0.5"), Decimal(1)
+CENTER = _MIDDLE, _MIDDLE
+POSITIONS: dict[str, Point] = {
+    "center": CENTER,
+    "top": (_MIDDLE, _START),
+    "bottom": (_MIDDLE, _END),
+    "left": (_START, _MIDDLE),
+    "right": (_END, _MIDDLE),
+    "top-left": (_START, _START),
+    "top-right": (_END, _START),
+    "bottom-left": (_START, _END),
+    "bottom-right": (_END, _END),
+}
+_NAMES = {point: name for name, point in POSITIONS.items()}
+
+_DECIMAL = re.compile(r"[0-9]{1,9}(\.[0-9]{1,3})?", re.ASCII)
+_BOX = re.compile(r"([0-9]{1,9})(?:x([0-9]{1,9}))?|x([0-9]{1,9})", re.ASCII)
+_POINT = re.compile(r"(0(?:\.[0-9]{1,3})?|1(?:\.0{1,3})?)x(0(?:\.[0-9]{1,3})?|1(?:\.0{1,3})?)", re.ASCII)
+_SPACED_SIGN = re.compile(r"(?<=[0-9])\s*([x+])\s*(?=[0-9])")
+
+
+def words_of(step: str) -> list[str]:
+    """Returns the name and the arguments of a step in their standard spelling, however it is written."""
+    words = (word.strip() for word in _SPACED_SIGN.sub(r"\1", step.lower().replace("×", "x")).split(":"))
+    return [SPELLINGS.get(word, word) for word in words]
+
+
+def within(number: int, what: str, least: int, most: int) -> int:
+    if not least <= number <= most:
+        raise InvalidProcessing(f"{what} must be from {least} to {most}.")
+    return number
+
+
+def read_box(text: str) -> tuple[int | None, int | None]:
+    """Returns the width and height in `W`, `xH` or `WxH`. Both are None for any other text."""
+    box = _BOX.fullmatch(text)
+    width, height = (box[1], box[2] or box[3]) if box else (None, None)
+    return (
+        within(int(width), "the width", 1, MAX_SIDE) if width else None,
+        within(int(height), "the height", 1, MAX_SIDE) if height else None,
+    )
+
+
+def read_decimal(text: str, what: str, least: str, most: str) -> Decimal:
+    if not _DECIMAL.fullmatch(text) or not Decimal(least) <= Decimal(text) <= Decimal(most):
+        raise InvalidProcessing(f"takes {what} from {least} to {most}, with up to three decimals.")
+    return Decimal(plain(Decimal(text)))
+
+
+def read_position(text: str, after: str) -> Point:
+    """`after`: what comes before the position, for the error."""
+    if text in POSITIONS:
+        return POSITIONS[text]
+    point = _POINT.fullmatch(text)
+    if point is None:
+        raise InvalidProcessing(
+            f"after {after} may come {', '.join(POSITIONS)}, or a point from 0x0 (top left) to 1x1 (bottom right), as in 0.3x0.7."
+        )
+    return Decimal(plain(Decimal(point[1]))), Decimal(plain(Decimal(point[2])))
+
+
+def position_text(point: Point) -> str:
+    return _NAMES.get(point) or "x".join(map(plain, point))
+
+
+def plain(number: Decimal) -> str:
+    """Returns the number without an exponent, a plus sign or trailing zeros."""
+    text = f"{number:f}"
+    return text.rstrip("0").rstrip(".") if "." in text else text
