@@ -14,7 +14,7 @@ from fastapi import Depends, FastAPI, Request
 
 from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
 from common.config.settings import Settings, load
-from common.domain.image import Principal
+from common.domain.principal import Principal
 from common.runtime.serving import listen, serve
 from gateway.protocol import LimitedProtocol
 

@@ -23,7 +23,8 @@ from bench.results import show, write_results
 from bench.running import Running, rss_bytes, running
 from common.adapters.redis.notifier import CHANNEL
 from common.adapters.sql import SqlImageStore
-from common.domain.image import Image, Result
+from common.domain.image import Image
+from common.domain.rendition import Result
 from common.runtime.loopback import DIRECT
 from common.runtime.serving import allow_open_files
 from gateway.events import MAX_STREAMS

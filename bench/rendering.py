@@ -26,7 +26,7 @@ import uvloop
 from bench.processes import cpu_seconds, rss_bytes, tree
 from common.config.settings import load
 from common.domain import processing
-from common.domain.image import Rendered
+from common.domain.rendition import Rendered
 from common.formats import Limits
 from worker.imaging.rendering import render, render_file
 from worker.pool.child import RenderFunction, keep_freed_memory

@@ -28,8 +28,9 @@ from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql import SqlImageStore
 from common.config.settings import load
 from common.domain.ids import uuid7
-from common.domain.image import ImageStatus, Priority
-from common.domain.message import Job
+from common.domain.image import Priority
+from common.domain.message import JobMessage
+from common.domain.rendition import ImageStatus
 from tests.support.databases import opened, recorded
 
 ROWS, QUICK_ROWS = [1_000, 100_000, 2_000_000], [1_000, 20_000]
@@ -148,7 +149,7 @@ async def _messages(url: str, backlog: int, count: int) -> dict[str, Any]:
 
 async def _publish(queue: RabbitMqQueue, count: int) -> None:
     for first in range(0, count, AT_ONCE):
-        jobs = [Job(image_id=uuid7(), request_id="bench") for _ in range(min(AT_ONCE, count - first))]
+        jobs = [JobMessage(image_id=uuid7(), request_id="bench") for _ in range(min(AT_ONCE, count - first))]
         await asyncio.gather(*(queue.publish(job, Priority.NORMAL) for job in jobs))
 
 

@@ -17,7 +17,8 @@ from cli.errors import RequestFailed, WrongUsage
 from cli.installation import DATA, run_with_ports, settings_for
 from cli.text import counted, printable
 from common.config.settings import Settings
-from common.domain.image import FailureCode, Image
+from common.domain.image import Image
+from common.domain.rendition import FailureCode
 from common.observability.telemetry import configure_logging
 from common.ports import Ports
 from common.usecases.retry_failed import FailedFilter, find_failed, retry_failed

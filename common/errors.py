@@ -6,7 +6,7 @@ status and which problem type belong to an error, and worker/consume.py how a wo
 
 import errno
 
-from common.domain.image import FailureCode
+from common.domain.rendition import FailureCode
 
 # Which numbers of an OSError mean that a disk is full.
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT)

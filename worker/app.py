@@ -10,7 +10,7 @@ from functools import partial
 
 from common.config.settings import Settings
 from common.domain.image import RetryPolicy
-from common.domain.message import Job
+from common.domain.message import JobMessage
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.renderer import Renderer
@@ -98,7 +98,7 @@ async def _consume(settings: Settings, ports: Ports, renderer: Renderer, claims:
     stale_after = timedelta(seconds=settings.stale_seconds)
     policy = ProcessPolicy(lease=lease, retry=retry_policy(settings), patience=lease, stale_after=stale_after)
 
-    async def handle(job: Job) -> None:
+    async def handle(job: JobMessage) -> None:
         await process_image(ports, renderer, policy, job, claims)
 
     log.info("worker started", processes=settings.worker_processes, capacity=claims.capacity)

@@ -8,13 +8,13 @@ from typing import Any
 
 import structlog
 
-from common.domain.message import Job, decode
+from common.domain.message import JobMessage, decode
 from common.errors import Unavailable, UnreadableMessage
 from common.observability.telemetry import DELIVERIES, log
 from common.observability.tracing import span
 from common.ports.broker import Delivery, JobSource
 
-Handle = Callable[[Job], Awaitable[None]]
+Handle = Callable[[JobMessage], Awaitable[None]]
 # After an outage the next message would most likely meet the same outage.
 PAUSE_SECONDS = 1.0
 
@@ -73,7 +73,7 @@ class _Neighbours:
         self._running: set[asyncio.Task[Any]] = set()
 
     @asynccontextmanager
-    async def beside(self, job: Job) -> AsyncIterator[None]:
+    async def beside(self, job: JobMessage) -> AsyncIterator[None]:
         """Waits until the job may run."""
         task = asyncio.current_task()
         async with self._entrance:

@@ -9,7 +9,8 @@ from pathlib import Path
 from cli.push.finding import Source
 from cli.push.notes import Notes, Owner
 from cli.push.report import Report
-from common.domain.image import DEFAULT_NAME, FailureCode
+from common.domain.image import DEFAULT_NAME
+from common.domain.rendition import FailureCode
 from image_processor_client import AsyncClient, Image, NotFinished, ProcessingFailed, Refused
 
 # Enough to keep a dozen workers busy. The HTTP library takes longer for each request if there are more connections.

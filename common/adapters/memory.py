@@ -10,7 +10,7 @@ from uuid import UUID
 
 from common.adapters.priorities import PriorityBuffer
 from common.domain.image import Image, Priority
-from common.domain.message import Job, dead_letter_headers, encode
+from common.domain.message import JobMessage, dead_letter_headers, encode
 from common.ports.broker import Delivery
 from common.ports.status_cache import CACHED_SECONDS
 from common.runtime.waiters import Waiters
@@ -79,7 +79,7 @@ class MemoryQueue:
         self._receivers = 0
         self.dead_letters: deque[DeadMessage] = deque(maxlen=1_000)
 
-    async def publish(self, job: Job, priority: Priority) -> None:
+    async def publish(self, job: JobMessage, priority: Priority) -> None:
         self.put(
             MemoryDelivery(
                 queue=self,
@@ -91,7 +91,7 @@ class MemoryQueue:
         )
 
     async def publish_dead(self, image: Image) -> None:
-        job = Job(image_id=image.id, request_id=image.request_id)
+        job = JobMessage(image_id=image.id, request_id=image.request_id)
         self.dead_letters.append(DeadMessage(body=encode(job), request_id=job.request_id, headers=dead_letter_headers(image)))
 
     async def depths(self) -> dict[str, int]:

@@ -1,47 +1,28 @@
 """The domain: images, their statuses, who may see them, and when they are tried again. No I/O and no clock."""
 
-import math
 import random
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from uuid import UUID
 
-
-class ImageStatus(StrEnum):
-    """An image is `uploaded` once it is safe, `queued` once the broker has its message, then `processing`, and at last `completed`
-    or `failed`."""
-
-    UPLOADED = "uploaded"
-    QUEUED = "queued"
-    PROCESSING = "processing"
-    COMPLETED = "completed"
-    FAILED = "failed"
-
-    @property
-    def is_final(self) -> bool:
-        return self in (ImageStatus.COMPLETED, ImageStatus.FAILED)
-
-    @classmethod
-    def of_all(cls, statuses: Iterable["ImageStatus"]) -> "ImageStatus":
-        """Returns the status of several renditions taken together."""
-        found = set(statuses)
-        if found == {cls.COMPLETED}:
-            return cls.COMPLETED
-        if found <= {cls.COMPLETED, cls.FAILED}:
-            return cls.FAILED
-        if found & {cls.PROCESSING, cls.COMPLETED, cls.FAILED}:
-            return cls.PROCESSING
-        return cls.QUEUED if cls.QUEUED in found else cls.UPLOADED
-
+from common.domain.event import Event as Event
+from common.domain.event import EventType as EventType
+from common.domain.principal import Principal as Principal
+from common.domain.rendition import FINAL as FINAL
+from common.domain.rendition import AskedBy as AskedBy
+from common.domain.rendition import Failure as Failure
+from common.domain.rendition import FailureCode as FailureCode
+from common.domain.rendition import ImageStatus as ImageStatus
+from common.domain.rendition import Rendered as Rendered
+from common.domain.rendition import Result as Result
 
 # After this many deaths of workers in a row, an image is processed alone. One death proves nothing: workers die for many reasons.
 DEATHS_BEFORE_ALONE = 2
 # From this fence on, an owner can retry a rendition only once a minute: deleting it has to remove what each attempt left behind.
 MANY_ATTEMPTS = 50
 LEASE_ENDED = "The worker died or lost its connection while it processed the image."
-FINAL = tuple(status for status in ImageStatus if status.is_final)
 # The name of a rendition that was asked for without one.
 DEFAULT_NAME = "default"
 
@@ -52,59 +33,12 @@ class Priority(StrEnum):
     LOW = "low"
 
 
-class AskedBy(StrEnum):
-    """What asked for a rendition first: the upload itself, a later request that gave it a name, or a link, which gives none."""
-
-    UPLOAD = "upload"
-    NAME = "name"
-    LINK = "link"
-
-
-class FailureCode(StrEnum):
-    """`error.code` of a failed image; part of the HTTP contract."""
-
-    CORRUPT_IMAGE = "corrupt-image"
-    LIMIT_EXCEEDED = "limit-exceeded"
-    TIME_LIMIT = "time-limit"
-    MEMORY_LIMIT = "memory-limit"
-    ATTEMPTS_EXHAUSTED = "attempts-exhausted"
-    SOURCE_MISSING = "source-missing"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Failure:
-    code: FailureCode
-    detail: str
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AttemptError:
     """Why an attempt failed, for operators, and when it ended (UTC)."""
 
     detail: str
     at: datetime
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Rendered:
-    """A processed picture: its size in bytes, its SHA-256 in hex, and its width and height in pixels.
-
-    `color` (its mean colour as `#rrggbb`) and `thumbhash` (in base64) are what a page shows while the picture loads."""
-
-    content_type: str
-    size_bytes: int
-    sha256: str
-    width: int
-    height: int
-    color: str | None = None
-    thumbhash: str | None = None
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Result(Rendered):
-    """A processed picture that is stored: `key` in the processed bucket."""
-
-    key: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -225,29 +159,6 @@ class Image:
         return [f"{self.id}/{fence}" for fence in range(1, self.fence + 1)]
 
 
-class EventType(StrEnum):
-    """What subscribers are told of. `test` is sent when somebody tries a webhook."""
-
-    IMAGE_COMPLETED = "image.completed"
-    IMAGE_FAILED = "image.failed"
-    IMAGE_DELETED = "image.deleted"
-    RENDITION_COMPLETED = "rendition.completed"
-    RENDITION_FAILED = "rendition.failed"
-    TEST = "test"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Event:
-    """Something that became final or was deleted. `row_id`: the row of the rendition that did. `owner`: the image's."""
-
-    id: UUID
-    type: EventType
-    image_id: UUID
-    row_id: UUID
-    owner: str
-    created_at: datetime
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IdempotencyKey:
     """`text` is the key that the caller chose. `fingerprint` identifies the upload that it was used for."""
@@ -271,22 +182,6 @@ class Usage:
     def of(cls, *, images: int, renditions: int, picture_bytes: int) -> "Usage":
         """Very many tiny or failed renditions count for their rows instead, so that a quota also protects the database."""
         return cls(images=images, stored_bytes=max(picture_bytes, RENDITION_BYTES * (renditions - FREE_RENDITIONS)))
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Principal:
-    """Who a valid token speaks for: its `sub` and realm roles. `expires_at`: when the token does, in seconds since 1970."""
-
-    subject: str
-    roles: frozenset[str] = field(default_factory=frozenset)
-    expires_at: float = field(default=math.inf, compare=False)
-
-    @property
-    def is_admin(self) -> bool:
-        return "admin" in self.roles
-
-    def may_see(self, image: Image) -> bool:
-        return self.is_admin or image.owner == self.subject
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -17,7 +17,7 @@ TRACEPARENT = "traceparent"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Job:
+class JobMessage:
     """`request_id` is the message's correlation id, so that the logs tell a picture's whole life. `traceparent` is the sender's
     span. `queue` is the queue that the message came from. `alone`: the worker processes nothing else meanwhile."""
 
@@ -28,19 +28,22 @@ class Job:
     alone: bool = False
 
 
-def encode(job: Job) -> bytes:
+Job = JobMessage
+
+
+def encode(job: JobMessage) -> bytes:
     # Programs of earlier versions reject a message without `v`.
     return json.dumps({"v": 1, "image_id": str(job.image_id)} | ({"alone": True} if job.alone else {})).encode()
 
 
-def decode(body: bytes, request_id: str | None, queue: Priority | None = None) -> Job:
+def decode(body: bytes, request_id: str | None, queue: Priority | None = None) -> JobMessage:
     """Raises UnreadableMessage."""
     try:
         content = json.loads(body)
         image_id = UUID(content["image_id"])
     except (ValueError, RecursionError, LookupError, TypeError, AttributeError):
         raise UnreadableMessage("The message is not a JSON object with the UUID of an image as image_id.") from None
-    return Job(image_id=image_id, request_id=request_id or "", queue=queue, alone=content.get("alone") is True)
+    return JobMessage(image_id=image_id, request_id=request_id or "", queue=queue, alone=content.get("alone") is True)
 
 
 def dead_letter_headers(image: Image) -> dict[str, str | int]:

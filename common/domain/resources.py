@@ -7,7 +7,8 @@ from uuid import UUID
 
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
-from common.domain.image import FailureCode, Image, ImageStatus, Priority
+from common.domain.image import Image, Priority
+from common.domain.rendition import FailureCode, ImageStatus
 
 IMAGES = "/api/v1/images"
 

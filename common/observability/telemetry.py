@@ -10,7 +10,8 @@ from typing import Any, Literal, TextIO, TypeVar
 import structlog
 from prometheus_client import Counter, Gauge, Histogram
 
-from common.domain.image import FailureCode, Image, ImageStatus, Priority
+from common.domain.image import Image, Priority
+from common.domain.rendition import FailureCode, ImageStatus
 from common.observability import tracing
 
 NAME = "image_processor"

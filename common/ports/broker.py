@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator
 from typing import Protocol
 
 from common.domain.image import Image, Priority
-from common.domain.message import Job
+from common.domain.message import JobMessage
 
 
 class JobQueue(Protocol):
@@ -17,7 +17,7 @@ class JobQueue(Protocol):
     advice: str
     """What an operator should check if the broker doesn't answer."""
 
-    async def publish(self, job: Job, priority: Priority) -> None:
+    async def publish(self, job: JobMessage, priority: Priority) -> None:
         """Returns once the broker has the message, and otherwise raises Unavailable within a limited time."""
 
     async def check(self) -> None: ...

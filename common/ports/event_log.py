@@ -5,7 +5,7 @@ from datetime import timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.image import Event
+from common.domain.event import Event
 
 # The position before the first event.
 BEGINNING = UUID(int=0)

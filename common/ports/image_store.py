@@ -6,7 +6,8 @@ from datetime import datetime, timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.image import Failure, IdempotencyKey, Image, ImageStatus, Priority, Result, Usage
+from common.domain.image import IdempotencyKey, Image, Priority, Usage
+from common.domain.rendition import Failure, ImageStatus, Result
 
 # See `ImageStore.page`.
 PAGE_ROWS = 500

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Protocol
 
-from common.domain.image import Rendered
 from common.domain.processing import Processing
+from common.domain.rendition import Rendered
 from common.formats import Size
 
 

@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from common.domain.image import Principal
+from common.domain.principal import Principal
 
 
 class TokenVerifier(Protocol):

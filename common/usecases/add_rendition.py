@@ -5,8 +5,9 @@ from datetime import UTC, datetime, timedelta
 
 from common.domain.cost import check_cost, result_bytes
 from common.domain.ids import uuid7
-from common.domain.image import AskedBy, Image, ImageStatus, Priority
+from common.domain.image import Image, Priority
 from common.domain.processing import Processing
+from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import ImageNotFound
 from common.formats import Format, Limits
 from common.ports import Ports

@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from common.domain.image import AskedBy, Image, Priority
+from common.domain.image import Image, Priority
 from common.domain.processing import Processing
+from common.domain.rendition import AskedBy
 from common.errors import ImageNotFound, InvalidProcessing, QuotaExceeded, TooManyRenditions
 from common.observability.telemetry import about, log
 from common.ports import Ports

@@ -1,6 +1,7 @@
 """Tell readers that an image has changed: update the cache, and wake readers that wait for its final state."""
 
-from common.domain.image import AskedBy, Image
+from common.domain.image import Image
+from common.domain.rendition import AskedBy
 from common.errors import Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, LOST_NOTIFICATIONS, log
 from common.ports import Ports

@@ -28,8 +28,9 @@ from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 
-from common.domain.image import AskedBy, Image, Priority
-from common.domain.message import Job
+from common.domain.image import Image, Priority
+from common.domain.message import JobMessage
+from common.domain.rendition import AskedBy
 from common.observability.tracing import span
 from common.ports.image_store import ImageStore
 
@@ -99,7 +100,7 @@ class FairClaims:
         self._found = dict.fromkeys(Priority, "")
 
     @asynccontextmanager
-    async def claimed(self, images: ImageStore, job: Job, lease: timedelta) -> AsyncIterator[Image | None]:
+    async def claimed(self, images: ImageStore, job: JobMessage, lease: timedelta) -> AsyncIterator[Image | None]:
         """Does what `claim` does, and yields the image while it is processed. Until the worker has room, this claims only for the
         spare process. Yields None for a surplus message."""
         image, is_dropped = None, False
@@ -144,7 +145,7 @@ class FairClaims:
         # The next message may arrive during the search.
         return bool(self._waiting) and is_unused() and await self._find_owners(images) and is_unused()
 
-    async def _drop_if_surplus(self, images: ImageStore, job: Job, lease: timedelta) -> bool:
+    async def _drop_if_surplus(self, images: ImageStore, job: JobMessage, lease: timedelta) -> bool:
         if self.surplus_messages <= ALLOWED_SURPLUS or job.alone:
             return False
         self.surplus_messages -= 1
@@ -152,7 +153,7 @@ class FairClaims:
         await images.claim(job.image_id, lease, timedelta(0))
         return True
 
-    async def _claim_for_spare(self, images: ImageStore, job: Job, lease: timedelta) -> Image | None:
+    async def _claim_for_spare(self, images: ImageStore, job: JobMessage, lease: timedelta) -> Image | None:
         """Claims an image of an owner who has none here, if the spare process could begin with it at once."""
         owners = {each.owner for each in self._claimed}
         is_free = self._at_work == len(self._claimed) and (self._at_work <= self._processes or len(owners) == 1)
@@ -203,7 +204,7 @@ class FairClaims:
         """The waiting owner with the lowest is next."""
         return self._seconds[owner] - max(HEAD_START[queue] for queue in self._waiting[owner])
 
-    async def claim(self, images: ImageStore, job: Job, lease: timedelta) -> Image | None:
+    async def claim(self, images: ImageStore, job: JobMessage, lease: timedelta) -> Image | None:
         """Claims an image for the job. Returns None if another worker has the named image, or it is gone or final, and no other
         image waits."""
         if job.queue is None or job.alone:

@@ -13,7 +13,8 @@ import asyncio
 from datetime import timedelta
 from uuid import UUID
 
-from common.domain.image import Image, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
 from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import DELETED, about, log
 from common.ports import Ports

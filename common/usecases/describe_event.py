@@ -7,7 +7,8 @@ from uuid import UUID
 
 from pydantic import BaseModel
 
-from common.domain.image import Event, EventType, Image
+from common.domain.event import Event, EventType
+from common.domain.image import Image
 from common.domain.resources import Addresses, ImageResource, RenditionResource
 from common.ports import Ports
 

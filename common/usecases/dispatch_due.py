@@ -12,7 +12,8 @@ from collections.abc import AsyncIterator, Hashable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from common.domain.image import Failure, FailureCode, Image, Priority, RetryPolicy
+from common.domain.image import Image, Priority, RetryPolicy
+from common.domain.rendition import Failure, FailureCode
 from common.errors import Unavailable
 from common.observability.telemetry import DISPATCHED, about, log
 from common.observability.tracing import span

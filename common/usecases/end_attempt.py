@@ -6,7 +6,8 @@ Another worker may have claimed the image meanwhile. Then the fence refuses all 
 import asyncio
 from datetime import timedelta
 
-from common.domain.image import Failure, Image, RetryPolicy
+from common.domain.image import Image, RetryPolicy
+from common.domain.rendition import Failure
 from common.errors import Unavailable
 from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log
 from common.ports import Ports

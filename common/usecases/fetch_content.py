@@ -5,7 +5,8 @@ from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass
 from uuid import UUID
 
-from common.domain.image import Image, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
 from common.errors import BlobNotFound, ImageNotFound, ProcessingFailed, ResultNotReady
 from common.ports import Ports
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket

@@ -4,7 +4,8 @@ import time
 from collections.abc import Callable
 from uuid import UUID
 
-from common.domain.image import Image, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
 from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import CACHE_READS, log
 from common.ports import Ports
@@ -22,11 +23,11 @@ async def get_image(ports: Ports, principal: Principal, image_id: UUID, is_enoug
 
     Both cases take the same steps, so that the time they take doesn't tell them apart."""
     cached = await _cached(ports, image_id)
-    if cached is not None and principal.may_see(cached) and not cached.deleted and is_enough(cached):
+    if cached is not None and principal.may_see(cached.owner) and not cached.deleted and is_enough(cached):
         return cached
     started = time.monotonic()
     image = await ports.images.get(image_id)
-    if image is None or not principal.may_see(image):
+    if image is None or not principal.may_see(image.owner):
         raise ImageNotFound
     # A row that took long to read may be older than a version that the cache has already forgotten.
     if time.monotonic() - started < CACHED_SECONDS / 2:

@@ -1,6 +1,7 @@
 """Say how much an owner has stored."""
 
-from common.domain.image import Principal, Usage
+from common.domain.image import Usage
+from common.domain.principal import Principal
 from common.errors import Forbidden
 from common.ports import Ports
 

@@ -4,7 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
-from common.domain.image import Image, ImageStatus, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.rendition import ImageStatus
 from common.errors import Forbidden
 from common.ports import Ports
 from common.ports.image_store import PAGE_ROWS

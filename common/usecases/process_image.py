@@ -18,9 +18,10 @@ from typing import Self
 from uuid import UUID
 
 from common.domain import processing
-from common.domain.image import AskedBy, Failure, FailureCode, Image, Result, RetryPolicy
-from common.domain.message import Job
+from common.domain.image import Image, RetryPolicy
+from common.domain.message import JobMessage
 from common.domain.processing import Processing
+from common.domain.rendition import AskedBy, Failure, FailureCode, Result
 from common.errors import DISK_FULL, BlobNotFound, Full, InvalidProcessing, PictureRefused, RenderInterrupted, Unavailable
 from common.observability.telemetry import (
     IN_PROGRESS,
@@ -61,7 +62,7 @@ class ProcessPolicy:
     patience: timedelta = timedelta(0)
 
 
-async def process_image(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: Job, claims: FairClaims) -> None:
+async def process_image(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: JobMessage, claims: FairClaims) -> None:
     """Claims an image for the job, and makes one attempt to process it.
 
     Raises Unavailable if the database is away, so that the next status couldn't be stored."""

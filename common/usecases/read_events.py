@@ -5,7 +5,9 @@ from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
 
-from common.domain.image import EventType, Image, Principal
+from common.domain.event import EventType
+from common.domain.image import Image
+from common.domain.principal import Principal
 from common.ports import Ports
 from common.usecases.describe_event import describe_event
 

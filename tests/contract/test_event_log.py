@@ -8,8 +8,8 @@ from sqlalchemy import insert
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import EVENTS
+from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
-from common.domain.image import Event, EventType
 from common.errors import EventsExpired
 from common.ports.event_log import BEGINNING, EventLog
 from common.ports.image_store import ImageStore

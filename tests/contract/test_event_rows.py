@@ -8,7 +8,8 @@ from sqlalchemy import select
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import EVENTS
-from common.domain.image import AskedBy, Image
+from common.domain.image import Image
+from common.domain.rendition import AskedBy
 from common.ports.image_store import ImageStore
 from tests.support.builders import rendition_of, several
 from tests.support.image_stores import FAILURE, HOUR, RESULT, added, claimed, completed, failed, queued

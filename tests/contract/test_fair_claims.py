@@ -8,8 +8,9 @@ from datetime import timedelta
 
 import pytest
 
-from common.domain.image import DEATHS_BEFORE_ALONE, AskedBy, Image, ImageStatus, Priority
-from common.domain.message import Job
+from common.domain.image import DEATHS_BEFORE_ALONE, Image, Priority
+from common.domain.message import JobMessage
+from common.domain.rendition import AskedBy, ImageStatus
 from common.ports.image_store import ImageStore
 from common.usecases.claim_image import FairClaims
 from tests.support.builders import image, several
@@ -30,7 +31,7 @@ class Worker:
     """Takes messages in their order, and needs so many seconds of its own clock for an image of each owner. `served`: whose images
     it has completed."""
 
-    def __init__(self, images: ImageStore, messages: deque[Job], seconds: dict[str, float] | None = None) -> None:
+    def __init__(self, images: ImageStore, messages: deque[JobMessage], seconds: dict[str, float] | None = None) -> None:
         self.served: list[str] = []
         self._images = images
         self._messages = messages
@@ -50,11 +51,11 @@ class Worker:
                     self._now += self._seconds.get(claimed.owner, 0.125)
 
 
-def messages_of(images: Iterable[Image], queue: Priority = NORMAL) -> deque[Job]:
-    return deque(Job(image_id=each.id, request_id="", queue=queue) for each in images)
+def messages_of(images: Iterable[Image], queue: Priority = NORMAL) -> deque[JobMessage]:
+    return deque(JobMessage(image_id=each.id, request_id="", queue=queue) for each in images)
 
 
-async def backlog(images: ImageStore, **counts: int) -> deque[Job]:
+async def backlog(images: ImageStore, **counts: int) -> deque[JobMessage]:
     """One caller's after the other's, all of it waiting for long."""
     waiting = [await sent(images, owner) for owner, count in counts.items() for _ in range(count)]
     await age_messages(images)
@@ -124,7 +125,7 @@ async def test_many_workers_do_everything_once_with_the_messages_there_are(image
     # some come twice, and one is of an image that is gone
     messages += [messages[number] for number in (3, 44, 50)]
     gone = await sent(images, "bob")
-    messages.appendleft(Job(image_id=gone.id, request_id="", queue=NORMAL))
+    messages.appendleft(JobMessage(image_id=gone.id, request_id="", queue=NORMAL))
     assert await images.mark_deleted(gone.id, None, HOUR) is not None
     workers = [Worker(images, messages) for _ in range(8)]
     await asyncio.gather(*(worker.work() for worker in workers))
@@ -184,7 +185,7 @@ async def test_a_message_may_come_before_its_image_is_marked_as_queued(images: I
     await worker.work()
     # when
     new = await images.add(image(owner="bob"), HOUR)
-    claimed = await worker._claims.claim(images, Job(image_id=new.id, request_id="", queue=NORMAL), HOUR)
+    claimed = await worker._claims.claim(images, JobMessage(image_id=new.id, request_id="", queue=NORMAL), HOUR)
     # then
     assert claimed is not None
     assert claimed.id == new.id

@@ -6,7 +6,8 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import Image, ImageStatus
+from common.domain.image import Image
+from common.domain.rendition import ImageStatus
 from common.ports.image_store import ImageStore
 from tests.support.image_stores import (
     EVERY_STATE,

@@ -7,7 +7,8 @@ from uuid import UUID
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import Image, ImageStatus
+from common.domain.image import Image
+from common.domain.rendition import ImageStatus
 from common.ports.image_store import ImageStore
 from tests.support.image_stores import EVERY_STATE, HOUR, added
 

@@ -6,7 +6,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import LEASE_ENDED, AttemptError, Image, ImageStatus
+from common.domain.image import LEASE_ENDED, AttemptError, Image
+from common.domain.rendition import ImageStatus
 from common.ports.image_store import ImageStore
 from tests.support.image_stores import (
     ERROR,

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import Image, ImageStatus, Priority
+from common.domain.image import Image, Priority
+from common.domain.rendition import ImageStatus
 from common.ports.image_store import ImageStore
 from tests.support.builders import image
 from tests.support.image_stores import (

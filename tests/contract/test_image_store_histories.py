@@ -17,7 +17,8 @@ from hypothesis.stateful import Bundle, RuleBasedStateMachine, initialize, invar
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
-from common.domain.image import IdempotencyKey, Image, ImageStatus, Priority
+from common.domain.image import IdempotencyKey, Image, Priority
+from common.domain.rendition import ImageStatus
 from common.errors import IdempotencyMismatch
 from common.ports.image_store import ImageStore
 from tests.support.builders import image

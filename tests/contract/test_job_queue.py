@@ -12,7 +12,7 @@ import pytest
 from common.adapters.memory import MemoryQueue
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.image import Priority
-from common.domain.message import Job, decode
+from common.domain.message import JobMessage, decode
 from common.ports.broker import Delivery, JobQueue, JobSource
 from tests.support.broker import Broker, open_broker
 from tests.support.builders import failed_image
@@ -23,7 +23,7 @@ class Queue(JobQueue, JobSource, Protocol): ...
 
 
 class Dead(NamedTuple):
-    job: Job
+    job: JobMessage
     headers: dict[str, Any]
 
 
@@ -88,11 +88,11 @@ async def world(request: pytest.FixtureRequest) -> AsyncIterator[World]:
         await rabbitmq.close()
 
 
-def a_job() -> Job:
-    return Job(image_id=uuid4(), request_id=f"request-{uuid4()}")
+def a_job() -> JobMessage:
+    return JobMessage(image_id=uuid4(), request_id=f"request-{uuid4()}")
 
 
-def job_of(delivery: Delivery) -> Job:
+def job_of(delivery: Delivery) -> JobMessage:
     return decode(delivery.body, delivery.request_id)
 
 
@@ -101,7 +101,7 @@ async def take(deliveries: AsyncGenerator[Delivery, None]) -> Delivery:
         return await anext(deliveries)
 
 
-async def send(queue: Queue, priority: Priority = Priority.NORMAL, count: int = 1) -> list[Job]:
+async def send(queue: Queue, priority: Priority = Priority.NORMAL, count: int = 1) -> list[JobMessage]:
     jobs = [a_job() for _ in range(count)]
     for job in jobs:
         await queue.publish(job, priority)
@@ -197,7 +197,7 @@ async def test_the_dead_letter_of_a_failed_image_says_why(world: World) -> None:
     await world.queue.publish_dead(image)
     # then
     [dead] = await world.dead_letters()
-    assert dead.job == Job(image_id=image.id, request_id=image.request_id)
+    assert dead.job == JobMessage(image_id=image.id, request_id=image.request_id)
     assert (
         dead.headers.items()
         >= {
@@ -331,7 +331,7 @@ async def test_a_consumer_that_is_cancelled_while_it_waits_loses_nothing(world: 
 async def test_closing_again_and_again_under_load_loses_nothing(world: World) -> None:
     # given
     jobs = await send(world.queue, Priority.NORMAL, 100)
-    arrived: list[Job] = []
+    arrived: list[JobMessage] = []
     # when
     for _ in range(20):
         async with aclosing(world.queue.deliveries(20)) as deliveries:
@@ -350,7 +350,7 @@ async def test_closing_again_and_again_under_load_loses_nothing(world: World) ->
 async def test_of_two_consumers_each_job_goes_to_one(world: World) -> None:
     # given
     jobs = await send(world.queue, Priority.NORMAL, 20)
-    taken: list[Job] = []
+    taken: list[JobMessage] = []
     enough = asyncio.Event()
 
     async def consume() -> None:
@@ -379,7 +379,7 @@ async def test_many_tasks_send_at_once(world: World) -> None:
     jobs = [a_job() for _ in range(300)]
     await asyncio.gather(*(world.queue.publish(job, Priority.LOW) for job in jobs))
     # then
-    arrived: set[Job] = set()
+    arrived: set[JobMessage] = set()
     async with aclosing(world.queue.deliveries(50)) as deliveries:
         while len(arrived) < len(jobs):
             delivery = await take(deliveries)

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import AskedBy, Image, ImageStatus, Priority, Usage
+from common.domain.image import Image, Priority, Usage
+from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.image_store import ImageStore
 from gateway.owners import MOST_WANTED

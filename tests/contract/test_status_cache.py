@@ -11,7 +11,8 @@ from redis.asyncio import Redis
 
 from common.adapters.memory import MemoryStatusCache
 from common.adapters.redis import RedisClient, RedisStatusCache
-from common.domain.image import Failure, FailureCode, Image, ImageStatus, Result
+from common.domain.image import Image
+from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
 from common.ports.status_cache import CACHED_SECONDS, StatusCache
 from tests.support.builders import image
 

@@ -8,7 +8,8 @@ from uuid import UUID, uuid4
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import IdempotencyKey, Image, ImageStatus
+from common.domain.image import IdempotencyKey, Image
+from common.domain.rendition import ImageStatus
 from common.ports.image_store import ImageStore, Upkeep
 from tests.support.builders import image
 from tests.support.image_stores import EVERY_STATE, HOUR, PAST, added, age_keys, claimed, completed, failed, queued

@@ -25,8 +25,9 @@ from redis.asyncio import Redis
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql.migrate import upgrade
 from common.config.settings import Settings, load
-from common.domain.image import Principal, RetryPolicy
-from common.domain.message import Job
+from common.domain.image import RetryPolicy
+from common.domain.message import JobMessage
+from common.domain.principal import Principal
 from common.usecases.claim_image import FairClaims
 from common.usecases.process_image import ProcessPolicy, process_image
 from common.wiring import open_ports
@@ -149,7 +150,7 @@ async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
     async with open_ports(settings) as of_gateway, open_ports(settings) as of_worker, RenderPool(settings) as renderer:
         claims = FairClaims(RENDERS_AT_ONCE)
 
-        async def handle(job: Job) -> None:
+        async def handle(job: JobMessage) -> None:
             await process_image(of_worker, renderer, policy, job, claims)
 
         consuming = asyncio.create_task(consume(of_worker.jobs, handle, RENDERS_AT_ONCE + 1, stop, 10))

@@ -13,7 +13,7 @@ import pytest
 
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.image import Priority
-from common.domain.message import Job, decode
+from common.domain.message import JobMessage, decode
 from common.errors import WrongConfiguration
 from tests.support.broker import Broker, open_broker
 from tests.support.polling import eventually
@@ -85,7 +85,7 @@ async def test_a_program_that_declares_finds_what_was_imported_as_it_must_be(imp
 
 
 async def test_an_account_that_may_declare_nothing_publishes_receives_and_counts(imported: Broker, queue: RabbitMqQueue) -> None:
-    job = Job(image_id=uuid4(), request_id="request-1")
+    job = JobMessage(image_id=uuid4(), request_id="request-1")
 
     await queue.check()
     await queue.publish(job, Priority.LOW)

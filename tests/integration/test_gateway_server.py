@@ -19,7 +19,7 @@ import uvloop
 from fastapi import Response
 from uvicorn.server import ServerState
 
-from common.domain.image import Principal
+from common.domain.principal import Principal
 from common.errors import Unauthorized
 from common.ports.blob_store import Blob
 from common.runtime.serving import listen, server_config

@@ -18,7 +18,8 @@ from common.adapters.sql.engine import open_engine
 from common.adapters.sql.migrate import config_for, current_revision, head_revision, upgrade
 from common.adapters.sql.rows import IMAGES, METADATA, new_row
 from common.config.settings import Settings
-from common.domain.image import IdempotencyKey, ImageStatus
+from common.domain.image import IdempotencyKey
+from common.domain.rendition import ImageStatus
 from common.errors import NotMigrated, Unavailable
 from tests.conftest import require_url
 from tests.support.builders import image

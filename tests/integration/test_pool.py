@@ -20,7 +20,7 @@ from PIL import Image
 from bench.processes import tree
 from common.config.settings import load
 from common.domain import processing
-from common.domain.image import FailureCode, Rendered
+from common.domain.rendition import FailureCode, Rendered
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.formats import Format, Limits
 from tests.support.pictures import photo_jpeg

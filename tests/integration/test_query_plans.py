@@ -19,7 +19,8 @@ import pytest
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
 from common.domain.ids import uuid7
-from common.domain.image import Failure, FailureCode, IdempotencyKey, ImageStatus, Priority, Result
+from common.domain.image import IdempotencyKey, Priority
+from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
 from common.domain.webhook import Webhook
 from common.ports.event_log import BEGINNING
 from tests.support.builders import image, several

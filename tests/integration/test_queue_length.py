@@ -18,7 +18,7 @@ from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.rabbitmq.topology import DEAD_QUEUE
 from common.domain.ids import uuid7
 from common.domain.image import Priority
-from common.domain.message import Job
+from common.domain.message import JobMessage
 from tests.support.broker import MANAGEMENT_PORT, Broker, open_broker
 from tests.support.polling import eventually
 from tests.support.stack import free_port
@@ -84,7 +84,7 @@ async def test_it_follows_the_backlog(broker: Broker) -> None:
 
         # when there is a backlog of all priorities
         for number in range(45):
-            await queue.publish(Job(image_id=uuid7(), request_id="r"), list(Priority)[number % 3])
+            await queue.publish(JobMessage(image_id=uuid7(), request_id="r"), list(Priority)[number % 3])
         await reads(45, 45, 0, 3)
 
         # then what a worker has in hand counts

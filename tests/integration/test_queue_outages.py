@@ -17,7 +17,7 @@ from prometheus_client import REGISTRY
 from common.adapters.rabbitmq import RabbitMqQueue, consumer
 from common.adapters.rabbitmq.connection import Link
 from common.domain.image import Priority
-from common.domain.message import Job, decode
+from common.domain.message import JobMessage, decode
 from common.errors import Full, Unavailable
 from common.ports.broker import Delivery
 from tests.support.broker import Broker, open_broker
@@ -99,8 +99,8 @@ class Cable:
             await target.drain()
 
 
-def a_job() -> Job:
-    return Job(image_id=uuid4(), request_id=f"request-{uuid4()}")
+def a_job() -> JobMessage:
+    return JobMessage(image_id=uuid4(), request_id=f"request-{uuid4()}")
 
 
 def through(server: Server, broker: Broker) -> str:
@@ -114,7 +114,7 @@ async def take(deliveries: AsyncGenerator[Delivery, None]) -> Delivery:
         return await anext(deliveries)
 
 
-async def send_eventually(queue: RabbitMqQueue, job: Job) -> None:
+async def send_eventually(queue: RabbitMqQueue, job: JobMessage) -> None:
     async def sent() -> bool:
         try:
             await queue.publish(job, Priority.NORMAL)

@@ -18,8 +18,9 @@ from prometheus_client import REGISTRY
 
 from common.config.settings import Settings, load
 from common.domain.ids import uuid7
-from common.domain.image import Failure, FailureCode, Image, ImageStatus, Priority
+from common.domain.image import Image, Priority
 from common.domain.processing import parse
+from common.domain.rendition import Failure, FailureCode, ImageStatus
 from common.errors import ImageNotFound
 from common.ports import Ports
 from common.ports.blob_store import Bucket

@@ -13,7 +13,8 @@ from sqlalchemy import exc
 from common.adapters.sql.engine import open_engine
 from common.adapters.sql.migrate import config_for, upgrade
 from common.config.settings import Settings
-from common.domain.image import ImageStatus, Priority
+from common.domain.image import Priority
+from common.domain.rendition import ImageStatus
 from tests.conftest import require_url
 from tests.support.databases import opened, postgres_database
 from tests.support.image_stores import HOUR, RESULT

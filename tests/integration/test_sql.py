@@ -22,7 +22,9 @@ from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.rows import IMAGES
 from common.config.settings import Settings
 from common.domain.ids import uuid7
-from common.domain.image import AskedBy, Image, ImageStatus, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable, WrongConfiguration
 from common.usecases.list_images import list_images
 from tests.support.builders import image, several

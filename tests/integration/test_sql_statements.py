@@ -8,7 +8,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from common.adapters.sql import SqlImageStore
-from common.domain.image import IdempotencyKey, ImageStatus
+from common.domain.image import IdempotencyKey
+from common.domain.rendition import ImageStatus
 from common.errors import IdempotencyMismatch
 from tests.support.builders import image
 from tests.support.databases import opened

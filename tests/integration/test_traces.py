@@ -13,8 +13,9 @@ import pytest
 
 from cli.standalone import embedded_settings
 from common.config.settings import Settings, load
-from common.domain.image import Principal, Priority
-from common.domain.message import Job
+from common.domain.image import Priority
+from common.domain.message import JobMessage
+from common.domain.principal import Principal
 from common.errors import Unavailable
 from common.ports import Ports
 from common.usecases import submit_upload
@@ -73,7 +74,7 @@ class AwayAtFirst:
         self._queue = ports.queue
         self._left = messages
 
-    async def publish(self, job: Job, priority: Priority) -> None:
+    async def publish(self, job: JobMessage, priority: Priority) -> None:
         self._left -= 1
         if self._left >= 0:
             raise Unavailable("queue", "not there yet")

@@ -8,7 +8,8 @@ import pytest
 import yaml
 
 from common.adapters.rabbitmq.topology import DEAD_QUEUE, queue_name
-from common.domain.image import ImageStatus, Priority
+from common.domain.image import Priority
+from common.domain.rendition import ImageStatus
 from common.observability.telemetry import BACKLOG
 from tests.support.manifests import ALL, CHOICES, K8S, Document, chosen, config_maps_of, name_of, of_kind, rendered, shown
 

@@ -4,7 +4,8 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from common.domain.ids import uuid7
-from common.domain.image import AttemptError, Failure, FailureCode, Image, ImageStatus, Priority
+from common.domain.image import AttemptError, Image, Priority
+from common.domain.rendition import Failure, FailureCode, ImageStatus
 
 
 def image(**changes: Any) -> Image:

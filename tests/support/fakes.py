@@ -10,23 +10,11 @@ from typing import Any
 from urllib.parse import urlencode
 from uuid import UUID
 
-from common.domain.image import (
-    DEFAULT_NAME,
-    LEASE_ENDED,
-    AskedBy,
-    AttemptError,
-    Event,
-    Failure,
-    IdempotencyKey,
-    Image,
-    ImageStatus,
-    Principal,
-    Priority,
-    Rendered,
-    Result,
-    Usage,
-)
+from common.domain.event import Event
+from common.domain.image import DEFAULT_NAME, LEASE_ENDED, AttemptError, IdempotencyKey, Image, Priority, Usage
+from common.domain.principal import Principal
 from common.domain.processing import Processing
+from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendered, Result
 from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, QuotaExceeded, TooManyRenditions, Unauthorized
 from common.formats import Size
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket

@@ -14,7 +14,9 @@ from starlette.datastructures import State
 
 from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
 from common.config.settings import Settings
-from common.domain.image import Failure, FailureCode, Image, Principal, Result
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.rendition import Failure, FailureCode, Result
 from common.errors import Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket

@@ -10,7 +10,8 @@ from sqlalchemy import update
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import IMAGES, KEYS
-from common.domain.image import Failure, FailureCode, Image, ImageStatus, Result
+from common.domain.image import Image
+from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
 from common.ports.image_store import ImageStore
 from tests.support.builders import image
 from tests.support.fakes import FakeImageStore

@@ -7,18 +7,18 @@ from typing import Any
 
 from cli.main import main
 from common.adapters.rabbitmq import queue
-from common.domain.message import Job, decode
+from common.domain.message import JobMessage, decode
 from worker import consume
 
 # -P keeps this folder out of the import path, as it has a module named gateway.
 LATER_PROGRAM = (sys.executable, "-P", str(Path(__file__)))
 
 
-def encode_later(job: Job) -> bytes:
+def encode_later(job: JobMessage) -> bytes:
     return json.dumps({"v": 2, "picture": str(job.image_id)}).encode()
 
 
-def decode_later(body: bytes, *arguments: Any) -> Job:
+def decode_later(body: bytes, *arguments: Any) -> JobMessage:
     return decode(body.replace(b'"picture"', b'"image_id"'), *arguments)
 
 

@@ -6,8 +6,9 @@ from datetime import timedelta
 from itertools import pairwise
 from uuid import UUID
 
-from common.domain.image import FailureCode, Image, ImageStatus, RetryPolicy
+from common.domain.image import Image, RetryPolicy
 from common.domain.message import decode
+from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import ImageNotFound
 from common.ports.blob_store import Bucket
 from common.usecases.delete_image import finish_due_deletions

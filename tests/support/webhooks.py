@@ -5,8 +5,8 @@ from typing import Any
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.web import HttpWebClient
+from common.domain.event import EventType
 from common.domain.ids import uuid7
-from common.domain.image import EventType
 from common.domain.webhook import Webhook
 
 SECRET = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"

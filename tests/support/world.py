@@ -12,9 +12,11 @@ from uuid import UUID
 
 from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
 from common.domain.ids import uuid7
-from common.domain.image import FailureCode, IdempotencyKey, Image, ImageStatus, Principal, Priority, Rendered, RetryPolicy
-from common.domain.message import Job, decode
+from common.domain.image import IdempotencyKey, Image, Priority, RetryPolicy
+from common.domain.message import JobMessage, decode
+from common.domain.principal import Principal
 from common.domain.processing import Processing, parse
+from common.domain.rendition import FailureCode, ImageStatus, Rendered
 from common.errors import PictureRefused, RenderInterrupted
 from common.observability.tracing import traceparent
 from common.ports import Ports
@@ -206,7 +208,7 @@ class World:
     async def process(self, image: Image, ports: Ports | None = None, retry: RetryPolicy = RETRY) -> Image | None:
         """→ what became of it."""
         policy = ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE)
-        job = Job(image_id=image.id, request_id=image.request_id)
+        job = JobMessage(image_id=image.id, request_id=image.request_id)
         await process_image(ports or self.ports, self.renderer, policy, job, FairClaims(1))
         return await self.images.get(image.id)
 

@@ -2,8 +2,9 @@
 
 from pathlib import Path
 
-from common.domain.image import AskedBy, Image, ImageStatus, Priority
+from common.domain.image import Image, Priority
 from common.domain.processing import parse
+from common.domain.rendition import AskedBy, ImageStatus
 from common.formats import Limits
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, further_rendition
 from common.usecases.get_image import get_image

@@ -10,8 +10,9 @@ import pytest
 
 from cli.main import main
 from common.adapters.sql.migrate import upgrade
-from common.domain.image import AskedBy, ImageStatus, Priority
+from common.domain.image import Priority
 from common.domain.processing import parse
+from common.domain.rendition import AskedBy, ImageStatus
 from common.formats import Limits
 from common.usecases import add_to_all as module
 from common.usecases.add_rendition import RenditionPolicy

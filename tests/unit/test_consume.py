@@ -9,7 +9,7 @@ import pytest
 
 from common.domain.ids import uuid7
 from common.domain.image import Priority
-from common.domain.message import Job, decode, encode
+from common.domain.message import JobMessage, decode, encode
 from common.errors import ImageNotFound, Unavailable
 from common.ports.broker import Delivery
 from worker import consume as consume_module
@@ -57,7 +57,7 @@ class FakeSource:
 
 
 def job(image_id: UUID | None = None) -> FakeDelivery:
-    return FakeDelivery(encode(Job(image_id=image_id or uuid7(), request_id="request-1")))
+    return FakeDelivery(encode(JobMessage(image_id=image_id or uuid7(), request_id="request-1")))
 
 
 async def run_until(
@@ -73,9 +73,9 @@ async def run_until(
 
 async def test_a_job_that_was_done_is_acked() -> None:
     source, done = FakeSource([job(), job(), job()]), asyncio.Event()
-    seen: list[Job] = []
+    seen: list[JobMessage] = []
 
-    async def handle(given: Job) -> None:
+    async def handle(given: JobMessage) -> None:
         seen.append(given)
         if len(seen) == 3:
             done.set()
@@ -87,11 +87,11 @@ async def test_a_job_that_was_done_is_acked() -> None:
 
 
 async def test_one_that_is_to_be_alone_waits_for_the_others_and_they_for_it() -> None:
-    jobs = [Job(image_id=uuid7(), request_id="request-1", alone=number == 1) for number in range(4)]
+    jobs = [JobMessage(image_id=uuid7(), request_id="request-1", alone=number == 1) for number in range(4)]
     source, done = FakeSource([FakeDelivery(encode(each)) for each in jobs]), asyncio.Event()
     steps: list[tuple[str, int]] = []
 
-    async def handle(given: Job) -> None:
+    async def handle(given: JobMessage) -> None:
         number = [each.image_id for each in jobs].index(given.image_id)
         steps.append(("begins", number))
         for _ in range(10):
@@ -116,7 +116,7 @@ async def test_the_error_decides_how_a_message_is_answered(error: Exception, set
     monkeypatch.setattr(consume_module, "PAUSE_SECONDS", 0)
     source, done = FakeSource([job()]), asyncio.Event()
 
-    async def handle(given: Job) -> None:
+    async def handle(given: JobMessage) -> None:
         done.set()
         raise error
 
@@ -128,7 +128,7 @@ async def test_the_error_decides_how_a_message_is_answered(error: Exception, set
 async def test_a_message_that_cannot_be_read_is_rejected_and_the_next_is_done() -> None:
     source, done = FakeSource([FakeDelivery(b"nonsense"), job()]), asyncio.Event()
 
-    async def handle(given: Job) -> None:
+    async def handle(given: JobMessage) -> None:
         done.set()
 
     await run_until(done, source, handle)
@@ -142,7 +142,7 @@ async def test_no_more_run_at_once_than_there_is_room_for() -> None:
 
     last_id = decode(source._deliveries[-1].body, None).image_id
 
-    async def handle(given: Job) -> None:
+    async def handle(given: JobMessage) -> None:
         nonlocal running, most
         running += 1
         most = max(most, running)
@@ -170,7 +170,7 @@ async def test_no_more_run_at_once_than_there_is_room_for() -> None:
 async def test_stopping_lets_what_runs_finish() -> None:
     source, started = FakeSource([job()]), asyncio.Event()
 
-    async def handle(given: Job) -> None:
+    async def handle(given: JobMessage) -> None:
         started.set()
         await asyncio.sleep(0.05)
 
@@ -182,7 +182,7 @@ async def test_stopping_lets_what_runs_finish() -> None:
 async def test_stopping_requeues_what_does_not_finish_in_time() -> None:
     source, started = FakeSource([job()]), asyncio.Event()
 
-    async def handle(given: Job) -> None:
+    async def handle(given: JobMessage) -> None:
         started.set()
         await asyncio.Event().wait()
 
@@ -198,7 +198,7 @@ async def test_a_broken_source_ends_the_loop_with_its_error() -> None:
             raise RuntimeError("broken")
             yield
 
-    async def handle(given: Job) -> None: ...
+    async def handle(given: JobMessage) -> None: ...
 
     with pytest.raises(RuntimeError, match="broken"):
         await consume(Broken([]), handle, 1, asyncio.Event(), 1)

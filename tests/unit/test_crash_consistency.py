@@ -14,8 +14,9 @@ from pathlib import Path
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import AskedBy, FailureCode, Image, ImageStatus, Priority, RetryPolicy
-from common.domain.message import Job
+from common.domain.image import Image, Priority, RetryPolicy
+from common.domain.message import JobMessage
+from common.domain.rendition import AskedBy, FailureCode, ImageStatus
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
 from common.formats import Limits
 from common.ports import Ports
@@ -161,7 +162,7 @@ async def process(life: Life, ports: Ports) -> None:
 
 async def process_from_the_queue(life: Life, ports: Ports) -> None:
     policy = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
-    job = Job(image_id=life.image.id, request_id="request-1", queue=life.image.priority)
+    job = JobMessage(image_id=life.image.id, request_id="request-1", queue=life.image.priority)
     await process_image(ports, life.renderer, policy, job, FairClaims(1))
 
 

@@ -14,7 +14,9 @@ from unittest.mock import patch
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import Image, ImageStatus, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.rendition import ImageStatus
 from common.errors import ImageNotFound, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket

@@ -6,8 +6,9 @@ from uuid import UUID
 
 import pytest
 
+from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
-from common.domain.image import AskedBy, Event, EventType
+from common.domain.rendition import AskedBy
 from common.usecases.describe_event import describe_event
 from tests.support.builders import rendition_of
 from tests.support.gateway import MOMENT, RESOURCES, World, running

@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from common.adapters.priorities import PriorityBuffer
-from common.domain.image import Image, ImageStatus, Priority
+from common.domain.image import Image, Priority
 from common.domain.message import decode
+from common.domain.rendition import ImageStatus
 from common.errors import Unavailable
 from common.usecases.claim_image import BACKLOG_AFTER, FairClaims
 from common.usecases.dispatch_due import BATCH, HOLD, dispatch_due, notice_lost_messages

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from common.adapters.memory import MemoryQueue
-from common.domain.image import ImageStatus
+from common.domain.rendition import ImageStatus
 from common.errors import Full, NotMigrated, Unavailable
 from common.usecases.examine import Finding, Level, examine
 from tests.support.world import World

@@ -7,7 +7,7 @@ import pytest
 
 from cli.failed import to_json, to_row
 from cli.main import main
-from common.domain.image import Failure, FailureCode
+from common.domain.rendition import Failure, FailureCode
 from tests.support.builders import failed_image
 from tests.support.sockets import free_port
 

@@ -11,8 +11,9 @@ from unittest.mock import patch
 import pytest
 
 from common.adapters.priorities import PriorityBuffer
-from common.domain.image import Image, Priority, Result
-from common.domain.message import Job
+from common.domain.image import Image, Priority
+from common.domain.message import JobMessage
+from common.domain.rendition import Result
 from common.usecases.claim_image import FairClaims
 from tests.support.builders import image
 from tests.support.clock import SkippingLoop
@@ -40,14 +41,14 @@ class Worker:
         self._seconds = seconds
         self.to_fetch: defaultdict[str, float] = defaultdict(lambda: 0.01)
         self.most_at_once = self.at_once = 0
-        self._messages: PriorityBuffer[Job] = PriorityBuffer()
+        self._messages: PriorityBuffer[JobMessage] = PriorityBuffer()
         self.claims = FairClaims(processes, clock)
         self._ended = asyncio.Condition()
 
     async def send(self, owner: str, priority: Priority) -> Image:
         new = await self.images.add(image(owner=owner, priority=priority), HOUR)
         assert await self.images.mark_queued(new.id, 0, HOUR) is not None
-        self._messages.put(priority, Job(image_id=new.id, request_id="", queue=priority))
+        self._messages.put(priority, JobMessage(image_id=new.id, request_id="", queue=priority))
         return new
 
     async def flood(self, owner: str, priority: Priority, waiting: int = 8) -> None:
@@ -226,7 +227,7 @@ async def seconds_for_renditions(
     await asyncio.sleep(after)
     images, now = images or FakeImageStore(), asyncio.get_running_loop().time
     new, began = await images.add(image(owner=owner, priority=priority), HOUR), now()
-    async with claims.claimed(images, Job(image_id=new.id, request_id="", queue=NORMAL), HOUR) as claimed:
+    async with claims.claimed(images, JobMessage(image_id=new.id, request_id="", queue=NORMAL), HOUR) as claimed:
         assert claimed is not None
         claims.count(claimed, renditions=len(seconds) - 1)
         for number, each in enumerate(seconds):

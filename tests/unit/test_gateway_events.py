@@ -13,8 +13,8 @@ from uuid import UUID
 import pytest
 from prometheus_client import REGISTRY
 
+from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
-from common.domain.image import Event, EventType
 from common.usecases.read_events import PAGE_EVENTS
 from tests.support.gateway import ADMIN, ALICE, BOB, World, away, running, slug
 from tests.support.polling import eventually

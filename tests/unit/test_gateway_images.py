@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from common.domain.image import ImageStatus
+from common.domain.rendition import ImageStatus
 from common.ports.blob_store import LINK_SECONDS, Bucket
 from tests.support.gateway import ADMIN, ALICE, BOB, CONTENTS, MOMENT, ORIGINAL, RESOURCES, RESULT, World, away, running, slug
 

@@ -16,9 +16,11 @@ import pytest
 
 from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.ids import uuid7
-from common.domain.image import AskedBy, Failure, FailureCode, ImageStatus, Principal, Priority, Result
+from common.domain.image import Priority
 from common.domain.link import link_path
+from common.domain.principal import Principal
 from common.domain.processing import parse
+from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
 from common.ports.blob_store import Blob, Bucket
 from common.usecases.fetch_content import find_original
 from gateway import links

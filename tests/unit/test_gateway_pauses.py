@@ -10,7 +10,7 @@ from uuid import UUID
 
 import pytest
 
-from common.domain.image import Principal
+from common.domain.principal import Principal
 from gateway.pauses import PAUSE_FACTOR, QUICK_SECONDS, CountTime
 from tests.support.gateway import ALICE, BOB, PICTURE, World, running
 

@@ -21,7 +21,8 @@ from common.adapters.files import FileBlobStore
 from common.adapters.threads import THREADS
 from common.config.settings import Settings
 from common.domain.ids import uuid7
-from common.domain.image import Image, Principal, Usage
+from common.domain.image import Image, Usage
+from common.domain.principal import Principal
 from common.errors import Unauthorized, Unavailable
 from common.formats import Limits
 from common.formats.header import Header

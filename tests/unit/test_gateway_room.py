@@ -14,8 +14,10 @@ import pytest
 from fastapi import Response
 from uvicorn.server import ServerState
 
+from common.domain.event import EventType
 from common.domain.ids import uuid7
-from common.domain.image import EventType, Image, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
 from common.errors import RateLimited
 from common.runtime.serving import server_config
 from common.usecases.get_image import get_image

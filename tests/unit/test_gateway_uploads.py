@@ -14,8 +14,10 @@ import pytest
 from starlette.types import Message, Receive, Scope, Send
 from structlog.testing import capture_logs
 
-from common.domain.image import Image, ImageStatus, Principal, Priority
+from common.domain.image import Image, Priority
+from common.domain.principal import Principal
 from common.domain.processing import DEFAULT
+from common.domain.rendition import ImageStatus
 from common.errors import UnsupportedMedia
 from gateway.dependencies import READS_AT_ONCE
 from tests.support.gateway import ADMIN, ALICE, PICTURE, World, away, running, slug

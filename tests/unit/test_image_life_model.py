@@ -22,8 +22,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule, run_state_machine_as_test
 
 from common.adapters.memory import MemoryQueue
-from common.domain.image import AskedBy, ImageStatus, Priority, RetryPolicy
-from common.domain.message import Job
+from common.domain.image import Priority, RetryPolicy
+from common.domain.message import JobMessage
+from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import ImageNotFound
 from common.formats import Limits
 from common.ports import Ports
@@ -62,9 +63,9 @@ class LossyQueue(MemoryQueue):
 
     def __init__(self) -> None:
         super().__init__()
-        self.messages: list[Job] = []
+        self.messages: list[JobMessage] = []
 
-    async def publish(self, job: Job, priority: Priority) -> None:
+    async def publish(self, job: JobMessage, priority: Priority) -> None:
         self.messages.append(replace(job, queue=priority))
 
 

@@ -12,7 +12,7 @@ from jose.utils import base64url_encode
 
 from common.adapters.keycloak import KeycloakTokenVerifier, tokens
 from common.adapters.keycloak.keys import read_jwks
-from common.domain.image import Principal
+from common.domain.principal import Principal
 from common.errors import Unauthorized
 from tests.support.minting import CLIENT, ISSUER, NOW, OTHER_RSA_KEY, RSA_KEY, SUBJECT, ec_jwk, jwks, rsa_jwk, signed, with_claims
 

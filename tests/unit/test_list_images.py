@@ -5,7 +5,9 @@ from uuid import UUID
 
 import pytest
 
-from common.domain.image import Image, ImageStatus, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.rendition import ImageStatus
 from common.errors import Forbidden
 from common.usecases.delete_image import delete_image
 from common.usecases.list_images import Page, list_images

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 from prometheus_client import REGISTRY
 
-from common.domain.image import FailureCode, Image, ImageStatus
+from common.domain.image import Image
+from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import RenderInterrupted
 from common.runtime.serving import LAG_INTERVAL_SECONDS, listen, serve
 from tests.support.gateway import ALICE, running

@@ -7,15 +7,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from common.domain.message import Job, decode, encode, read_traceparent
+from common.domain.message import JobMessage, decode, encode, read_traceparent
 from common.errors import UnreadableMessage
 
 ID = UUID("01936c2e-0000-7000-8000-000000000000")
 
 
 def test_the_body_is_the_documented_one() -> None:
-    assert json.loads(encode(Job(image_id=ID, request_id="r"))) == {"v": 1, "image_id": str(ID)}
-    for job in (Job(image_id=ID, request_id="r"), Job(image_id=ID, request_id="r", alone=True)):
+    assert json.loads(encode(JobMessage(image_id=ID, request_id="r"))) == {"v": 1, "image_id": str(ID)}
+    for job in (JobMessage(image_id=ID, request_id="r"), JobMessage(image_id=ID, request_id="r", alone=True)):
         assert decode(encode(job), "r") == job
 
 

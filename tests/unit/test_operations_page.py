@@ -15,7 +15,8 @@ from typer.main import get_command
 
 from cli.main import app
 from common.config.settings import Settings
-from common.domain.image import FailureCode, ImageStatus, Priority
+from common.domain.image import Priority
+from common.domain.rendition import FailureCode, ImageStatus
 from common.observability import telemetry
 from common.observability.probes import READY_SECONDS
 from common.ports.blob_store import Bucket

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from common.config.settings import Settings
-from common.domain.image import FailureCode
+from common.domain.rendition import FailureCode
 from common.errors import Forbidden, ImageProcessorError, InvalidParameter, ResultNotReady, Unauthorized, Unavailable
 from gateway.problems import ERRORS, INTERNAL, STATUSES, kind_of, problem_of
 from gateway.schemas import Problem

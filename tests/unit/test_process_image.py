@@ -15,8 +15,9 @@ import structlog
 from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
-from common.domain.image import AskedBy, FailureCode, Image, ImageStatus, Priority, Result, RetryPolicy
-from common.domain.message import Job, decode
+from common.domain.image import Image, Priority, RetryPolicy
+from common.domain.message import JobMessage, decode
+from common.domain.rendition import AskedBy, FailureCode, ImageStatus, Result
 from common.errors import ImageNotFound, PictureRefused, RenderInterrupted, Unavailable
 from common.observability.tracing import span
 from common.ports.blob_store import Bucket
@@ -43,8 +44,8 @@ class World(worlds.World):
     image: Image
 
     @property
-    def job(self) -> Job:
-        return Job(image_id=self.image.id, request_id=self.image.request_id)
+    def job(self) -> JobMessage:
+        return JobMessage(image_id=self.image.id, request_id=self.image.request_id)
 
     async def process_it(self) -> Image | None:
         return await self.process(self.image)
@@ -296,7 +297,7 @@ async def test_renditions_go_on_until_their_owner_has_had_an_equal_share(
     # given a backlog of Bob's, of which one picture was rendered
     monkeypatch.setattr(process, "TOGETHER_SECONDS", 0)
     seconds: list[float] = []
-    claims, job = FairClaims(1, lambda: sum(seconds)), Job(image_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
+    claims, job = FairClaims(1, lambda: sum(seconds)), JobMessage(image_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
 
     async def take_time() -> None:
         seconds.append(0.4 if seconds else seconds_of_bob)
@@ -330,7 +331,7 @@ async def test_renditions_for_links_give_way_to_their_owners_other_images(
     await world.submit(world.upload_of(b"good", priority=Priority.NORMAL))
 
     # when
-    await process_image(world.ports, world.renderer, POLICY, Job(image_id=rows[0].id, request_id=""), claims)
+    await process_image(world.ports, world.renderer, POLICY, JobMessage(image_id=rows[0].id, request_id=""), claims)
 
     # then
     assert sum(world.images.rows[row.id].image.status.is_final for row in rows) == made
@@ -384,7 +385,7 @@ async def test_a_rendition_that_this_version_cannot_read_does_not_stop_the_other
 
 
 async def test_moving_large_files_counts_in_their_owners_share(world: World) -> None:
-    claims, job = FairClaims(1, lambda: 0.0), Job(image_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
+    claims, job = FairClaims(1, lambda: 0.0), JobMessage(image_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
     for _ in range(3):
         await world.submit()
     of_bob = [await world.submit(principal=BOB) for _ in range(4)]
@@ -406,7 +407,7 @@ async def test_each_rendition_counts_in_its_owners_share(world: World) -> None:
     # when
     for _ in range(7):
         await process_image(
-            world.ports, world.renderer, POLICY, Job(image_id=UUID(int=0), request_id="", queue=Priority.NORMAL), claims
+            world.ports, world.renderer, POLICY, JobMessage(image_id=UUID(int=0), request_id="", queue=Priority.NORMAL), claims
         )
 
     # then
@@ -691,7 +692,7 @@ async def test_a_queue_that_takes_nothing_holds_up_no_other(world: World, monkey
     await world.submit()
     asked: list[Priority] = []
 
-    async def full(job: Job, priority: Priority) -> None:
+    async def full(job: JobMessage, priority: Priority) -> None:
         asked.append(priority)
         if priority is Priority.NORMAL:
             raise Unavailable("queue", "full")
@@ -731,7 +732,7 @@ async def test_an_image_deleted_while_the_dispatcher_waits_is_not_seen_again(wor
         await world.images.claim(each.id, LEASE)
     world.let_pass(LEASE)
 
-    async def silent(_: Job, priority: Priority) -> None:
+    async def silent(_: JobMessage, priority: Priority) -> None:
         if priority is Priority.HIGH:
             await delete_image(world.ports, ALICE, other.id)
             world.let_pass(timedelta(seconds=10))
@@ -766,7 +767,7 @@ async def test_a_picture_is_not_to_blame_for_workers_that_die(world: World) -> N
 async def test_a_picture_that_workers_die_of_fails_and_its_neighbours_do_not(world: World) -> None:
     killer, neighbours = world.image, [await world.submit() for _ in range(3)]
 
-    async def work_until_it_dies(jobs: list[Job]) -> None:
+    async def work_until_it_dies(jobs: list[JobMessage]) -> None:
         """Beside each other, and then alone what is to be alone. What is left is lost with the worker."""
         beside, alone = [[job for job in jobs if job.alone is is_alone] for is_alone in (False, True)]
         for together in (beside, *([job] for job in alone)):
@@ -791,7 +792,7 @@ async def test_a_picture_that_workers_die_of_fails_and_its_neighbours_do_not(wor
     assert len(world.dead()) == 1
 
 
-async def sent(world: World) -> list[Job]:
+async def sent(world: World) -> list[JobMessage]:
     """All that is in the queue, and is gone from it then."""
     jobs = []
     async with aclosing(world.queue.deliveries(1)) as deliveries:

@@ -9,7 +9,9 @@ from uuid import UUID
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import FailureCode, Image, ImageStatus, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused
 from common.ports import Ports
 from common.usecases.dispatch_due import dispatch_due

@@ -8,8 +8,9 @@ from typing import Any
 
 import pytest
 
-from common.domain.image import ImageStatus, Priority
+from common.domain.image import Priority
 from common.domain.processing import parse
+from common.domain.rendition import ImageStatus
 from common.errors import IdempotencyMismatch, ImageNotFound, QuotaExceeded, Unavailable
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.get_image import get_image

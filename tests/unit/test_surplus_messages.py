@@ -7,8 +7,9 @@ import pytest
 
 from common.config.settings import load
 from common.domain.ids import uuid7
-from common.domain.image import ImageStatus, Priority
-from common.domain.message import Job
+from common.domain.image import Priority
+from common.domain.message import JobMessage
+from common.domain.rendition import ImageStatus
 from common.usecases import claim_image
 from tests.support.polling import eventually
 from tests.support.world import World
@@ -24,7 +25,7 @@ async def test_a_busy_worker_drops_them_and_leaves_enough_for_the_images_that_wa
     for _ in range(30):
         await world.submit()
     for _ in range(500):
-        await world.queue.publish(Job(image_id=uuid7(), request_id="deleted"), Priority.LOW)
+        await world.queue.publish(JobMessage(image_id=uuid7(), request_id="deleted"), Priority.LOW)
 
     async def are_few_left() -> bool:
         return sum((await world.queue.depths()).values()) <= 50

@@ -15,7 +15,8 @@ import pytest
 from prometheus_client import REGISTRY
 
 from common.domain.ids import uuid7
-from common.domain.image import Image, ImageStatus
+from common.domain.image import Image
+from common.domain.rendition import ImageStatus
 from common.errors import Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket

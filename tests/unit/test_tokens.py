@@ -3,7 +3,7 @@
 import pytest
 
 from common.adapters.keycloak import KeycloakTokenVerifier
-from common.domain.image import Principal
+from common.domain.principal import Principal
 from common.errors import Unauthorized
 from tests.support.minting import SUBJECT, with_claims
 from tests.support.token_table import GOOD, NOT_A_JWT, REFUSED, TOO_LARGE, verifier_of_the_table

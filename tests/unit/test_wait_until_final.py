@@ -11,7 +11,9 @@ from uuid import UUID
 
 import pytest
 
-from common.domain.image import FailureCode, Image, ImageStatus, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import ImageNotFound, PictureRefused, Unavailable
 from common.ports import Ports
 from common.usecases import wait_until_final as module

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import BinaryIO
 
 from common.domain import processing
-from common.domain.image import FailureCode, Rendered
 from common.domain.processing import Processing
+from common.domain.rendition import FailureCode, Rendered
 from common.domain.steps import Trim
 from common.errors import PictureRefused, readable_size
 from common.formats import Limits

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from pydantic import TypeAdapter
 
-from common.domain.image import Failure, FailureCode, Rendered
+from common.domain.rendition import Failure, FailureCode, Rendered
 from common.errors import RenderInterrupted
 from common.formats import Format
 from worker.pool.child import Outcome

@@ -24,7 +24,7 @@ from importlib import import_module
 from multiprocessing.connection import wait
 from typing import BinaryIO, NoReturn, cast
 
-from common.domain.image import Failure, FailureCode, Rendered
+from common.domain.rendition import Failure, FailureCode, Rendered
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits
 from worker.pool.files import Files

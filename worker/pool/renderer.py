@@ -24,8 +24,8 @@ from types import TracebackType
 from typing import Self
 
 from common.config.settings import Settings
-from common.domain.image import Failure, FailureCode, Rendered
 from common.domain.processing import Processing
+from common.domain.rendition import Failure, FailureCode, Rendered
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
 from common.formats import Size
 from common.observability.telemetry import CHILDREN_LOST, POOL_RESTARTS, log

@@ -16,7 +16,7 @@ from jose.backends.base import Key
 from jose.utils import base64url_decode
 
 from common.adapters.keycloak.keys import EC_ALGORITHMS, RSA_ALGORITHMS, KeySource
-from common.domain.image import Principal
+from common.domain.principal import Principal
 from common.errors import Unauthorized
 
 LEEWAY_SECONDS = 10

@@ -21,7 +21,7 @@ from common.adapters.rabbitmq.consumer import Consumer
 from common.adapters.rabbitmq.topology import DEAD_LETTERS, DEAD_QUEUE, JOBS, queue_name
 from common.domain.ids import uuid7
 from common.domain.image import Image, Priority
-from common.domain.message import TRACEPARENT, Job, dead_letter_headers, encode
+from common.domain.message import TRACEPARENT, JobMessage, dead_letter_headers, encode
 from common.errors import Full, Unavailable, WrongConfiguration
 from common.observability.telemetry import PUBLISH_SECONDS, PUBLISHES, log
 from common.ports.broker import Delivery
@@ -53,11 +53,11 @@ class RabbitMqQueue:
         self._next_connect_at = 0.0
         self._renew_at = 0.0
 
-    async def publish(self, job: Job, priority: Priority) -> None:
+    async def publish(self, job: JobMessage, priority: Priority) -> None:
         await self._publish(JOBS, priority, _message(job, {TRACEPARENT: job.traceparent} if job.traceparent else {}))
 
     async def publish_dead(self, image: Image) -> None:
-        job = Job(image_id=image.id, request_id=image.request_id)
+        job = JobMessage(image_id=image.id, request_id=image.request_id)
         message = _message(job, dead_letter_headers(image))
         message.expiration = DEAD_LETTERS_KEPT
         await self._publish(DEAD_LETTERS, "", message)
@@ -194,7 +194,7 @@ def _counted() -> Iterator[None]:
     PUBLISHES.labels("confirmed").inc()
 
 
-def _message(job: Job, headers: Mapping[str, str | int]) -> Message:
+def _message(job: JobMessage, headers: Mapping[str, str | int]) -> Message:
     return Message(
         encode(job),
         headers=dict(headers),

@@ -37,7 +37,8 @@ from sqlalchemy import (
 from common.adapters.sql.database import Database
 from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST, URGENT, WAITING, to_image
-from common.domain.image import DEATHS_BEFORE_ALONE, FINAL, LEASE_ENDED, AskedBy, Failure, Image, ImageStatus, Priority, Result
+from common.domain.image import DEATHS_BEFORE_ALONE, LEASE_ENDED, Image, Priority
+from common.domain.rendition import FINAL, AskedBy, Failure, ImageStatus, Result
 
 _C = IMAGES.c
 # Parameters of statements that are made once.

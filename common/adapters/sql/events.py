@@ -13,7 +13,7 @@ from sqlalchemy import Column, Connection, Select, delete, func, literal_column,
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.rows import EVENTS, KNOWN_EVENTS
-from common.domain.image import Event, EventType
+from common.domain.event import Event, EventType
 from common.errors import EventsExpired
 from common.ports.event_log import BEGINNING
 

@@ -11,7 +11,9 @@ from uuid import UUID
 from sqlalchemy import BigInteger, Column, DateTime, Dialect, Integer, RowMapping, Table, Text, TypeDecorator, literal_column, text
 from sqlmodel import Field, SQLModel
 
-from common.domain.image import AskedBy, AttemptError, EventType, Failure, FailureCode, Image, ImageStatus, Priority, Result
+from common.domain.event import EventType
+from common.domain.image import AttemptError, Image, Priority
+from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
 
 Row = RowMapping | Mapping[str, Any]
 

@@ -36,7 +36,8 @@ from common.adapters.sql.owners import OwnerTurns, check_quota, usage_of
 from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, UPLOAD_FIRST, names_column, new_row, to_image
 from common.adapters.sql.upkeep import SqlUpkeep
 from common.adapters.sql.webhooks import SqlWebhooks
-from common.domain.image import DEFAULT_NAME, AskedBy, IdempotencyKey, Image, ImageStatus, Usage
+from common.domain.image import DEFAULT_NAME, IdempotencyKey, Image, Usage
+from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import IdempotencyMismatch, NotMigrated, TooManyRenditions, Unavailable
 from common.ports.image_store import PAGE_ROWS
 

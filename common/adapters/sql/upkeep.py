@@ -9,7 +9,8 @@ from sqlalchemy import ColumnElement, delete, func, or_, select, tuple_, type_co
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.rows import CHORES, DELIVERIES, IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, WEBHOOKS, UtcDateTime, to_image
-from common.domain.image import Image, ImageStatus
+from common.domain.image import Image
+from common.domain.rendition import ImageStatus
 from common.ports.image_store import Backlog
 
 _C = IMAGES.c

@@ -15,7 +15,7 @@ import asyncpg
 import redis
 
 from common.domain.image import Priority
-from common.domain.message import Job
+from common.domain.message import JobMessage
 from common.ports import Ports
 from tests.support.chaos.faulty import faulty
 from tests.support.chaos.proxy import Proxy
@@ -207,7 +207,7 @@ def duplicate_messages(system: System, dice: random.Random) -> End:
     chosen = dice.sample(rows, min(DUPLICATES, len(rows)))
 
     async def publish(ports: Ports) -> None:
-        jobs = [Job(image_id=UUID(image_id), request_id="again") for image_id in (*chosen, *chosen)]
+        jobs = [JobMessage(image_id=UUID(image_id), request_id="again") for image_id in (*chosen, *chosen)]
         await asyncio.gather(*(ports.queue.publish(job, Priority.HIGH) for job in jobs))
 
     system.inventory.with_ports(publish)

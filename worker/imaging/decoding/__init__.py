@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from common.domain.image import FailureCode
 from common.domain.processing import Processing
+from common.domain.rendition import FailureCode
 from common.errors import InvalidProcessing, PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.header import Header

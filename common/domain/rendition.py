@@ -1,0 +1,82 @@
+"""A rendition is a picture that is made from an image. It has a status, and ends with a result or a failure."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+class ImageStatus(StrEnum):
+    """An image is `uploaded` once it is safe, `queued` once the broker has its message, then `processing`, and at last `completed`
+    or `failed`."""
+
+    UPLOADED = "uploaded"
+    QUEUED = "queued"
+    PROCESSING = "processing"
+    COMPLETED = "completed"
+    FAILED = "failed"
+
+    @property
+    def is_final(self) -> bool:
+        return self in (ImageStatus.COMPLETED, ImageStatus.FAILED)
+
+    @classmethod
+    def of_all(cls, statuses: Iterable["ImageStatus"]) -> "ImageStatus":
+        """Returns the status of several renditions taken together."""
+        found = set(statuses)
+        if found == {cls.COMPLETED}:
+            return cls.COMPLETED
+        if found <= {cls.COMPLETED, cls.FAILED}:
+            return cls.FAILED
+        if found & {cls.PROCESSING, cls.COMPLETED, cls.FAILED}:
+            return cls.PROCESSING
+        return cls.QUEUED if cls.QUEUED in found else cls.UPLOADED
+
+
+FINAL = tuple(status for status in ImageStatus if status.is_final)
+
+
+class AskedBy(StrEnum):
+    """What asked for a rendition first: the upload itself, a later request that gave it a name, or a link, which gives none."""
+
+    UPLOAD = "upload"
+    NAME = "name"
+    LINK = "link"
+
+
+class FailureCode(StrEnum):
+    """`error.code` of a failed image; part of the HTTP contract."""
+
+    CORRUPT_IMAGE = "corrupt-image"
+    LIMIT_EXCEEDED = "limit-exceeded"
+    TIME_LIMIT = "time-limit"
+    MEMORY_LIMIT = "memory-limit"
+    ATTEMPTS_EXHAUSTED = "attempts-exhausted"
+    SOURCE_MISSING = "source-missing"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Failure:
+    code: FailureCode
+    detail: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rendered:
+    """A processed picture: its size in bytes, its SHA-256 in hex, and its width and height in pixels.
+
+    `color` (its mean colour as `#rrggbb`) and `thumbhash` (in base64) are what a page shows while the picture loads."""
+
+    content_type: str
+    size_bytes: int
+    sha256: str
+    width: int
+    height: int
+    color: str | None = None
+    thumbhash: str | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Result(Rendered):
+    """A processed picture that is stored: `key` in the processed bucket."""
+
+    key: str
