@@ -1,4 +1,4 @@
-"""Who is asking. Either of these gets an access token from Keycloak, and a new one before it ends."""
+"""Who is asking. Either of these gets an access token from the service's issuer, and a new one before it ends."""
 
 from dataclasses import KW_ONLY, dataclass, field
 
@@ -7,13 +7,16 @@ from dataclasses import KW_ONLY, dataclass, field
 class Password:
     """A user's name and password.
 
-    `token_url`: where tokens are. By default, the service says that."""
+    `token_url`: where tokens are. `scope` and `audience`: what to ask for there. Without `token_url`, the service supplies the
+    defaults of all three."""
 
     username: str
     password: str = field(repr=False)
     _: KW_ONLY
     client_id: str = "api-gateway-client"
     token_url: str | None = None
+    scope: str | None = None
+    audience: str | None = None
 
     @property
     def form(self) -> dict[str, str]:
@@ -26,12 +29,15 @@ class Password:
 class ClientCredentials:
     """A backend's own client and secret. The service's documentation says how an operator creates them.
 
-    `token_url`: where tokens are. By default, the service says that."""
+    `token_url`: where tokens are. `scope` and `audience`: what to ask for there. Without `token_url`, the service supplies the
+    defaults of all three."""
 
     client_id: str
     client_secret: str = field(repr=False)
     _: KW_ONLY
     token_url: str | None = None
+    scope: str | None = None
+    audience: str | None = None
 
     @property
     def form(self) -> dict[str, str]:

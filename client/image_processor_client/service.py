@@ -1,10 +1,12 @@
 """How requests are sent: with a token that is valid, and again if that can help."""
 
+import base64
 import itertools
 import random
 import time
 from collections.abc import Awaitable, Callable
 from typing import Any, BinaryIO
+from urllib.parse import quote_plus
 
 import httpx
 
@@ -34,7 +36,7 @@ class Service:
         self._max_seconds = max_seconds
         self._token = ""
         self._renew_at = 0.0
-        self._token_url: str | None = None
+        self._flow: dict[str, Any] | None = None
 
     async def request(
         self, method: str, path: str, *, to: BinaryIO | None = None, is_stream: bool = False, **content: Any
@@ -64,27 +66,41 @@ class Service:
             if callable(self._login):
                 return str(await self.network.call(self._login))
             if time.time() >= self._renew_at:
-                address = self._login.token_url or await self._find_token_url()
-                answer = await self._send(self.network.http.build_request("POST", address, data=self._login.form))
+                answer = await self._log_in(self._login)
                 if not answer.is_success:
                     raise Refused(answer)
                 given = answer.json()
-                lifetime = given.get("expires_in", 0)
+                lifetime = float(given.get("expires_in", 0))
                 self._token = given["access_token"]
                 self._renew_at = time.time() + max(lifetime - EARLY_SECONDS, lifetime / 2)
             return self._token
 
-    async def _find_token_url(self) -> str:
-        """The service's description names the address."""
-        if self._token_url is None:
+    async def _log_in(self, login: Password | ClientCredentials) -> httpx.Response:
+        flow: dict[str, Any] = {"tokenUrl": login.token_url} if login.token_url else await self._find_flow()
+        wanted = {"scope": login.scope or " ".join(flow.get("scopes", ())), "audience": login.audience or flow.get("x-audience")}
+        form = login.form | {name: value for name, value in wanted.items() if value}
+        answer = await self._send(self.network.http.build_request("POST", flow["tokenUrl"], data=form))
+        if answer.is_client_error and "client_secret" in form and "invalid_client" in answer.text:
+            # Some issuers take the secret only in the header (RFC 6749, section 2.3.1).
+            pair = f"{quote_plus(form.pop('client_id'))}:{quote_plus(form.pop('client_secret'))}"
+            basic = {"Authorization": f"Basic {base64.b64encode(pair.encode()).decode()}"}
+            return await self._send(self.network.http.build_request("POST", flow["tokenUrl"], data=form, headers=basic))
+        return answer
+
+    async def _find_flow(self) -> dict[str, Any]:
+        """The service's description says where tokens are, and what to ask for. Older services describe only the password."""
+        if self._flow is None:
             answer = await self._send(self.network.http.build_request("GET", f"{self._url}/openapi.json"))
             if answer.status_code in BUSY:
                 raise Refused(answer)
             try:
-                self._token_url = str(answer.json()["components"]["securitySchemes"]["realm"]["flows"]["password"]["tokenUrl"])
+                flows = answer.json()["components"]["securitySchemes"]["realm"]["flows"]
+                is_backend = isinstance(self._login, ClientCredentials) and "clientCredentials" in flows
+                flow = flows["clientCredentials" if is_backend else "password"]
+                self._flow = {**flow, "tokenUrl": str(flow["tokenUrl"])}
             except (ValueError, KeyError, TypeError):
                 raise Unreachable(f"The server at {self._url} is not an image processor. Check the address and its port.") from None
-        return self._token_url
+        return self._flow
 
     async def _send(self, request: httpx.Request, to: BinaryIO | None = None, is_stream: bool = False) -> httpx.Response:
         """Sends a request until it is answered by a service that isn't busy, or until a limit is reached. Raises Unreachable."""

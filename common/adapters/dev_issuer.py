@@ -1,4 +1,4 @@
-"""The embedded mode's token issuer. It makes tokens like Keycloak's for three demo users whose password everybody knows.
+"""The embedded mode's token issuer. It makes tokens like Keycloak's for demo users and a demo backend, whose secrets are public.
 
 Users and lifetimes are the same as in the realm in keycloak/. The settings don't allow this issuer in production.
 """
@@ -25,6 +25,8 @@ from common.adapters.keycloak.keys import MIN_RSA_BITS, read_jwks
 ALGORITHM = "RS256"
 PASSWORD = "password"  # noqa: S105 - the demo users' password, as the documentation tells everybody
 ROLES = {"user": ["user"], "other": ["user"], "admin-user": ["user", "admin"]}
+BACKEND = "my-backend"
+BACKEND_SECRET = "secret"  # noqa: S105 - as public as the password
 ACCESS_SECONDS = 300
 REFRESH_SECONDS = 1800
 CODE_SECONDS = 60
@@ -66,6 +68,16 @@ class DevIssuer:
             "refresh_expires_in": REFRESH_SECONDS,
             "token_type": "Bearer",
         }
+
+    def knows_client(self, client_id: str, secret: str) -> bool:
+        """The users' client is public, so it needs no secret."""
+        return client_id == self.client_id or (client_id, secret) == (BACKEND, BACKEND_SECRET)
+
+    def issue_for_backend(self) -> dict[str, Any]:
+        """Returns a token response without a refresh token (RFC 6749, section 4.4.3). The backend is a user of its own."""
+        name = f"service-account-{BACKEND}"
+        token = self._sign(name, "Bearer", ACCESS_SECONDS, preferred_username=name, azp=BACKEND, aud=self.client_id)
+        return {"access_token": token, "expires_in": ACCESS_SECONDS, "refresh_expires_in": 0, "token_type": "Bearer"}
 
     def refresh(self, token: str) -> dict[str, Any] | None:
         """Returns a new token response, or None if the refresh token isn't valid."""

@@ -1,8 +1,11 @@
 """Settings for who issues tokens, and what the tokens must say."""
 
-from pydantic import BaseModel, Field
+from typing import Self
+
+from pydantic import BaseModel, Field, field_validator, model_validator
 
 from common.config.spelling import WebAddress
+from common.errors import WrongConfiguration
 
 
 class LoginSettings(BaseModel, title="Login", defer_build=True):
@@ -14,15 +17,40 @@ class LoginSettings(BaseModel, title="Login", defer_build=True):
     )
     keycloak_realm: str = Field("ImageProcessor", description="Keycloak realm of the users")
     keycloak_client_id: str = Field("api-gateway-client", description="client that tokens must be for (aud or azp)")
-    jwks_refresh_seconds: float = Field(300, gt=0, description="how often the gateway fetches the realm's keys")
-    jwks_cooldown_seconds: float = Field(10, gt=0, description="shortest time between two fetches of the keys")
-    high_priority_role: str | None = Field(
-        None, description="realm role that may use priority=high, as admins may; default: everybody"
+    oidc_issuer: WebAddress | None = Field(
+        None, description="an OpenID Connect issuer to use instead of Keycloak, as in https://example.auth0.com/"
     )
+    oidc_audience: list[str] = Field([], description="what that issuer's tokens must be for (aud); one of the list is enough")
+    oidc_roles_claim: str = Field("realm_access.roles", description="claim that has the roles: its name, or a path with dots")
+    oidc_client_id: str | None = Field(
+        None, description="public client by which the page and /docs log in at OIDC_ISSUER; default: the first of OIDC_AUDIENCE"
+    )
+    oidc_scopes: list[str] = Field(["openid", "profile"], description="scopes that people's logins ask of OIDC_ISSUER")
+    oidc_backend_scopes: list[str] = Field([], description="scopes that logins with a client and secret ask of OIDC_ISSUER")
+    jwks_refresh_seconds: float = Field(300, gt=0, description="how often the gateway fetches the issuer's keys")
+    jwks_cooldown_seconds: float = Field(10, gt=0, description="shortest time between two fetches of the keys")
+    high_priority_role: str | None = Field(None, description="role that may use priority=high, as admins may; default: everybody")
+
+    @field_validator("oidc_issuer")
+    @classmethod
+    def _without_document(cls, value: str | None) -> str | None:
+        """Consoles often show the address of the discovery document."""
+        return value and value.removesuffix("/.well-known/openid-configuration")
+
+    @model_validator(mode="after")
+    def _has_audience(self) -> Self:
+        if self.oidc_issuer and not self.oidc_audience:
+            raise WrongConfiguration("OIDC_AUDIENCE", "set it with OIDC_ISSUER, to this API's name there; see docs/guides/login.md")
+        return self
+
+    @property
+    def login_client_id(self) -> str:
+        """The public client by which people log in."""
+        return (self.oidc_client_id or self.oidc_audience[0]) if self.oidc_issuer else self.keycloak_client_id
 
     @property
     def issuer(self) -> str:
-        return f"{self.keycloak_public_url or self.keycloak_url}/realms/{self.keycloak_realm}"
+        return self.oidc_issuer or f"{self.keycloak_public_url or self.keycloak_url}/realms/{self.keycloak_realm}"
 
     @property
     def jwks_url(self) -> str:

@@ -22,6 +22,8 @@ class RemoteJwks:
     Only one fetch runs at a time, and `cooldown_seconds` pass before the next one, so made-up tokens can't flood Keycloak. Tokens
     with a known key never wait for a fetch. After a failed fetch the old keys stay in use. `clock` is monotonic, in seconds."""
 
+    _trusting = staticmethod(trusting)
+
     def __init__(
         self,
         url: str,
@@ -41,7 +43,7 @@ class RemoteJwks:
         self._next_fetch_at = -math.inf
         self._failure = "not asked yet"
         self._fetching: asyncio.Task[None] | None = None
-        self._client = httpx.AsyncClient(timeout=timeout_seconds, mounts=DIRECT, verify=trusting(ca_file))
+        self._client = httpx.AsyncClient(timeout=timeout_seconds, mounts=DIRECT, verify=self._trusting(ca_file))
 
     async def find(self, kid: str) -> Mapping[str, Key] | None:
         if self._keys is None or kid not in self._keys:
@@ -78,8 +80,7 @@ class RemoteJwks:
     async def _fetch(self) -> None:
         try:
             async with asyncio.timeout(self._timeout_seconds):
-                answer = await self._client.get(self._url)
-                self._keys = read_jwks(answer.raise_for_status().content)
+                self._keys = await self._download()
             self._fetched_at = self._clock()
             JWKS_FETCHES.labels("ok").inc()
         # anyio raises AttributeError if a connection is closed as soon as it is open.
@@ -90,3 +91,9 @@ class RemoteJwks:
         finally:
             self._next_fetch_at = self._clock() + self._cooldown_seconds
             self._fetching = None
+
+    async def _download(self) -> Keys:
+        return read_jwks(await self._get(self._url))
+
+    async def _get(self, url: str) -> bytes:
+        return (await self._client.get(url)).raise_for_status().content

@@ -3,6 +3,10 @@
 A token counts only if a key from the realm's own key set signed it. Nothing in a token's header can add a key, or choose an
 algorithm that the key isn't meant for. Keycloak isn't asked about single tokens, so a revoked one stays valid until it expires.
 The refusals' texts go into the `WWW-Authenticate` header: short ASCII without quotes, and nothing from the token.
+
+python-jose supplies the keys and checks the signatures. Its `jwt.decode` isn't used, for security: it skips characters that aren't
+base64url, so one token has many spellings; it ignores `crit`; and a deeply nested header, which anybody can send, makes it raise
+RecursionError. It also lacks PS256.
 """
 
 import json
@@ -24,6 +28,7 @@ MAX_TOKEN_CHARACTERS = 16_384
 # Anybody can have a header parsed, and JSON can take thirty times its size in memory. Keycloak's have about 110 characters.
 MAX_HEADER_CHARACTERS = 1024
 MAX_KNOWN_TOKENS = 1000
+REALM_ROLES = "realm_access.roles"
 # Three parts of base64url without padding (RFC 7515, section 7.1). Python's decoder would skip other characters.
 _COMPACT_JWS = re.compile(r"([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)")
 
@@ -42,7 +47,10 @@ class KeycloakTokenVerifier:
 
     `clock` returns seconds since 1970."""
 
-    def __init__(self, issuer: str, client_id: str, keys: KeySource, clock: Callable[[], float] = time.time) -> None:
+    def __init__(
+        self, issuer: str, client_id: str, keys: KeySource, clock: Callable[[], float] = time.time, roles_claim: str = REALM_ROLES
+    ) -> None:
+        self._roles_claim = roles_claim
         self._issuer = issuer
         self._client_id = client_id
         self._keys = keys
@@ -62,7 +70,9 @@ class KeycloakTokenVerifier:
             read.verified_by = key
         self._check_purpose(read)
         self._check_times(read.claims)
-        principal = Principal(subject=_subject(read.claims), roles=_roles(read.claims), expires_at=_time(read.claims, "exp"))
+        principal = Principal(
+            subject=_subject(read.claims), roles=_roles(read.claims, self._roles_claim), expires_at=_time(read.claims, "exp")
+        )
         if len(self._known) >= MAX_KNOWN_TOKENS:
             del self._known[next(iter(self._known))]
         self._known[token] = read
@@ -89,17 +99,30 @@ class KeycloakTokenVerifier:
 
     def _check_purpose(self, token: _Token) -> None:
         claims = token.claims
-        if claims.get("iss") != self._issuer:
+        if not self._is_from_issuer(claims):
             raise Unauthorized("The token is from another issuer.")
-        if not _is_access_token(token):
+        if not self._is_access_token(str(token.header.get("typ", "JWT")).lower().removeprefix("application/"), claims):
             raise Unauthorized("The token is not an access token.")
         if "cnf" in claims:
             # RFC 7800: it counts only with a proof (DPoP, a client certificate), which the gateway doesn't check.
             raise Unauthorized("The token is bound to a key, which is not supported.")
+        if not self._is_for_us(claims):
+            raise Unauthorized("The token is for another client.")
+
+    def _is_from_issuer(self, claims: dict[str, Any]) -> bool:
+        return claims.get("iss") == self._issuer
+
+    def _is_access_token(self, kind: str, claims: dict[str, Any]) -> bool:
+        """Keycloak names the type in a claim: `Bearer`, or for other tokens ID, Refresh, Offline or Logout. RFC 9068 names it in
+        the header (`kind`), and a token whose header names any other type is refused (RFC 8725, section 3.11)."""
+        if "typ" in claims:
+            return claims["typ"] == "Bearer" and kind in ("jwt", "at+jwt")
+        return kind == "at+jwt"
+
+    def _is_for_us(self, claims: dict[str, Any]) -> bool:
         audience = claims.get("aud")
         audiences = audience if isinstance(audience, list) else [audience]
-        if self._client_id not in (*audiences, claims.get("azp")):
-            raise Unauthorized("The token is for another client.")
+        return self._client_id in (*audiences, claims.get("azp"))
 
     def _check_times(self, claims: dict[str, Any]) -> None:
         """The comparisons also refuse NaN, which Python reads from JSON."""
@@ -138,15 +161,6 @@ def _object(part: str) -> dict[str, Any]:
     return value
 
 
-def _is_access_token(token: _Token) -> bool:
-    """Keycloak names the type in a claim: `Bearer`, or for other tokens ID, Refresh, Offline or Logout. RFC 9068 names it in the
-    header, and a token whose header names any other type is refused (RFC 8725, section 3.11)."""
-    kind = str(token.header.get("typ", "JWT")).lower().removeprefix("application/")
-    if "typ" in token.claims:
-        return token.claims["typ"] == "Bearer" and kind in ("jwt", "at+jwt")
-    return kind == "at+jwt"
-
-
 def _time(claims: dict[str, Any], name: str) -> float:
     value = claims.get(name, 0)
     if not isinstance(value, int | float):
@@ -169,7 +183,12 @@ def _subject(claims: dict[str, Any]) -> str:
     return subject
 
 
-def _roles(claims: dict[str, Any]) -> frozenset[str]:
-    access = claims.get("realm_access")
-    roles = access.get("roles") if isinstance(access, dict) else None
+def _roles(claims: dict[str, Any], name: str) -> frozenset[str]:
+    """`name` is a claim, which may be a URL with dots in it, or else a path with dots between its parts."""
+    roles: object = claims
+    for part in [name] if name in claims and name != REALM_ROLES else name.split("."):
+        roles = roles.get(part) if isinstance(roles, dict) else None
+    if isinstance(roles, str) and name != REALM_ROLES:
+        # Only scopes are separated by spaces. The role "shop admin" is not the role "admin".
+        roles = roles.split() if name in ("scope", "scp") else [roles]
     return frozenset(role for role in roles if isinstance(role, str)) if isinstance(roles, list) else frozenset()

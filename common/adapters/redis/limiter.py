@@ -6,19 +6,14 @@ caller who sends everything at the end of a window can therefore get almost twic
 log of each request would be exact, and would cost an entry for each request. Refused requests are not counted.
 """
 
-import time
-
-from limits import RateLimitItemPerSecond
 from limits.aio.storage import RedisStorage
-from limits.aio.strategies import SlidingWindowCounterRateLimiter
 
+from common.adapters.rates import WindowRateLimiter
 from common.adapters.redis.client import RedisClient
-from common.errors import RateLimited
 
 
-class RedisRateLimiter:
+class RedisRateLimiter(WindowRateLimiter):
     def __init__(self, redis: RedisClient, count: int, window_seconds: int) -> None:
-        self._rate = RateLimitItemPerSecond(count, window_seconds)
         # The library insists on an address, but doesn't use it when it is given a connection pool.
         self._storage = RedisStorage(
             "async+redis://",
@@ -28,10 +23,4 @@ class RedisRateLimiter:
         # The library would make a client of its own, without our time limit, pause and shared round trips.
         self._storage.bridge.storage = redis  # type: ignore[attr-defined]  # there, and missing in the library's types
         self._storage.bridge.register_scripts()
-        self._strategy = SlidingWindowCounterRateLimiter(self._storage)
-
-    async def admit(self, caller: str) -> None:
-        if not await self._strategy.hit(self._rate, caller):
-            room = await self._strategy.get_window_stats(self._rate, caller)
-            seconds = max(0.0, room.reset_time - time.time())
-            raise RateLimited(self._rate.amount, self._rate.get_expiry(), int(seconds) + 1)
+        super().__init__(count, window_seconds, self._storage)

@@ -1,0 +1,23 @@
+"""Callers' request rates, counted by the library `limits`. `redis/limiter.py` describes the method."""
+
+import time
+
+from limits import RateLimitItemPerSecond
+from limits.aio.storage import MemoryStorage, Storage
+from limits.aio.strategies import SlidingWindowCounterRateLimiter
+
+from common.errors import RateLimited
+
+
+class WindowRateLimiter:
+    """Counts in `storage`, or else in this process, where windows begin with the clock's second, minute or hour."""
+
+    def __init__(self, count: int, window_seconds: int, storage: Storage | None = None) -> None:
+        self._rate = RateLimitItemPerSecond(count, window_seconds)
+        self._strategy = SlidingWindowCounterRateLimiter(storage or MemoryStorage())
+
+    async def admit(self, caller: str) -> None:
+        if not await self._strategy.hit(self._rate, caller):
+            room = await self._strategy.get_window_stats(self._rate, caller)
+            seconds = max(0.0, room.reset_time - time.time())
+            raise RateLimited(self._rate.amount, self._rate.get_expiry(), int(seconds) + 1)
