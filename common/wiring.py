@@ -10,6 +10,9 @@ from common.config.settings import Settings
 from common.domain.webhook import ANSWER_SECONDS
 from common.ports import Ports
 from common.ports.blob_store import BlobStore
+from common.ports.issuer_discovery import Endpoints, IssuerDiscovery
+from common.ports.rate_limiter import RateLimiter
+from common.ports.token_verifier import TokenVerifier
 from common.ports.web_client import WebClient
 
 if TYPE_CHECKING:
@@ -48,13 +51,13 @@ def _embedded(settings: Settings, issuer: DevIssuer, stack: AsyncExitStack) -> P
         cache=MemoryStatusCache(),
         notifier=MemoryStatusNotifier(),
         tokens=KeycloakTokenVerifier(settings.issuer, settings.keycloak_client_id, issuer),
+        limiter=_limiter_in_memory(*settings.rate) if settings.rate else None,
         webhooks=images,
         web=_web(settings, stack),
     )
 
 
 def _distributed(settings: Settings, stack: AsyncExitStack) -> Ports:
-    from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
     from common.adapters.rabbitmq import RabbitMqQueue
     from common.adapters.redis import RedisClient, RedisRateLimiter, RedisStatusCache, RedisStatusNotifier
     from common.adapters.sql import SqlImageStore
@@ -68,8 +71,7 @@ def _distributed(settings: Settings, stack: AsyncExitStack) -> Ports:
     stack.push_async_callback(redis.aclose, close_connection_pool=True)
     notifier = RedisStatusNotifier(redis)
     stack.push_async_callback(notifier.close)
-    keys = RemoteJwks(settings.jwks_url, settings.jwks_refresh_seconds, settings.jwks_cooldown_seconds, limit, ca_file=ca_file)
-    stack.push_async_callback(keys.close)
+    tokens, discovery = _login(settings, stack)
     return Ports(
         images=images,
         upkeep=images,
@@ -81,11 +83,39 @@ def _distributed(settings: Settings, stack: AsyncExitStack) -> Ports:
         dead_letters=queue,
         cache=RedisStatusCache(redis),
         notifier=notifier,
-        tokens=KeycloakTokenVerifier(settings.issuer, settings.keycloak_client_id, keys),
+        tokens=tokens,
+        discovery=discovery,
         webhooks=images,
         web=_web(settings, stack),
         limiter=RedisRateLimiter(redis, *settings.rate) if settings.rate else None,
     )
+
+
+def _login(settings: Settings, stack: AsyncExitStack) -> tuple[TokenVerifier, IssuerDiscovery | None]:
+    from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
+    from common.adapters.oidc import DiscoveredJwks, OidcTokenVerifier
+
+    times = settings.jwks_refresh_seconds, settings.jwks_cooldown_seconds, settings.service_timeout_seconds
+    if settings.oidc_issuer:
+        found = DiscoveredJwks(settings.oidc_issuer, *times, ca_file=settings.tls_ca_file)
+        stack.push_async_callback(found.close)
+        return OidcTokenVerifier(settings.oidc_issuer, settings.oidc_audience, found, settings.oidc_roles_claim), found
+    keys = RemoteJwks(settings.jwks_url, *times, ca_file=settings.tls_ca_file)
+    stack.push_async_callback(keys.close)
+    return KeycloakTokenVerifier(settings.issuer, settings.keycloak_client_id, keys, roles_claim=settings.oidc_roles_claim), None
+
+
+async def discover_issuer(settings: Settings) -> Endpoints:
+    """Returns the addresses of the issuer of tokens, without opening the other ports. Raises Unavailable."""
+    async with AsyncExitStack() as stack:
+        _, discovery = _login(settings, stack)
+        return await discovery.endpoints() if discovery else Endpoints.of_realm(settings.issuer)
+
+
+def _limiter_in_memory(count: int, window_seconds: int) -> RateLimiter:
+    from common.adapters.rates import WindowRateLimiter
+
+    return WindowRateLimiter(count, window_seconds)
 
 
 def _web(settings: Settings, stack: AsyncExitStack) -> WebClient:

@@ -11,6 +11,7 @@ from common.ports.blob_store import BlobStore
 from common.ports.broker import DeadLetters, JobQueue, JobSource, QueueGauge
 from common.ports.event_log import EventLog
 from common.ports.image_store import ImageStore, Upkeep
+from common.ports.issuer_discovery import IssuerDiscovery
 from common.ports.rate_limiter import RateLimiter
 from common.ports.status_cache import StatusCache
 from common.ports.status_notifier import StatusNotifier
@@ -36,4 +37,5 @@ class Ports:
     web: WebClient
     gauge: QueueGauge | None = None
     dead_letters: DeadLetters | None = None
+    discovery: IssuerDiscovery | None = None  # only with an issuer other than Keycloak
     limiter: RateLimiter | None = None
