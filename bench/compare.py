@@ -18,7 +18,7 @@ from html import escape
 from pathlib import Path
 from typing import Annotated
 
-import pi_heif  # type: ignore[import-untyped] # it has annotations, and does not say so
+import pillow_heif
 import typer
 from pebble import ProcessExpired, ProcessPool
 from PIL import Image, ImageChops, ImageCms, ImageFilter, ImageOps, ImageStat
@@ -69,7 +69,7 @@ def by_us(path: Path) -> Answer:
 
 
 def by_pillow(path: Path) -> Answer:
-    pi_heif.register_heif_opener()
+    pillow_heif.register_heif_opener()
     with Image.open(path) as picture:
         upright = ImageOps.exif_transpose(picture)
         if upright.mode.startswith("I;16"):  # which it would cut off

@@ -6,9 +6,9 @@ from itertools import permutations
 from pathlib import Path
 from unittest.mock import patch
 
-import pi_heif  # type: ignore[import-untyped] # it has annotations, and does not say so
+import pillow_heif
 import pytest
-from PIL import Image
+from PIL import Image, ImageOps
 
 from common.domain.image import FailureCode
 from common.formats import Format, Limits
@@ -51,7 +51,7 @@ def test_libheif_gets_one_tile_at_a_time_and_no_other_box_of_the_file(tmp_path: 
     items = [item(HEVC, mark), item(GRAY, ALPHA, mark), item(GRAY, ALPHA)]
     content = of_items(items, (b"auxl", 2, [1]), (b"auxl", 3, [2]), (b"auxl", 1, [3])) + box(b"meta", bytes(4), mark)
 
-    with patch("pi_heif.open_heif", wraps=pi_heif.open_heif) as opened:
+    with patch("pillow_heif.open_heif", wraps=pillow_heif.open_heif) as opened:
         result = image(tmp_path, content, "flip|flip|format:png")
 
     assert [(call.args[0].count(b"infe"), mark in call.args[0]) for call in opened.call_args_list] == [(1, False)] * 2
@@ -99,14 +99,31 @@ def test_what_is_turned_and_mirrored_comes_out_upright(
     assert is_near(corners(result), corners(seen))
 
 
-@pytest.mark.parametrize("steps", list(permutations([shown(40, 30, 6, -8), turned(1), mirrored(0), mirrored(1)], 3)))
+def _cut(picture):
+    left, top = (picture.width - 40) // 2 + 6, (picture.height - 30) // 2 - 8
+    return picture.crop((left, top, left + 40, top + 30))
+
+
+STEPS = {
+    shown(40, 30, 6, -8): _cut,
+    turned(1): lambda picture: picture.rotate(90, expand=True),
+    mirrored(0): ImageOps.flip,
+    mirrored(1): ImageOps.mirror,
+}
+
+
+@pytest.mark.parametrize("steps", list(permutations(STEPS, 3)))
 def test_a_heic_is_cut_turned_and_mirrored_in_the_order_that_it_gives(steps: tuple[bytes, ...], tmp_path: Path) -> None:
     content = heif(HEVC, *steps)
-    by_libheif = pi_heif.open_heif(content).to_pillow()
+    expected = pillow_heif.open_heif(heif(HEVC)).to_pillow()
+    for step in steps:
+        expected = STEPS[step](expected)
 
     result = image(tmp_path, content, "flip|flip|format:png")
 
-    assert (result.size, result.tobytes()) == (by_libheif.size, by_libheif.tobytes())
+    assert (result.size, result.tobytes()) == (expected.size, expected.tobytes())
+    if not {mirrored(0), mirrored(1)} <= set(steps):  # libheif refuses two steps of a kind
+        assert result.tobytes() == pillow_heif.open_heif(content).to_pillow().tobytes()
 
 
 def test_an_orientation_counts_once(tmp_path: Path) -> None:

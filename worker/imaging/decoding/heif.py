@@ -10,7 +10,7 @@ one tile at a time, in a file that is written here.
 import struct
 from collections.abc import Iterator
 
-import pi_heif  # type: ignore[import-untyped] # it has annotations, and does not say so
+import pillow_heif
 from PIL import Image
 from pillow_avif import _avif  # type: ignore[import-untyped] # its plugin looks through all of a file's EXIF, however large
 
@@ -67,8 +67,8 @@ def _put_together(data: bytes, layer: Layer, mode: str, code_points: bytes | Non
 def _file_of(data: bytes, tile: Tile, size: Size, code_points: bytes | None) -> bytes:
     """Returns a HEIC file with this tile as its only item. Source: ISO/IEC 14496-12, 8.11.
 
-    For a gray picture, pi_heif trusts the depth that the file claims, and overwrites other memory if that is wrong. Pictures with
-    colours it requests in 8 bits. So this file claims to have colours."""
+    For a gray picture, pillow_heif trusts the depth that the file claims, and overwrites other memory if that is wrong. Pictures
+    with colours it requests in 8 bits. So this file claims to have colours."""
     coded = b"".join(data[start:end] for start, end in tile.coded)
     _check_units(coded)
     settings = bytearray(data[slice(*tile.settings)])
@@ -117,7 +117,7 @@ def _check_units(coded: bytes) -> None:
 def _decoded_by_libheif(content: bytes, size: Size) -> Image.Image:
     check_memory(_BYTES_PER_PIXEL * size[0] * size[1])
     with errors_as_damage():
-        file = pi_heif.open_heif(content)
+        file = pillow_heif.open_heif(content)
         if file.mode != "RGB":
             raise Damaged("its parts do not agree on its colours")
         pixels = file.data
