@@ -13,7 +13,7 @@ import httpcore
 
 from common.adapters.web_share import Share
 
-# All that is read from a server. Its certificates usually take a fifth of it.
+# All that is read from a server for the handshake, or for one read. Certificates usually take a fifth of it, and a record half.
 MOST_BYTES = 32 * 1024
 
 T = TypeVar("T")
@@ -33,7 +33,6 @@ class _TlsStream(httpcore.AsyncNetworkStream):
         self._below, self._share = below, share
         self._received, self._to_send = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._received, self._to_send, server_hostname=host)
-        self._left = MOST_BYTES
 
     async def shake_hands(self) -> None:
         await self._until_done(self._tls.do_handshake)
@@ -50,15 +49,16 @@ class _TlsStream(httpcore.AsyncNetworkStream):
 
     async def _until_done(self, attempt: Callable[[], T]) -> T:
         """Repeats the attempt with more of the server's bytes until it succeeds. The last of a handshake is sent by `write`."""
+        left = MOST_BYTES - self._received.pending
         while True:
             try:
                 return await self._share.decode_tls(attempt)
             except ssl.SSLWantReadError:
-                if not self._left:
+                if not left:
                     raise httpcore.RemoteProtocolError from None
             await self._below.write(self._to_send.read())
-            if piece := await self._below.read(self._left):
-                self._left -= len(piece)
+            if piece := await self._below.read(left):
+                left -= len(piece)
                 self._received.write(piece)
             else:
                 self._received.write_eof()

@@ -1,17 +1,20 @@
-"""Calls addresses that users gave: see WebClient in ports.py.
+"""Calls addresses that users gave: see WebClient in common/ports/web_client.py.
 
 Whoever can name an address could otherwise reach what only this machine can, such as a cloud's metadata or a database. Checking the
 name first doesn't help: DNS may answer the check with one address, and the connection with another. So this resolves the name once,
 checks the addresses, and connects to one of them. TLS still verifies the name.
+
+httpx reads the URL, httpcore connects and httptools parses the answer. httpx's own client would let one server stop a worker's
+event loop. It decodes certificates there (see tls_client.py), and its parser, h11, takes time that grows with the square of a
+crafted header's length: seconds for 16 KiB of spaces and a NUL, for which httptools takes 0.1 ms.
 """
 
 import asyncio
-import re
 import socket
 import ssl
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import aclosing, suppress
+from contextlib import aclosing, asynccontextmanager, suppress
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from pathlib import Path
@@ -21,16 +24,16 @@ import httpcore
 import httpx
 
 from common.adapters.tls_client import start_tls
+from common.adapters.web_answer import read_head
 from common.adapters.web_share import Share
 from common.errors import AddressRefused, NoAnswer
+from common.ports.web_client import Answer
 from common.runtime.tls import trusting_also
 
 LONGEST_URL = 2000
 # To encode a host takes time that grows with the square of its length.
 MOST_NON_ASCII = 63
 CONNECT_SECONDS = 5.0
-# All that is read of an answer. Its status and headers take less.
-MOST_BYTES = 8 * 1024
 # DNS can answer with thousands of addresses, and each takes time to check and to try.
 MOST_ADDRESSES = 4
 # Lookups and handshakes can't be stopped, so a call waits for its own even after its time limit. Otherwise they could pile up.
@@ -43,10 +46,6 @@ _PLATFORMS = (IPv4Network("192.0.0.0/24"), IPv4Network("168.63.129.16/32"))
 _IPV6_INTERNET = IPv6Network("2000::/3")
 # Networks that have only IPv6 reach IPv4 addresses by these, which end with them (RFC 6052).
 _NAT64 = IPv6Network("64:ff9b::/96")
-
-# Interim answers, with a status of 1xx, may come first (RFC 9110, 15.2).
-_STATUS = re.compile(rb"\nHTTP/1\.\d ([2-9]\d\d)\b")
-_EMPTY_LINE = re.compile(rb"\n\r?\n")
 
 Lookup = Callable[[str, int], Collection[str]]
 
@@ -91,9 +90,8 @@ class HttpWebClient:
     def _context(self) -> ssl.SSLContext:
         """Made for the first call, because reading the system's CAs would double the time in which many programs start."""
         context = trusting_also(self._ca_file)
-        # One quick key exchange, which nearly all servers know. With a slow one, a few servers could keep this program busy.
+        # With the DHE of TLS 1.2, a server could choose a key of any size. The owner's Share pays for the slower named groups.
         context.set_ciphers("ECDHE+AESGCM:ECDHE+CHACHA20")
-        context.set_ecdh_curve("prime256v1")
         context.options |= ssl.OP_NO_RENEGOTIATION
         return context
 
@@ -104,8 +102,16 @@ class HttpWebClient:
     def check(self, url: str) -> None:
         self._parsed(url)
 
-    async def post(self, url: str, headers: Mapping[str, str], body: bytes, owner: str) -> int:
+    async def post(self, url: str, headers: Mapping[str, str], body: bytes, owner: str) -> Answer:
         parsed = self._parsed(url)
+        async with self._connected(parsed, owner) as (stream, share):
+            with suppress(httpcore.WriteError):  # a server may answer before it has read everything
+                await stream.write(_request(parsed, headers, body))
+            return await read_head(stream, share)
+
+    @asynccontextmanager
+    async def _connected(self, parsed: httpx.URL, owner: str) -> AsyncIterator[tuple[httpcore.AsyncNetworkStream, Share]]:
+        """Connects to an allowed address. The time limit and the translation of errors also cover the `with` block."""
         host, is_secure = parsed.raw_host.decode(), parsed.scheme == "https"
         share = self._shares.setdefault(owner, Share(self._threads))
         try:
@@ -115,9 +121,7 @@ class HttpWebClient:
                 aclosing(await self._connect(share, host, parsed.port or (443 if is_secure else 80))) as connection,
             ):
                 stream = await start_tls(connection, self._context, host, share) if is_secure else connection
-                with suppress(httpcore.WriteError):  # a server may answer before it has read everything
-                    await stream.write(_request(parsed, headers, body))
-                return await _read_status(stream, share)
+                yield stream, share
         except TimeoutError:
             raise NoAnswer(f"There was no answer within {self._time_limit_seconds:g} seconds.") from None
         except (httpcore.NetworkError, httpcore.ProtocolError, httpcore.TimeoutException, OSError) as error:
@@ -170,19 +174,6 @@ def _request(url: httpx.URL, headers: Mapping[str, str], body: bytes) -> bytes:
     sent = {"Host": url.netloc.decode(), "User-Agent": "image-processor", **headers, "Content-Length": len(body)}
     lines = f"POST {url.raw_path.decode()} HTTP/1.1", *(f"{name}: {value}" for name, value in sent.items()), "", ""
     return "\r\n".join(lines).encode() + body
-
-
-async def _read_status(stream: httpcore.AsyncNetworkStream, share: Share) -> int:
-    """Reads up to the end of the answer's headers, without parsing them. httpcore's parser takes 0.2 seconds for a crafted one, and
-    all pictures would wait for that."""
-    head = b"\n"
-    while not ((status := _STATUS.search(head)) and _EMPTY_LINE.search(head, status.end())):
-        may_be_http = b"\nHTTP/".startswith(head[:6]) and len(head) < MOST_BYTES
-        if not (more := may_be_http and await stream.read(MOST_BYTES - len(head))):
-            raise httpcore.RemoteProtocolError
-        head += more
-        await share.give_way()
-    return int(status[1])
 
 
 def _check_public(host: str, addresses: Collection[str]) -> None:

@@ -1,7 +1,10 @@
 """Webhooks: addresses to which events are sent, and each event's way there."""
 
+import random
+import re
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
+from email.utils import parsedate_to_datetime
 from enum import StrEnum
 from uuid import UUID
 
@@ -21,6 +24,8 @@ RETRIES = (
     timedelta(hours=20),
     timedelta(hours=24),
 )
+# Each pause is up to this much longer, so that deliveries that failed together don't come back together.
+JITTER = 0.2
 # A receiver has this long to answer.
 ANSWER_SECONDS = 15.0
 # A webhook is disabled if nothing has reached its receiver for so long.
@@ -60,3 +65,24 @@ class Delivery:
     last_status: int | None
     last_error: str | None
     due_at: datetime | None
+
+
+def pause_after(attempts: int, retry_after: str, now: datetime) -> timedelta | None:
+    """Returns how long to wait after so many failed attempts, or None after the last one.
+
+    `retry_after`: the receiver's header, or "". It can make the pause longer, up to the longest of RETRIES."""
+    if attempts > len(RETRIES):
+        return None
+    asked = timedelta(seconds=min(_asked_seconds(retry_after, now), RETRIES[-1].total_seconds()))
+    return max(RETRIES[attempts - 1], asked) * random.uniform(1, 1 + JITTER)  # noqa: S311 - it needn't be secret
+
+
+def _asked_seconds(retry_after: str, now: datetime) -> float:
+    """Reads seconds or a date (RFC 9110, 10.2.3). Anything else counts as 0."""
+    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", retry_after):
+        return float(retry_after)
+    try:
+        date = parsedate_to_datetime(retry_after)
+    except (ValueError, OverflowError, IndexError):
+        return 0
+    return (date.replace(tzinfo=date.tzinfo or UTC) - now).total_seconds()

@@ -1,7 +1,14 @@
 """The port to addresses that users give."""
 
 from collections.abc import Mapping
-from typing import Protocol
+from typing import NamedTuple, Protocol
+
+
+class Answer(NamedTuple):
+    """The names of the `headers` are in lower case."""
+
+    status: int
+    headers: Mapping[str, str]
 
 
 class WebClient(Protocol):
@@ -14,8 +21,8 @@ class WebClient(Protocol):
     def check(self, url: str) -> None:
         """Raises AddressRefused as far as that can be said without DNS."""
 
-    async def post(self, url: str, headers: Mapping[str, str], body: bytes, owner: str) -> int:
-        """Returns the answer's status, and reads no more of the answer. Sends no headers but these and what HTTP needs.
+    async def post(self, url: str, headers: Mapping[str, str], body: bytes, owner: str) -> Answer:
+        """Returns the answer's status and headers, and reads no more of it. Sends no headers but these and what HTTP needs.
 
         `owner`: who gave the address. A server that takes much computing delays only this owner's calls.
         Raises AddressRefused, and NoAnswer if there is none within a limited time. A DNS lookup or TLS handshake ends first."""

@@ -38,7 +38,7 @@ class WebhookStore(Protocol):
         """Returns up to `limit` deliveries before that event, the newest first."""
 
     async def retry_delivery(self, webhook_id: UUID, event_id: UUID) -> Delivery | None:
-        """Makes a delivery due now, whatever its status."""
+        """Makes a delivery due now, whatever its status. The end of an attempt that is under way doesn't undo that."""
 
     async def due_webhooks(self) -> Sequence[Webhook]:
         """Returns the enabled webhooks that have deliveries due."""

@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 from standardwebhooks import Webhook as Signer
 
 from common.domain.image import Image
-from common.domain.webhook import ANSWER_SECONDS, PATIENCE, RETRIES, Delivery, Webhook
+from common.domain.webhook import ANSWER_SECONDS, PATIENCE, Delivery, Webhook, pause_after
 from common.errors import AddressRefused, NoAnswer, Unavailable
 from common.observability.telemetry import WEBHOOK_DELIVERIES, log
 from common.ports import Ports
@@ -111,7 +111,7 @@ class Deliveries:
             if len(body) > LARGE_BYTES:
                 await sleep_or_stop(stop, (len(body) - LARGE_BYTES) / BYTES_PER_SECOND)
         try:
-            status = await self._ports.web.post(webhook.url, _headers(webhook, delivery, body), body, webhook.owner)
+            status, headers = await self._ports.web.post(webhook.url, _headers(webhook, delivery, body), body, webhook.owner)
         except (AddressRefused, NoAnswer) as error:
             async with turn, self._reading:
                 await self._note_failed(delivery, None, error.detail)
@@ -123,13 +123,13 @@ class Deliveries:
                 WEBHOOK_DELIVERIES.labels("delivered").inc()
             else:
                 hint = " Redirects aren't followed." if 300 <= status < 400 else ""
-                await self._note_failed(delivery, status, f"The receiver answered {status}.{hint}")
+                await self._note_failed(delivery, status, f"The receiver answered {status}.{hint}", headers.get("retry-after", ""))
         return True
 
-    async def _note_failed(self, delivery: Delivery, status: int | None, error: str) -> None:
-        is_last = status == GONE or delivery.attempts > len(RETRIES)
-        await self._ports.webhooks.note_failed(delivery, status, error, None if is_last else RETRIES[delivery.attempts - 1])
-        WEBHOOK_DELIVERIES.labels("failed" if is_last else "retried").inc()
+    async def _note_failed(self, delivery: Delivery, status: int | None, error: str, retry_after: str = "") -> None:
+        pause = None if status == GONE else pause_after(delivery.attempts, retry_after, datetime.now(UTC))
+        await self._ports.webhooks.note_failed(delivery, status, error, pause)
+        WEBHOOK_DELIVERIES.labels("failed" if pause is None else "retried").inc()
         log.info("webhook not delivered", webhook_id=str(delivery.webhook_id), attempt=delivery.attempts, error=error)
         if status == GONE:
             disabled = await self._ports.webhooks.disable_webhook(delivery.webhook_id, "The receiver answered 410 (Gone).")

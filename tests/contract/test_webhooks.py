@@ -179,3 +179,30 @@ async def test_what_only_a_later_version_knows_is_left_out(store: SqlImageStore)
     assert await store.take_delivery(hook.id, HOUR) is None
     assert await waiting(store, hook) == []
     assert await store.events_after(BEGINNING, None, 10, HOUR) == []
+
+
+@pytest.mark.parametrize(("status", "due_in"), [(204, None), (500, HOUR), (500, None)])
+async def test_a_retry_that_is_asked_for_during_an_attempt_is_sent(store, status, due_in):
+    hook = await added(store)
+    await completed(store, owner="alice")
+    first = await taken(store, hook)
+
+    await store.retry_delivery(hook.id, first.event.id)
+    await (store.note_delivered(first, status) if status == 204 else store.note_failed(first, status, "Broken.", due_in))
+
+    second = await taken(store, hook)
+    assert (second.status, second.attempts, second.last_status) == (DeliveryStatus.PENDING, 2, status)
+
+
+async def test_a_retry_outlasts_the_answers_to_two_attempts(store):
+    hook = await added(store)
+    await completed(store, owner="alice")
+    attempts = []
+    for _ in range(2):
+        attempts.append(await taken(store, hook))
+        await store.retry_delivery(hook.id, attempts[0].event.id)
+
+    for attempt in attempts:
+        await store.note_delivered(attempt, 204)
+
+    assert (await taken(store, hook)).attempts == 3

@@ -6,9 +6,11 @@ import threading
 import time
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 import trustme
+from cryptography.hazmat.primitives.asymmetric import ec
 
 from common.adapters.web import HttpWebClient
 from common.errors import NoAnswer
@@ -31,7 +33,9 @@ def certified(authority: trustme.CA, name: str) -> ssl.SSLContext:
 async def post(server: Server, ca_file: Path | None = None, scheme: str = "http", seconds: float = 5) -> int:
     web = HttpWebClient(["localhost"], seconds, ca_file)
     try:
-        return await web.post(f"{scheme}://localhost:{server.address.partition(':')[2]}/hook", {"X-One": "1"}, b"{}", "alice")
+        return (
+            await web.post(f"{scheme}://localhost:{server.address.partition(':')[2]}/hook", {"X-One": "1"}, b"{}", "alice")
+        ).status
     finally:
         await web.close()
 
@@ -45,7 +49,7 @@ async def test_tls_verifies_the_name_although_the_connection_goes_to_an_address(
             await post(server, ca_file, "https")
 
 
-async def test_the_server_cannot_choose_an_expensive_key_exchange(authority: tuple[trustme.CA, Path]) -> None:
+async def test_the_server_cannot_choose_a_key_exchange_of_any_size(authority: tuple[trustme.CA, Path]) -> None:
     ca, ca_file = authority
     only_dhe = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     ca.issue_cert("localhost", key_type=trustme.KeyType.RSA).configure_cert(only_dhe)
@@ -115,7 +119,7 @@ async def test_headers_without_an_end_are_given_up_and_not_quoted(endless: bytes
     ],
     ids=["many interim answers", "a header that is slow to parse", "other statuses"],
 )
-async def test_nothing_of_an_answer_is_parsed_but_its_status(answer: bytes) -> None:
+async def test_the_status_of_an_odd_answer_counts(answer: bytes) -> None:
     async def send(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"{}")
         writer.write(answer)
@@ -159,7 +163,7 @@ async def test_a_slow_handshake_delays_only_its_owner(authority: tuple[trustme.C
         await asyncio.to_thread(has_begun.wait, 5)
 
         # when
-        status = await web.post(url, {}, b"", "bob")
+        status = (await web.post(url, {}, b"", "bob")).status
         may_end.set()
 
         # then
@@ -211,3 +215,23 @@ async def test_a_closed_port_is_an_error_that_says_so() -> None:
     with pytest.raises(NoAnswer, match="connection failed"):
         await web.post(f"http://localhost:{free_port()}/", {}, b"", "alice")
     await web.close()
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+@pytest.mark.parametrize("curve", [ec.SECP384R1, ec.SECP521R1])
+async def test_a_receiver_may_use_another_curve(authority, version, curve):
+    ca, ca_file = authority
+    with patch.object(ec, "SECP256R1", curve):  # the only one that trustme asks for
+        tls = certified(ca, "localhost")
+    tls.maximum_version = version
+    tls.set_ecdh_curve(curve.name)
+    async with Server(ScriptedHttp(http_answer("200 OK")), tls=tls) as server:
+        assert await post(server, ca_file, "https") == 200
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+async def test_a_receiver_may_send_large_headers(authority, scheme):
+    ca, ca_file = authority
+    answer = b"HTTP/1.1 204 No Content\r\n" + (b"Set-Cookie: a=" + b"b" * 4000 + b"\r\n") * 15 + b"\r\n"
+    async with Server(ScriptedHttp(answer), tls=certified(ca, "localhost") if scheme == "https" else None) as server:
+        assert await post(server, ca_file, scheme) == 204

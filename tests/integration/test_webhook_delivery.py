@@ -25,7 +25,7 @@ from tests.support.gateway import World
 from tests.support.image_stores import completed, failed
 from tests.support.polling import eventually
 from tests.support.receivers import Receiver
-from tests.support.sockets import Server, silence
+from tests.support.sockets import ScriptedHttp, Server, silence
 from tests.support.webhooks import SECRET, webhook
 
 HOLD = timedelta(minutes=1)
@@ -271,3 +271,13 @@ async def test_large_events_of_one_owner_leave_time_for_pictures(store: SqlImage
         async with working(store):
             await until(store, hook, DeliveryStatus.DELIVERED, 5)
     assert times[-1] - times[0] > 0.5
+
+
+async def test_a_receiver_may_ask_for_a_longer_pause(store):
+    busy = ScriptedHttp(b"HTTP/1.1 429 Too Many Requests\r\nRetry-After: 3600\r\nContent-Length: 0\r\n\r\n")
+    async with Server(busy) as server, working(store):
+        hook = await added(store, server)
+        await completed(store)
+        (waiting,) = await eventually(lambda: _failed_with(store, hook, "429"), "the answer")
+
+    assert timedelta(minutes=60) <= waiting.due_at - waiting.last_attempt_at < timedelta(minutes=73)

@@ -158,7 +158,7 @@ async def test_dns_that_answers_differently_the_second_time_reaches_nothing() ->
     network = Network()
     async with client(network, dns([PUBLIC], ["127.0.0.1"])) as web:
         # The connection goes to the address that was checked: nobody asks DNS for it again.
-        assert await web.post(URL, {}, b"{}", "alice") == 204
+        assert (await web.post(URL, {}, b"{}", "alice")).status == 204
         assert network.connected == [(PUBLIC, 443)]
 
         # And the next connection is checked anew.
@@ -179,7 +179,7 @@ async def test_every_address_of_a_host_has_to_be_public(answer: list[str]) -> No
 async def test_the_next_address_is_tried_if_one_is_unreachable() -> None:
     network = Network(PUBLIC)
     async with client(network, dns([PUBLIC, "1.1.1.1"], [PUBLIC])) as web:
-        assert await web.post(URL, {}, b"{}", "alice") == 204
+        assert (await web.post(URL, {}, b"{}", "alice")).status == 204
         assert network.connected == [(PUBLIC, 443), ("1.1.1.1", 443)]
 
         with pytest.raises(NoAnswer, match="no route to host"):
@@ -189,7 +189,7 @@ async def test_the_next_address_is_tried_if_one_is_unreachable() -> None:
 async def test_a_listed_host_may_be_private_and_use_http_and_no_other_may() -> None:
     network = Network()
     async with client(network, dns([PRIVATE]), ("hooks.internal",)) as web:
-        assert await web.post("http://HOOKS.internal:8000/", {}, b"{}", "alice") == 204
+        assert (await web.post("http://HOOKS.internal:8000/", {}, b"{}", "alice")).status == 204
         assert network.connected == [(PRIVATE, 8000)]
 
         for url in ("http://sub.hooks.internal/", f"https://{PRIVATE}/"):
@@ -224,7 +224,7 @@ async def test_lookups_that_compute_for_long_make_only_their_owner_wait() -> Non
         await asyncio.gather(*(web.post(URL, {}, b"", "alice") for _ in range(LOOKUPS_AT_ONCE)))
         further = asyncio.create_task(web.post(URL, {}, b"", "alice"))
 
-        assert await web.post("https://example.org/", {}, b"", "bob") == 204
+        assert (await web.post("https://example.org/", {}, b"", "bob")).status == 204
 
         assert hosts == ["example.com"] * LOOKUPS_AT_ONCE + ["example.org"]
         further.cancel()

@@ -1,4 +1,4 @@
-"""Stores webhooks and deliveries: see WebhookStore in common/domain/webhook.py. A trigger on `events` writes the deliveries."""
+"""Stores webhooks and deliveries: see WebhookStore in common/ports/webhook_store.py. A trigger on `events` writes the deliveries."""
 
 import json
 from collections.abc import Collection, Sequence
@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, and_, delete, func, insert, select, update
+from sqlalchemy import ColumnElement, and_, case, delete, func, insert, select, update
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.rows import DELIVERIES, KNOWN_EVENTS, WEBHOOKS, Row
@@ -93,20 +93,29 @@ class SqlWebhooks(Database):
         return _delivery(row) if row else None
 
     async def note_delivered(self, delivery: Delivery, status: int) -> None:
-        done = {"status": DeliveryStatus.DELIVERED, "last_status": status, "last_error": None, "due_at": None}
+        done = self._end(delivery, DeliveryStatus.DELIVERED, None) | {"last_status": status, "last_error": None}
         async with self.connected() as connection:
             await connection.execute(update(DELIVERIES).where(_is(delivery.webhook_id, delivery.event.id)).values(done))
             was_failing = (_W.id == delivery.webhook_id) & _W.failing_since.is_not(None)
             await connection.execute(update(WEBHOOKS).where(was_failing).values(failing_since=None))
 
     async def note_failed(self, delivery: Delivery, status: int | None, error: str, due_in: timedelta | None) -> None:
-        end = {"status": DeliveryStatus.FAILED, "due_at": None} if due_in is None else {"due_at": self.after(due_in)}
+        end = self._end(delivery, DeliveryStatus.FAILED if due_in is None else DeliveryStatus.PENDING, due_in)
         is_latest = (_D.attempts == delivery.attempts) & (_D.status == DeliveryStatus.PENDING)
         failed = update(DELIVERIES).where(_is(delivery.webhook_id, delivery.event.id), is_latest)
         async with self.connected() as connection:
             await connection.execute(failed.values({**end, "last_status": status, "last_error": error}))
             begins_to_fail = (_W.id == delivery.webhook_id) & _W.failing_since.is_(None)
             await connection.execute(update(WEBHOOKS).where(begins_to_fail).values(failing_since=self.current_time()))
+
+    def _end(self, delivery: Delivery, status: DeliveryStatus, due_in: timedelta | None) -> dict[str, Any]:
+        """Returns the columns that end an attempt. They stay as they are if somebody has asked for a retry meanwhile."""
+        # Only a retry and another attempt move `due_at`. An attempt counts itself, and moves it into the future.
+        is_wanted = (_D.due_at != delivery.due_at) & ((_D.attempts == delivery.attempts) | (_D.due_at <= self.current_time()))
+        return {
+            "status": case((is_wanted, _D.status), else_=status.value),
+            "due_at": case((is_wanted, _D.due_at), else_=None if due_in is None else self.after(due_in)),
+        }
 
     async def disable_webhook(self, webhook_id: UUID, reason: str, failing_for: timedelta | None = None) -> bool:
         disabled = update(WEBHOOKS).where(_W.id == webhook_id, _W.enabled).values(enabled=False, disabled_reason=reason)
