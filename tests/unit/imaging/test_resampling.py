@@ -1,4 +1,4 @@
-"""The fast way for gray pictures makes what Pillow's own resize makes of the picture laid on its side, to the last bit."""
+"""The fast way for gray pictures makes what Pillow's own resize makes along the columns and then the rows, to the last bit."""
 
 import random
 
@@ -21,9 +21,9 @@ def noise(width: int, height: int, seed: int) -> Image.Image:
 
 def columns_first(picture: Image.Image, size: Size, box: Box | None = None) -> bytes:
     left, top, right, bottom = box or (0, 0, *picture.size)
-    lying = picture.transpose(Image.Transpose.TRANSPOSE)
-    resized = lying.resize((size[1], size[0]), Image.Resampling.LANCZOS, (top, left, bottom, right))
-    return resized.transpose(Image.Transpose.TRANSPOSE).tobytes()
+    # In two calls, because Pillow 13 chooses the order by itself.
+    short = picture.resize((picture.width, size[1]), Image.Resampling.LANCZOS, (0, top, picture.width, bottom))
+    return short.resize(size, Image.Resampling.LANCZOS, (left, 0, right, size[1])).tobytes()
 
 
 @given(SIDES, SIDES, SIDES, SIDES, st.integers(0, 3))

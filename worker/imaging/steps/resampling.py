@@ -1,8 +1,8 @@
 """Lanczos resampling. For gray pictures it is several times as fast as Pillow's.
 
 pillow-simd uses vector instructions only for pictures with four channels. So four gray pixels are resized as the channels of one.
-Gray pictures are resized first along the columns, then along the rows; Pillow begins with the rows. Both round in between, so the
-results differ by a level or two here and there, and by more only where noise overshoots. Neither is more exact.
+Gray pictures are resized first along the columns, then along the rows; Pillow mostly begins with the rows. Both round in between,
+so the results differ by a level or two here and there, and by more only where noise overshoots. Neither is more exact.
 """
 
 from dataclasses import dataclass
