@@ -19,20 +19,21 @@ STRIP_OFFSETS, SAMPLES, STRIP_ROWS, STRIP_BYTES, PLANES, PREDICTOR = 273, 277, 2
 COLOUR_MAP, TILE_WIDTH, TILE_HEIGHT, TILE_OFFSETS, TILE_BYTES, EXTRA_SAMPLES, SAMPLE_FORMAT = 320, 322, 323, 324, 325, 338, 339
 FAX_3_OPTIONS, JPEG_TABLES, PROFILE = 292, 347, 34675
 PLAIN, FAX_3, FAX_4, LZW, JPEG, DEFLATE, PACKBITS, OLD_DEFLATE = 1, 3, 4, 5, 7, 8, 32773, 32946
-WHITE_IS_ZERO, BLACK_IS_ZERO, RGB, PALETTE, CMYK, YCBCR = 0, 1, 2, 3, 5, 6
+WHITE_IS_ZERO, BLACK_IS_ZERO, RGB, PALETTE, CMYK, YCBCR, CIELAB = 0, 1, 2, 3, 5, 6, 8
+UNSIGNED, SIGNED, FLOATING = 1, 2, 3
 
 _COMPRESSIONS = (PLAIN, FAX_3, FAX_4, LZW, JPEG, DEFLATE, PACKBITS, OLD_DEFLATE)
 _OTHERS = {2: "fax coding without ends of lines", 6: "the old kind of JPEG compression", 34712: "JPEG 2000"}
 # For each colour space: how many samples a pixel has, and how many bits a sample may have.
 _COLOURS = {
-    WHITE_IS_ZERO: (1, (1, 2, 4, 8)),
-    BLACK_IS_ZERO: (1, (1, 2, 4, 8, 16)),
+    WHITE_IS_ZERO: (1, (1, 2, 4, 8, 16, 32)),
+    BLACK_IS_ZERO: (1, (1, 2, 4, 8, 16, 32)),
     RGB: (3, (8, 16)),
     PALETTE: (1, (1, 2, 4, 8)),
     CMYK: (4, (8, 16)),
     YCBCR: (3, (8,)),
+    CIELAB: (3, (8,)),
 }
-_UNSIGNED = 1
 # What an additional sample may be: 0 for something unknown, 1 for alpha that the colours are multiplied by, 2 for alpha, 999 for
 # Corel's alpha.
 _FURTHER_SAMPLES = {(BLACK_IS_ZERO, 8): (2,), (RGB, 8): (0, 1, 2, 999), (RGB, 16): (0, 1, 2)}
@@ -96,8 +97,9 @@ def _bits_a_pixel(data: FileBytes, directory: Directory, compression: int) -> in
     colours, depths = _COLOURS.get(photometric, (0, ()))
     if not colours or not colours <= samples <= colours + 1:
         raise data.unsupported(f"{samples} samples a pixel of colour space {photometric}", _INSTEAD)
-    bits, formats = directory.numbers(BITS, samples, (1,)), directory.numbers(SAMPLE_FORMAT, samples, (_UNSIGNED,))
-    if len(set(bits)) != 1 or set(formats) != {_UNSIGNED} or bits[0] not in depths:
+    bits, formats = directory.numbers(BITS, samples, (1,)), directory.numbers(SAMPLE_FORMAT, samples, (UNSIGNED,))
+    is_known = set(formats) == {UNSIGNED} or (bits, formats) == ((32,), (FLOATING,))
+    if len(set(bits)) != 1 or not is_known or bits[0] not in depths:
         raise data.unsupported(f"samples of {bits} bits and kind {formats} in colour space {photometric}", _INSTEAD)
     if samples > colours:
         kind = directory.number(EXTRA_SAMPLES, _ALPHA)

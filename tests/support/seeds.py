@@ -90,6 +90,7 @@ def _made() -> list[bytes]:
         _saved(PHOTO.convert("1"), "TIFF", compression="group3"),
         _saved(PHOTO.convert("1"), "TIFF", compression="group4"),
         _saved(alpha, "TIFF"),
+        _saved(PHOTO.convert("LAB"), "TIFF", compression="tiff_lzw"),
         _saved(PHOTO.convert("I;16"), "TIFF"),
         *(_saved(PHOTO.convert(mode), "BMP") for mode in ("1", "L", "P", "RGB", "RGBA")),
     ]

@@ -42,7 +42,7 @@ from worker.imaging.decoding.picture import Frame, check_memory
 REFUSED = [
     *("arithmetic.jpg", "bigtiff.tif", "planes.tif", "planes-tiles.tif", "alpha-planes.tif"),
     *("alpha-premultiplied-planes.tif", "gray-alpha-16.tif", "gray-alpha-premultiplied.tif"),
-    *("ramp16-unsigned-32.tif", "ramp16-white-is-zero.tif", "ramp8-float-32.tif", "ycbcr.tif"),
+    "ycbcr.tif",
 ]
 
 

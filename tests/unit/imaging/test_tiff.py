@@ -142,7 +142,8 @@ def test_the_lowest_bit_may_come_first(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("name", "first", "last"),
-    [("gray", 0, 255), ("gray-big-endian", 0, 255), ("rgb", 0, 255), ("rgba", 0, 255)],
+    [("gray", 0, 255), ("gray-big-endian", 0, 255), ("rgb", 0, 255), ("rgba", 0, 255), ("white-is-zero", 255, 0),
+     ("unsigned-32", 0, 255)],
 )  # fmt: skip
 def test_deep_samples_are_scaled_not_clipped(tmp_path: Path, name: str, first: int, last: int) -> None:
     shades = image(tmp_path, stored(f"ramp16-{name}.tif"), "grayscale|format:png").getchannel("L")
@@ -152,7 +153,9 @@ def test_deep_samples_are_scaled_not_clipped(tmp_path: Path, name: str, first: i
     assert list(shades.tobytes()[:1024]) == pytest.approx([first + column * (last - first) / 1023 for column in range(1024)], abs=1)
 
 
-@pytest.mark.parametrize(("name", "levels", "by"), [("white-is-zero", range(255, -1, -1), 0), ("4", range(256), 17)])
+@pytest.mark.parametrize(
+    ("name", "levels", "by"), [("white-is-zero", range(255, -1, -1), 0), ("4", range(256), 17), ("float-32", range(256), 0)]
+)
 def test_gray_of_few_or_many_bits(tmp_path: Path, name: str, levels: range, by: float) -> None:
     result = image(tmp_path, stored(f"ramp8-{name}.tif"), "grayscale|format:png")
 
@@ -222,9 +225,9 @@ def test_strips_of_one_row_in_any_order_of_bytes(tmp_path: Path) -> None:
         gray(1, bytes(4), bits=(32,), kind=(2,)),
         gray(1, bytes(2), bits=(16,), kind=(2,)),
         gray(1, bytes(8), bits=(64,), kind=(3,)),
-        gray(1, bytes(4), bits=(32,)),
+        gray(1, bytes(12), bits=(32,) * 3, samples=(3,), photometric=(2,)),
         gray(1, bytes(2), bits=(8, 8), samples=(2,), extra=(1,)),
-        gray(1, bytes(6), bits=(8, 8, 8), samples=(3,), photometric=(8,)),
+        gray(1, bytes(6), bits=(16,) * 3, samples=(3,), photometric=(8,)),
         gray(1, bytes(3), bits=(8, 8, 8), samples=(3,), photometric=(6,)),
         gray(1, bytes(9), coded=(2,)),
         stored("planes.tif"),
@@ -238,7 +241,7 @@ def test_strips_of_one_row_in_any_order_of_bytes(tmp_path: Path) -> None:
         gray(1, bytes(9), samples=(9,), bits=(8,) * 9),
     ],
     ids=[
-        *("int-32", "int-16", "double", "long", "premultiplied-gray", "lab", "ycbcr", "plain-fax", "planes", "deep-extra"),
+        *("int-32", "int-16", "double", "rgb-32", "premultiplied-gray", "lab-16", "ycbcr", "plain-fax", "planes", "deep-extra"),
         *("deep-unknown", "12-bits", "uneven", "old-jpeg", "jpeg-2000", "bayer", "9-samples"),
     ],
 )
@@ -250,7 +253,8 @@ def test_what_is_not_decoded_is_refused_with_a_word_about_why(tmp_path: Path, co
 
 
 COMPRESSED = ["strips-lzw", "strips-zip", "strips-packbits", "tiles-lzw", "tiles-zip", "jpeg-ycbcr", "jpeg-rgb",
-              "mono-g3-1d", "mono-g3-2d", "mono-g4", "mono-packbits", "alpha-16", "cmyk-jpeg", "ramp16-rgb"]  # fmt: skip
+              "mono-g3-1d", "mono-g3-2d", "mono-g4", "mono-packbits", "alpha-16", "cmyk-jpeg", "ramp16-rgb",
+              "ramp16-white-is-zero", "ramp16-unsigned-32"]  # fmt: skip
 
 
 @pytest.mark.parametrize("name", COMPRESSED)

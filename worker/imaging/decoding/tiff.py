@@ -8,8 +8,9 @@ import io
 import struct
 import zlib
 from collections.abc import Iterator, Sequence
+from typing import Any
 
-from PIL import Image
+from PIL import Image, ImageChops
 from PIL.TiffImagePlugin import TiffImageFile
 
 from common.domain.processing import Processing
@@ -22,6 +23,7 @@ from worker.imaging.decoding.damage import Damaged, errors_as_damage
 from worker.imaging.decoding.fax import decode_fax
 from worker.imaging.decoding.jpeg import check_whole_jpeg
 from worker.imaging.decoding.picture import Frame, still
+from worker.imaging.decoding.tiff_samples import from_32_bits, from_lab
 
 # Turns off Pillow's limit, because common.formats checks the service's own.
 Image.MAX_IMAGE_PIXELS = None
@@ -35,6 +37,8 @@ _FIELDS = {
     tiff.COLOUR_MAP: 768,
 }
 _FIELDS_OF_SAMPLES = (tiff.BITS, tiff.SAMPLE_FORMAT)
+# Pillow's raw modes for 32 bits in this machine's order of bytes.
+_NATIVE = {"I": "I;32NS", "F": "F;32NF"}
 _LONG = 4
 _LONGEST_PROFILE, _LONGEST_TABLES = 4 << 20, 1 << 16
 _FROM_THE_LOWEST_BIT = 2
@@ -48,13 +52,37 @@ def decode_tiff(data: bytes, header: TiffHeader, processing: Processing) -> Iter
     with errors_as_damage():
         picture = TiffImageFile(io.BytesIO(_for_libtiff(data, header, pieces)))
         del pieces
+        if picture.mode in _NATIVE and header.compression != tiff.PLAIN:
+            _expect_native_order(picture)
         picture.load()
+    return still(_in_srgb(picture, header), header.orientation)
+
+
+def _expect_native_order(picture: TiffImageFile) -> None:
+    """libtiff has put the bytes of each sample in this machine's order. With 32 bits, Pillow would swap them again."""
+    arguments: Any = picture.tile[0].args
+    picture.tile = [picture.tile[0]._replace(args=(_NATIVE[picture.mode], *arguments[1:]))]
+
+
+def _in_srgb(picture: Image.Image, header: TiffHeader) -> Image.Image:
+    if picture.mode == "LAB":
+        return from_lab(picture)
+    if picture.mode in _NATIVE:
+        picture = from_32_bits(picture)
+    if _is_deep_negative(header):
+        picture = ImageChops.invert(to_srgb(picture, None))
     if picture.mode == "P":
         levels = header.directory.numbers(tiff.COLOUR_MAP, 3 * 256)
         if max(levels) < 256:  # some writers give 8 bits of each colour in place of 16
             picture.putpalette(bytes(levels), "RGB;L")
     profile = profile_in(header.directory.content(tiff.PROFILE, _LONGEST_PROFILE))
-    return still(to_srgb(picture, profile), header.orientation)
+    return to_srgb(picture, profile)
+
+
+def _is_deep_negative(header: TiffHeader) -> bool:
+    """Returns whether zero is white in samples of more than 8 bits. Pillow doesn't invert those."""
+    number = header.directory.number
+    return number(tiff.PHOTOMETRIC, tiff.WHITE_IS_ZERO) == tiff.WHITE_IS_ZERO and number(tiff.BITS, 1) > 8
 
 
 def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes]) -> bytes:
@@ -67,6 +95,10 @@ def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes]) -> by
         at += len(piece)
     fields = {tag: directory.numbers(tag, most) for tag, most in _FIELDS.items()}
     fields |= {tag: directory.numbers(tag, directory.number(tiff.SAMPLES, 1)) for tag in _FIELDS_OF_SAMPLES}
+    if _is_deep_negative(header):
+        fields[tiff.PHOTOMETRIC] = (tiff.BLACK_IS_ZERO,)
+    if fields[tiff.BITS] == (32,) and fields[tiff.SAMPLE_FORMAT] != (tiff.FLOATING,):
+        fields[tiff.SAMPLE_FORMAT] = (tiff.SIGNED,)  # the same bits, and Pillow reads these in both orders of bytes
     is_fax = header.compression in (tiff.FAX_3, tiff.FAX_4)
     fields |= {
         tiff.WIDTH: header.size[:1],
