@@ -8,7 +8,7 @@ docker_answers() {
   command -v docker > /dev/null && ${limit[@]+"${limit[@]}"} docker info > /dev/null 2>&1 && docker compose version > /dev/null 2>&1
 }
 
-compose() { docker compose -f "$ROOT/docker-compose.dev.yml" "$@"; }
+compose() { docker compose -f "$ROOT/docker-compose.dev.yml" --profile kafka "$@"; }
 
 docker_up() {
   local name

@@ -48,6 +48,10 @@ packages_for() {
     redis) if ! { command -v redis-server && command -v redis-cli; } > /dev/null; then say redis-server; fi ;;
     rabbitmq) from_conda_forge rabbitmq || program rabbitmq-server > /dev/null || say rabbitmq-server ;;
     minio) from_conda_forge minio || program minio > /dev/null || command -v go > /dev/null || say golang-go ;;
+    kafka)
+      java_is_new || say default-jre-headless
+      [ -d "$KAFKA" ] || command -v mvn > /dev/null || say maven
+      ;;
     keycloak)
       java_is_new || say default-jre-headless
       [ -d "$KEYCLOAK" ] || command -v mvn > /dev/null || say maven

@@ -12,6 +12,7 @@ ports_of() {
     postgres) say "$POSTGRES_PORT" ;;
     redis) say "$REDIS_PORT" ;;
     rabbitmq) printf '%s\n' "$AMQP_PORT" "$RABBITMQ_CONSOLE_PORT" "$RABBITMQ_METRICS_PORT" "$RABBITMQ_NODES_PORT" ;;
+    kafka) printf '%s\n' "$KAFKA_PORT" "$KAFKA_CONTROLLER_PORT" ;;
     minio) printf '%s\n' "$MINIO_PORT" "$MINIO_CONSOLE_PORT" ;;
     keycloak) printf '%s\n' 8080 "$KEYCLOAK_MANAGEMENT_PORT" ;;
   esac
