@@ -1,12 +1,14 @@
 """The client with which the commands call the service."""
 
+from dataclasses import replace
+
 import httpx
 
 from cli.errors import RequestFailed, WrongUsage
 from common.config.settings import Settings
 from common.runtime.loopback import DIRECT
 from common.runtime.tls import trusting_also
-from image_processor_client import AsyncClient, ImageProcessorError, Password, Refused
+from image_processor_client import AsyncClient, ClientCredentials, ImageProcessorError, Password, Refused
 
 TIMEOUT_SECONDS = 60
 # How long a command waits for a service that restarts. Only the time limits the attempts.
@@ -14,16 +16,21 @@ PATIENCE_SECONDS = 120
 ATTEMPTS = 1000
 
 
-def connect(
-    settings: Settings,
-    url: str,
-    user: str,
-    password: str,
-    *,
-    token_url: str | None = None,
-    patience_seconds: float = PATIENCE_SECONDS,
-) -> AsyncClient:
-    """`token_url`: where tokens are; by default, the service says that."""
+Login = Password | ClientCredentials
+
+
+def login_of(settings: Settings, user: str, password: str, client_id: str | None, client_secret: str | None) -> Login:
+    """Returns a backend's login if there is a secret, else the user's. Raises WrongUsage."""
+    if client_secret is None:
+        return Password(user, password, client_id=client_id or settings.login_client_id)
+    if not client_id or not client_secret:
+        raise WrongUsage("a backend needs both --client-id and --client-secret; one is missing or empty")
+    if (user, password) != ("user", "password"):
+        raise WrongUsage("give either a user and password or a client secret, not both; check the environment too")
+    return ClientCredentials(client_id, client_secret)
+
+
+def connect(settings: Settings, url: str, login: Login, *, patience_seconds: float = PATIENCE_SECONDS) -> AsyncClient:
     http = httpx.AsyncClient(
         timeout=TIMEOUT_SECONDS,
         mounts=DIRECT,
@@ -31,23 +38,43 @@ def connect(
         # The commands limit what they do at once.
         limits=httpx.Limits(max_connections=None, max_keepalive_connections=None),
     )
-    login = Password(user, password, client_id=settings.keycloak_client_id, token_url=token_url)
     return AsyncClient(url, login, http=http, max_attempts=ATTEMPTS, max_seconds=patience_seconds)
 
 
-async def fetch_token(settings: Settings, url: str, user: str, password: str, token_url: str | None = None) -> str:
+async def fetch_token(settings: Settings, url: str, login: Login) -> str:
     """Returns an access token, without waiting for a service that is away. The arguments are those of `connect`. Raises
     RequestFailed and WrongUsage."""
-    async with connect(settings, url, user, password, token_url=token_url, patience_seconds=0) as client:
+    async with connect(settings, url, login, patience_seconds=0) as client:
         try:
             return await client.token()
         except httpx.InvalidURL as error:
             raise WrongUsage(f"--url: {error}; write the address as in http://localhost:3000") from None
         except Refused as error:
-            advice = "; check --user and --password" if error.status == 401 else ""
+            if login.token_url and error.slug == "not-found":
+                # This is a gateway, not an issuer. It says where tokens are.
+                return await fetch_token(settings, url, replace(login, token_url=None))
+            is_client = isinstance(login, ClientCredentials) or "client" in error.detail.lower()
+            options = "--client-id and --client-secret" if is_client else "--user and --password"
+            advice = f"; check {options}" if error.status in (400, 401, 403) else ""
             raise RequestFailed(f"No token: {error}{advice}") from None
         except ImageProcessorError as error:
             raise RequestFailed(f"No token: {error}") from None
+
+
+async def token_from_issuer(settings: Settings, url: str | None, login: Login) -> str:
+    """Returns an access token from Keycloak or the service at `url`, or else from the issuer in the settings."""
+    if url or not settings.oidc_issuer:
+        issuer = f"{url.rstrip('/')}/realms/{settings.keycloak_realm}" if url else settings.issuer
+        return await fetch_token(settings, url or issuer, replace(login, token_url=token_url_of(issuer)))
+    from common.wiring import discover_issuer
+
+    token_url = (await discover_issuer(settings)).token
+    if token_url is None:
+        raise RequestFailed(f"No token: {settings.issuer} names no token_endpoint")
+    scope = " ".join(settings.oidc_scopes if isinstance(login, Password) else settings.oidc_backend_scopes)
+    return await fetch_token(
+        settings, settings.issuer, replace(login, token_url=token_url, scope=scope, audience=settings.oidc_audience[0])
+    )
 
 
 def token_url_of(issuer: str) -> str:

@@ -27,6 +27,12 @@ OUT = Annotated[Path, typer.Option(metavar="DIR", help="where to write results; 
 PROCESSING = Annotated[
     str | None, typer.Option(metavar="STEPS", help=f"what to do, as in 'resize:400x400:fill|format:webp'; default: {DEFAULT}")
 ]
+CLIENT_ID = Annotated[
+    str | None, typer.Option(envvar="IMAGE_PROCESSOR_CLIENT_ID", metavar="ID", help="a backend's client, or the user's public one")
+]
+CLIENT_SECRET = Annotated[
+    str | None, typer.Option(envvar="IMAGE_PROCESSOR_CLIENT_SECRET", metavar="SECRET", help="log in as that backend, not as a user")
+]
 
 app = typer.Typer(
     name="image-processor",
@@ -187,15 +193,16 @@ def token(
     password: Annotated[str, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password")] = "password",  # noqa: S107 - the demo user's
     url: Annotated[
         str | None,
-        typer.Option(help="address of Keycloak or of an embedded service; default: Keycloak's public address in the settings"),
+        typer.Option(help="address of Keycloak or of the service; default: the issuer in the settings"),
     ] = None,
+    client_id: CLIENT_ID = None,
+    client_secret: CLIENT_SECRET = None,
 ) -> None:
-    """Print an access token by the password grant, for development."""
-    from cli.connection import fetch_token, token_url_of
+    """Print an access token for a user, or with --client-id and --client-secret for a backend."""
+    from cli.connection import login_of, token_from_issuer
 
     settings = load()
-    issuer = f"{url.rstrip('/')}/realms/{settings.keycloak_realm}" if url else settings.issuer
-    typer.echo(asyncio.run(fetch_token(settings, issuer, user, password, token_url_of(issuer))))
+    typer.echo(asyncio.run(token_from_issuer(settings, url, login_of(settings, user, password, client_id, client_secret))))
 
 
 @app.command()
@@ -215,6 +222,8 @@ def push(
     ] = None,
     user: Annotated[str, typer.Option(help="user name in the realm")] = "user",
     password: Annotated[str, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password")] = "password",  # noqa: S107 - the demo user's
+    client_id: CLIENT_ID = None,
+    client_secret: CLIENT_SECRET = None,
 ) -> None:
     """Send pictures and whole folders, wait for the results and write them to a folder.
 
@@ -224,12 +233,14 @@ def push(
     If this was interrupted, run it again. It goes on, and only sends what is new or has changed.
 
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."""
+    from cli.connection import login_of
     from cli.push.command import run_push, wanted_renditions
 
     settings = load()
+    login = login_of(settings, user, password, client_id, client_secret)
     renditions = wanted_renditions(processing, rendition or [])
     run(
         "push",
         settings.model_copy(update={"log_level": "error"}),
-        lambda stop: run_push(settings, url, user, password, given, out, renditions, stop, again=again, as_json=as_json),
+        lambda stop: run_push(settings, url, login, given, out, renditions, stop, again=again, as_json=as_json),
     )

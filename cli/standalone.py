@@ -25,6 +25,7 @@ from common.runtime.serving import listen, serve
 from common.wiring import migrate, open_dev_issuer, open_ports
 from gateway.app import create_app
 from gateway.protocol import LimitedProtocol
+from image_processor_client import Password
 from worker.app import open_renderer, run_worker
 
 if TYPE_CHECKING:
@@ -46,6 +47,8 @@ def embedded_settings(port: int | None = None, data: Path | None = None) -> Sett
         storage_path=data / "blobs",
         data_dir=data,
         public_url=url,
+        oidc_issuer=None,
+        oidc_roles_claim="realm_access.roles",
         keycloak_url=url,
         keycloak_public_url=url,
         keycloak_realm="ImageProcessor",
@@ -62,8 +65,8 @@ async def run_standalone(
     report, are_sent = Report(), True
     async with embedded_service(settings, stop, address_of(settings)):
         if pictures:
-            token_url = token_url_of(settings.issuer)
-            async with connect(settings, address_of(settings), "user", "password", token_url=token_url) as client:
+            login = Password("user", "password", token_url=token_url_of(settings.issuer))
+            async with connect(settings, address_of(settings), login) as client:
                 try:
                     # Made even if they are there already, to show that the service works.
                     are_sent = await push(client, pictures, out, {DEFAULT_NAME: processing or ""}, report, stop, again=True)

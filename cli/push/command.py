@@ -9,7 +9,7 @@ from pathlib import Path
 import httpx
 import typer
 
-from cli.connection import connect, fetch_token
+from cli.connection import Login, connect, fetch_token
 from cli.errors import RequestFailed, WrongUsage
 from cli.push import push
 from cli.push.report import Report
@@ -42,8 +42,7 @@ def wanted_renditions(processing: str | None, given: Sequence[str]) -> dict[str,
 async def run_push(
     settings: Settings,
     url: str | None,
-    user: str,
-    password: str,
+    login: Login,
     given: Sequence[Path],
     out: Path,
     renditions: dict[str, str],
@@ -57,8 +56,8 @@ async def run_push(
     is_stopped = False
     async with _service(settings, url, stop) as address:
         # A wrong address or password is noticed at once.
-        await fetch_token(settings, address, user, password)
-        async with connect(settings, address, user, password) as client:
+        await fetch_token(settings, address, login)
+        async with connect(settings, address, login) as client:
             await _check(client, renditions)
             try:
                 is_stopped = not await push(client, given, out, renditions, report, stop, again=again)
