@@ -12,7 +12,7 @@ import typer
 from common.config.settings import Settings
 from common.ports.blob_store import Bucket
 from common.runtime.loopback import DIRECT
-from common.runtime.tls import trusting
+from common.runtime.tls import trusting, trusting_also
 from common.usecases.examine import Finding, Level, advice_on, examine
 from common.wiring import open_ports
 
@@ -39,17 +39,24 @@ async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
 
 
 async def examine_issuer(settings: Settings) -> Finding:
-    """Checks that Keycloak's name for itself is the issuer that the gateway expects in tokens, and compares the clocks."""
-    url = f"{settings.keycloak_url}/realms/{settings.keycloak_realm}/.well-known/openid-configuration"
+    """Checks that the issuer's name for itself is the one that the gateway expects in tokens, and compares the clocks."""
+    base = settings.oidc_issuer or f"{settings.keycloak_url}/realms/{settings.keycloak_realm}"
+    url = f"{base}/.well-known/openid-configuration"
+    trusted = (trusting_also if settings.oidc_issuer else trusting)(settings.tls_ca_file)
     try:
-        async with httpx.AsyncClient(timeout=SECONDS, mounts=DIRECT, verify=trusting(settings.tls_ca_file)) as http:
+        async with httpx.AsyncClient(timeout=SECONDS, mounts=DIRECT, verify=trusted) as http:
             answer = (await http.get(url)).raise_for_status()
         issuer = answer.json()["issuer"]
     except (httpx.HTTPError, httpx.InvalidURL, ValueError, KeyError, TypeError) as error:
         detail = f"{url}: {error!r}"
-        advice = advice_on(detail) or "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right?"
-        return Finding(level=Level.FAILED, detail=detail, advice=advice)
-    if issuer != settings.issuer:
+        usual = (
+            "Is OIDC_ISSUER right?" if settings.oidc_issuer else "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right?"
+        )
+        return Finding(level=Level.FAILED, detail=detail, advice=advice_on(detail) or usual)
+    if settings.oidc_issuer and str(issuer).rstrip("/") != settings.oidc_issuer:
+        advice = "Set OIDC_ISSUER to the `iss` of your tokens. For Entra ID, it has your tenant's id in it."
+        return Finding(level=Level.FAILED, detail=f"{base} calls itself {issuer}", advice=advice)
+    if not settings.oidc_issuer and issuer != settings.issuer:
         return Finding(
             level=Level.WARNING,
             detail=f"Keycloak calls itself {issuer} here, but the gateway only accepts tokens from {settings.issuer}",
@@ -59,7 +66,7 @@ async def examine_issuer(settings: Settings) -> Finding:
     if abs(ahead) > LEEWAY_SECONDS:
         return Finding(
             level=Level.WARNING,
-            detail=f"Keycloak's clock is {abs(ahead):.0f} s {'ahead of' if ahead > 0 else 'behind'} this machine's",
+            detail=f"the issuer's clock is {abs(ahead):.0f} s {'ahead of' if ahead > 0 else 'behind'} this machine's",
             advice="Set both clocks by NTP. Otherwise tokens are refused as expired or not yet valid.",
         )
     return Finding(detail=f"tokens are issued by {issuer}, as the gateway expects")
@@ -71,7 +78,7 @@ async def examine_encryption(settings: Settings) -> Finding:
         "POSTGRES_URL": settings.postgres_url.get_secret_value(),
         "REDIS_URL": settings.redis_url.get_secret_value(),
         "RABBITMQ_URL": settings.rabbitmq_url.get_secret_value(),
-        "KEYCLOAK_URL": settings.keycloak_url,
+        "OIDC_ISSUER" if settings.oidc_issuer else "KEYCLOAK_URL": settings.oidc_issuer or settings.keycloak_url,
     }
     if settings.storage_type == "s3":
         addresses["MINIO_ENDPOINT"] = settings.minio_endpoint

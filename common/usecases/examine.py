@@ -67,7 +67,7 @@ ADVICE = {
     "clock": "See the database.",
     "object store": "Is the object store running; are MINIO_ENDPOINT, its keys and their rights on both buckets right?",
     "cache": "Is Redis running, and REDIS_URL right? Reads go on without it, more slowly.",
-    "identity provider": "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right?",
+    "identity provider": "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right? With another issuer, check OIDC_ISSUER.",
     "backlog": "See the database.",
 }
 
