@@ -9,9 +9,14 @@ from redis.asyncio import Connection
 
 from common.adapters.rabbitmq.connection import broker_at
 from common.adapters.redis import RedisClient
-from common.adapters.sql.engine import trusted_url
+from common.adapters.sql.url import read_url
 
 SERVER = "postgresql://u:p@db.internal/d"
+
+
+def trusted_url(url, ca_file):
+    read = read_url(url, ca_file)
+    return read.dsn, {"ssl": read.tls} if read.tls else {}
 
 
 @pytest.fixture

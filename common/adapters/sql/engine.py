@@ -14,19 +14,15 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
-from urllib.parse import parse_qs, quote, urlsplit
 
 import asyncpg
 from sqlalchemy import URL, event, exc
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_engine
 
+from common.adapters.sql.postgres import Connector
+from common.adapters.sql.url import read_url
 from common.errors import Unavailable, WrongConfiguration
-from common.runtime.tls import trusting
 
-VERIFYING = ("verify-ca", "verify-full")
-# A connection keeps its plans. One that was made while a table was small would go on reading all of it, however fast it grows.
-# Statements that have no index now seem costly, and must not be compiled for that. PgBouncer refuses both as start parameters.
-PLANNING = "SET enable_seqscan = off; SET jit = off"
 # These mean that the program or its data is wrong, so trying again wouldn't help.
 BUGS = (
     exc.ProgrammingError,
@@ -48,26 +44,14 @@ def open_engine(url: str, pool_size: int, time_limit_seconds: float, ca_file: Pa
 
 
 def _postgres(url: str, pool_size: int, ca_file: Path | None) -> AsyncEngine:
-    url, trust = trusted_url(url, ca_file)
-
-    async def connect() -> Any:
-        # asyncpg reads the URL itself, because SQLAlchemy doesn't pass `sslmode` on as libpq understands it.
-        connection = await asyncpg.connect(url, **trust)
-        try:
-            await connection.execute(PLANNING)
-        except BaseException:
-            connection.terminate()
-            raise
-        return connection
-
     engine = create_async_engine(
         "postgresql+asyncpg://",
-        async_creator=connect,
         isolation_level="AUTOCOMMIT",
         pool_size=pool_size,
         max_overflow=0,
         hide_parameters=True,
     )
+    event.listen(engine.sync_engine, "do_connect", Connector(read_url(url, ca_file)).connect)
 
     @event.listens_for(engine.sync_engine, "checkout")
     def replace_if_closed(connection: Any, _record: Any, _proxy: Any) -> None:
@@ -75,25 +59,6 @@ def _postgres(url: str, pool_size: int, ca_file: Path | None) -> AsyncEngine:
             raise exc.DisconnectionError
 
     return engine
-
-
-def trusted_url(url: str, ca_file: Path | None) -> tuple[str, dict[str, Any]]:
-    """Returns the URL and the arguments for asyncpg.
-
-    Without a file of CAs, libpq verifies with `~/.postgresql/root.crt` or not at all. This verifies with the system's CAs, like the
-    other adapters."""
-    asked = parse_qs(urlsplit(url).query)
-    if "sslrootcert" in asked:
-        return url, {}
-    if ca_file is not None:
-        return f"{url}{'&' if '?' in url else '?'}sslrootcert={quote(str(ca_file))}", {}
-    mode = asked.get("sslmode", [""])[-1]
-    # Only asyncpg reads a client's certificate, and then it needs its own context.
-    if mode not in VERIFYING or "sslcert" in asked:
-        return url, {}
-    context = trusting(None)
-    context.check_hostname = mode == "verify-full"
-    return url, {"ssl": context}
 
 
 def _sqlite(path: str, pool_size: int, time_limit_seconds: float) -> AsyncEngine:
