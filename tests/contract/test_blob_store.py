@@ -15,12 +15,13 @@ from common.config.settings import Settings
 from common.errors import BlobNotFound
 from common.ports.blob_store import BlobStore, Bucket
 from tests.support.fakes import FakeBlobStore
+from tests.support.seaweedfs import running_seaweedfs
 
 MIB = 1024 * 1024
 TIMEOUT_SECONDS = 20.0
 
 
-def minio(settings: Settings, endpoint: str, concurrency: int = 16) -> MinioBlobStore:
+def minio(settings: Settings, endpoint: str, concurrency: int = 16, locations=None) -> MinioBlobStore:
     return MinioBlobStore(
         endpoint,
         settings.minio_access_key.get_secret_value(),
@@ -28,10 +29,18 @@ def minio(settings: Settings, endpoint: str, concurrency: int = 16) -> MinioBlob
         settings.minio_region,
         TIMEOUT_SECONDS,
         concurrency,
+        locations=locations,
     )
 
 
-@pytest.fixture(params=["fake", "files", "minio"])
+@pytest.fixture(scope="module")
+def seaweedfs(settings, tmp_path_factory):
+    keys = settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value()
+    with running_seaweedfs(tmp_path_factory.mktemp("seaweedfs"), *keys) as endpoint:
+        yield endpoint
+
+
+@pytest.fixture(params=["fake", "files", "minio", pytest.param("seaweedfs", marks=pytest.mark.slow)])
 async def blobs(request: pytest.FixtureRequest, tmp_path: Path, settings: Settings) -> AsyncIterator[BlobStore]:
     if request.param == "fake":
         yield FakeBlobStore()
@@ -41,7 +50,11 @@ async def blobs(request: pytest.FixtureRequest, tmp_path: Path, settings: Settin
         await files.check()
         yield files
         return
-    store = minio(settings, request.getfixturevalue("minio_endpoint"))
+    if request.param == "seaweedfs":
+        one_bucket = {bucket: ("shared", f"shop/{bucket}/") for bucket in Bucket}
+        store = minio(settings, request.getfixturevalue("seaweedfs"), locations=one_bucket)
+    else:
+        store = minio(settings, request.getfixturevalue("minio_endpoint"))
     await store.check()
     yield store
     await store.close()
@@ -265,8 +278,11 @@ async def test_the_keys_of_one_folder_can_be_listed(
 
 
 async def test_keys_come_in_the_order_of_their_bytes(
-    blobs: BlobStore, new_key: Callable[[], str], file: Callable[[bytes], Path]
+    blobs: BlobStore, new_key: Callable[[], str], file: Callable[[bytes], Path], request
 ) -> None:
+    if request.node.callspec.params["blobs"] == "seaweedfs":
+        # The service's folders all have the same length, so their order is right, as the next test shows.
+        request.applymarker(pytest.mark.xfail(reason="SeaweedFS lists 9/1 before 9-", raises=AssertionError, strict=True))
     beginning = new_key().removesuffix("1")
     # given keys that a file system, or an alphabet, would have in another order
     endings = [

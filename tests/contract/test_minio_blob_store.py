@@ -47,6 +47,11 @@ def folder(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.fixture
+def no_pauses(monkeypatch):
+    monkeypatch.setattr("urllib3.Retry.sleep", lambda *_: None)
+
+
 def asked(script: ScriptedHttp) -> list[str]:
     """Without the signatures."""
     return [request.partition("?")[0] for request in script.requests]
@@ -124,9 +129,51 @@ async def test_many_callers_of_a_silent_store_all_learn_it_in_time(folder: Path)
     ],
     ids=["slow-down", "internal", "denied", "html", "half-an-xml", "no-text", "no-plain-text", "no-http", "hang-up"],
 )
+@pytest.mark.usefixtures("no_pauses")
 async def test_an_answer_that_is_of_no_use_is_unavailable(operation: Operation, folder: Path, answer: bytes) -> None:
-    async with Server(ScriptedHttp(answer)) as server, store_at(server.address) as store:
+    async with Server(ScriptedHttp(*[answer] * (4 if answer else 1))) as server, store_at(server.address) as store:
         await unavailable_in_time(operation(store, folder))
+
+
+@every_operation
+@pytest.mark.usefixtures("no_pauses")
+async def test_a_busy_store_is_asked_again(operation, folder):
+    busy = [s3_error("500 Internal Server Error", "InternalError"), s3_error("503 Slow Down", "SlowDown")]
+    script = ScriptedHttp(*busy, listing("a"))
+    if operation is check:
+        script = ScriptedHttp(http_answer("500 Internal Server Error"), http_answer("503 Slow Down"), DONE, DONE)
+    async with Server(script) as server, store_at(server.address) as store:
+        await operation(store, folder)
+
+    assert script.requests[:3] == [script.requests[0]] * 3
+
+
+@pytest.mark.parametrize(("status", "code", "requests"), [("503 Slow Down", "SlowDown", 4), ("403 Forbidden", "AccessDenied", 1)])
+async def test_retries_end_and_a_refusal_gets_none(status, code, requests, folder):
+    script = ScriptedHttp(*[s3_error(status, code)] * 9)
+    async with Server(script) as server, store_at(server.address) as store:
+        with pytest.raises(Unavailable) as raised:
+            await put(store, folder)
+
+    assert (raised.value.reason, len(script.requests)) == (f"{code}: no", requests)
+
+
+@pytest.mark.parametrize(
+    ("operation", "answer"),
+    [
+        (check, http_answer("301 Moved Permanently\r\nx-amz-bucket-region: eu-west-1")),
+        (keys, s3_error("301 Moved Permanently\r\nx-amz-bucket-region: eu-west-1", "PermanentRedirect")),
+        (put, s3_error("307 Temporary Redirect\r\nLocation: /there\r\nx-amz-bucket-region: eu-west-1", "TemporaryRedirect")),
+        (fetch, http_answer("400 Bad", b"<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>")),
+    ],
+    ids=["head", "moved", "redirect", "signature"],
+)
+async def test_a_wrong_region_is_named(operation, answer, folder):
+    async with Server(ScriptedHttp(answer, DONE)) as server, store_at(server.address) as store:
+        with pytest.raises(Unavailable) as raised:
+            await operation(store, folder)
+
+    assert raised.value.reason.endswith("not in us-east-1; set MINIO_REGION=eu-west-1")
 
 
 def sends_half(then: Handler) -> Handler:
@@ -206,7 +253,10 @@ async def test_a_put_makes_the_bucket_that_it_misses(made: bytes, folder: Path) 
 async def test_a_put_says_so_where_the_bucket_may_not_be_made(folder: Path) -> None:
     script = ScriptedHttp(s3_error("404 Not Found", "NoSuchBucket"), s3_error("403 Forbidden", "AccessDenied"))
     async with Server(script) as server, store_at(server.address) as store:
-        await unavailable_in_time(put(store, folder))
+        with pytest.raises(Unavailable) as raised:
+            await put(store, folder)
+
+    assert "there is no bucket raw-images" in raised.value.reason
 
 
 async def test_the_check_makes_only_buckets_that_are_missing(folder: Path) -> None:

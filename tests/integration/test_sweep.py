@@ -2,12 +2,12 @@
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 from uuid import uuid4
 
 import pytest
@@ -20,7 +20,7 @@ from common.domain.image import Image
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, Unavailable
 from common.ports import Ports
-from common.ports.blob_store import CHUNK_BYTES, Blob, BlobStore, Bucket
+from common.ports.blob_store import BlobStore, Bucket
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.expire_images import expire_images
 from common.usecases.sweep import Findings, sweep
@@ -36,41 +36,16 @@ CLIENTS = 6
 
 
 class OwnBuckets(MinioBlobStore):
-    """In buckets of this test's own: others' objects would all be superfluous."""
+    """In a bucket of this test's own: others' objects would all be superfluous."""
 
     def __init__(self, settings: Settings, endpoint: str) -> None:
         keys = (settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value())
-        super().__init__(endpoint, *keys, settings.minio_region, 20)
         self._name = f"test-{uuid4().hex[:16]}"
-
-    def _own(self, bucket: Bucket) -> Bucket:
-        return cast(Bucket, f"{self._name}-{bucket}")
-
-    async def put(self, bucket: Bucket, key: str, source: Path, content_type: str) -> None:
-        await super().put(self._own(bucket), key, source, content_type)
-
-    async def fetch(self, bucket: Bucket, key: str, target: Path) -> None:
-        await super().fetch(self._own(bucket), key, target)
-
-    @asynccontextmanager
-    async def open(self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
-        async with super().open(self._own(bucket), key, part, read_bytes) as blob:
-            yield blob
-
-    async def delete(self, bucket: Bucket, key: str) -> None:
-        await super().delete(self._own(bucket), key)
-
-    def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
-        return super().keys(self._own(bucket), folder)
-
-    async def check(self) -> None:
-        for bucket in Bucket:
-            await asyncio.to_thread(self._make, self._own(bucket))
+        super().__init__(endpoint, *keys, settings.minio_region, 20, locations={each: (self._name, f"{each}/") for each in Bucket})
 
     async def remove(self) -> None:
-        """Once they are empty."""
-        for bucket in Bucket:
-            await asyncio.to_thread(self._client.remove_bucket, self._own(bucket))
+        """Once it is empty."""
+        await asyncio.to_thread(self._client.remove_bucket, self._name)
 
 
 @dataclass

@@ -1,8 +1,8 @@
 """Objects in MinIO, or any store that speaks S3.
 
 The SDK blocks, so its calls run in a limited number of threads. The time limit is for silence: half of it for a free thread, and
-half for the store to connect, to answer, and to send each piece. A transfer that makes progress may take longer. Nothing is tried
-twice here, because only the callers know whether that makes sense.
+half for the store to connect, to answer, and to send each piece. A transfer that makes progress may take longer. A request is
+repeated only if the store answers that it is busy or has failed. After silence, only the callers know whether that makes sense.
 
 Memory stays small whatever the size of an object. `put` creates its bucket if there is none; an account that may not create buckets
 can use existing ones. If a bucket is missing, a read raises Unavailable instead of BlobNotFound: this is probably the wrong store,
@@ -12,9 +12,10 @@ and the object isn't lost.
 import asyncio
 import base64
 import hashlib
-from collections.abc import AsyncGenerator, Callable
-from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta
+import re
+from collections.abc import AsyncGenerator, Callable, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
+from datetime import UTC, datetime
 from http import HTTPStatus
 from itertools import islice
 from pathlib import Path
@@ -22,10 +23,15 @@ from typing import TypeVar
 from xml.etree.ElementTree import ParseError
 
 from minio import Minio
+from minio.credentials import Credentials, StaticProvider
 from minio.error import MinioException, S3Error
-from urllib3 import BaseHTTPResponse, PoolManager, Timeout
-from urllib3.exceptions import HTTPError
+from minio.helpers import BaseURL
+from minio.signer import presign_v4, sign_v4_s3
+from minio.time import to_amz_date
+from urllib3 import BaseHTTPResponse, PoolManager, Retry, Timeout
+from urllib3.exceptions import HTTPError, MaxRetryError
 
+from common.adapters.minio.credentials import AwsCredentials
 from common.adapters.threads import THREADS, ObjectReader, run_to_end
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports.blob_store import LINK_SECONDS, Bucket
@@ -42,22 +48,43 @@ NO_BUCKET = "NoSuchBucket"
 MADE_MEANWHILE = ("BucketAlreadyOwnedByYou", "BucketAlreadyExists")
 # What the SDK raises if the store doesn't answer, or if the answer isn't S3.
 FAILURES = (MinioException, HTTPError, OSError, ParseError, UnicodeDecodeError)
+# S3 answers 500 now and then, and 503 (SlowDown) while it scales. The pauses add up to less than a second.
+RETRIES = Retry(
+    total=3,
+    status_forcelist=(429, 500, 502, 503, 504),
+    backoff_factor=0.1,
+    backoff_jitter=0.15,
+    respect_retry_after_header=False,
+    raise_on_status=False,
+    connect=False,
+    read=False,
+    redirect=False,
+    other=0,
+)
+# How a store answers a request that was meant for another region.
+ELSEWHERE = (HTTPStatus.MOVED_PERMANENTLY, HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.BAD_REQUEST)
+UNSIGNED_PAYLOAD = "UNSIGNED-PAYLOAD"
 
 
 class MinioBlobStore(ObjectReader):
     def __init__(
         self,
         endpoint: str,
-        access_key: str,
-        secret_key: str,
+        access_key: str | None,
+        secret_key: str | None,
         region: str,
         timeout_seconds: float,
         concurrency: int = THREADS,
         public_endpoint: str | None = None,
         ca_file: Path | None = None,
+        locations: Mapping[str, tuple[str, str]] | None = None,
     ) -> None:
         """`endpoint`: HOST:PORT, or with http:// or https:// before it. `public_endpoint`: the same as clients reach it, for links.
-        `concurrency`: how many calls run at the same time. `ca_file`: see common/runtime/tls.py. Raises WrongConfiguration."""
+        `concurrency`: how many calls run at the same time. `ca_file`: see common/runtime/tls.py. Without keys, the credentials
+        come from AWS's chain. `locations`: for each Bucket, the store's bucket and the prefix of all its keys; nothing outside of
+        that prefix is listed or changed. Raises WrongConfiguration."""
+        self._region = region
+        self._locations = locations or {bucket.value: (bucket.value, "") for bucket in Bucket}
         self._patience = timeout_seconds / 2
         self._free = asyncio.Semaphore(concurrency)
         self._threads = ThreadPoolExecutor(concurrency, thread_name_prefix="object-store")
@@ -65,57 +92,40 @@ class MinioBlobStore(ObjectReader):
         self._http = PoolManager(
             maxsize=concurrency,
             timeout=Timeout(total=self._patience),
-            retries=False,
+            retries=RETRIES,
             blocksize=SENT_BYTES,
             ssl_context=trusting(ca_file) if endpoint.startswith("https://") else None,
         )
-
-        def client(variable: str, url: str) -> Minio:
-            scheme, _, address = url.rpartition("://")
-            try:
-                return Minio(address, access_key, secret_key, secure=scheme == "https", region=region, http_client=self._http)
-            except ValueError as error:
-                raise WrongConfiguration(variable, str(error)) from None
-
-        self._client = client("MINIO_ENDPOINT", endpoint)
-        # Only signs links. With a region, it makes no requests.
-        self._public = client("MINIO_PUBLIC_ENDPOINT", public_endpoint) if public_endpoint else None
+        self._credentials = (
+            StaticProvider(access_key, secret_key) if access_key and secret_key else AwsCredentials(region, self._patience)
+        )
+        self._renewal: Future[Credentials] | None = None
+        self._url = _base_url("MINIO_ENDPOINT", endpoint, region)
+        self._public_url = _base_url("MINIO_PUBLIC_ENDPOINT", public_endpoint, region) if public_endpoint else None
+        self._client = Minio(
+            self._url.host, secure=self._url.is_https, region=region, http_client=self._http, credentials=self._credentials
+        )
 
     async def close(self) -> None:
         await asyncio.to_thread(self._threads.shutdown)
         self._http.clear()
 
     async def put(self, bucket: Bucket, key: str, source: Path, content_type: str) -> None:
-        def send() -> None:
-            # The SDK's own put would hold the object in memory. This sends it in one request, so no unfinished parts are left
-            # behind. The store checks the digest before it keeps anything.
-            url = self._client.presigned_put_object(bucket, key, timedelta(seconds=LINK_SECONDS))
-            with source.open("rb") as file:
-                headers = {
-                    "Content-Length": str(source.stat().st_size),
-                    "Content-MD5": base64.b64encode(hashlib.file_digest(file, "md5").digest()).decode(),
-                    "Content-Type": content_type,
-                }
-                file.seek(0)
-                answer = self._http.request("PUT", url, body=file, headers=headers)
-            if answer.status != HTTPStatus.OK:
-                raise S3Error.fromxml(answer)
-
         def send_and_make_bucket() -> None:
             try:
-                send()
+                self._send(bucket, key, source, content_type)
             except S3Error as error:
                 if error.code != NO_BUCKET:
                     raise
-                self._make(bucket)
-                send()
+                self._make(self._locations[bucket][0])
+                self._send(bucket, key, source, content_type)
 
         await self._call(send_and_make_bucket)
 
     async def delete(self, bucket: Bucket, key: str) -> None:
         def remove() -> None:
             try:
-                self._client.remove_object(bucket, key)
+                self._client.remove_object(*self._locate(bucket, key))
             except S3Error as error:
                 if error.code not in (NO_OBJECT, NO_BUCKET):
                     raise
@@ -123,8 +133,9 @@ class MinioBlobStore(ObjectReader):
         await self._call(remove)
 
     async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
+        name, prefix = self._locations[bucket]
         # Asks the store for more whenever a page is used up.
-        objects = self._client.list_objects(bucket, folder and f"{folder}/", recursive=True)
+        objects = self._client.list_objects(name, prefix + (folder and f"{folder}/"), recursive=True)
 
         def page() -> list[str]:
             try:
@@ -134,35 +145,92 @@ class MinioBlobStore(ObjectReader):
 
         while batch := await self._call(page):
             for key in batch:
-                yield key
+                # A console's "Create folder" stores an empty object with the prefix as its key.
+                if key.startswith(prefix) and key != prefix:
+                    yield key.removeprefix(prefix)
 
     def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
-        if self._public is None:
+        if self._public_url is None or (credentials := self._credentials_for_link()) is None:
             return None
-        answer: dict[str, str | list[str] | tuple[str]] = {
+        query: dict[str, str | list[str] | tuple[str]] = {
             "response-content-type": content_type,
             "response-content-disposition": disposition,
         }
-        return self._public.presigned_get_object(bucket, key, timedelta(seconds=LINK_SECONDS), answer)
+        if credentials.session_token:
+            query["X-Amz-Security-Token"] = credentials.session_token
+        name, path = self._locate(bucket, key)
+        url = self._public_url.build(method="GET", region=self._region, bucket_name=name, object_name=path, query_params=query)
+        now = datetime.now(UTC)
+        return presign_v4(
+            method="GET", url=url, region=self._region, credentials=credentials, date=now, expires=LINK_SECONDS
+        ).geturl()
 
     async def check(self) -> None:
         def look() -> None:
-            for bucket in Bucket:
-                if not self._client.bucket_exists(bucket):
-                    self._make(bucket)
+            for name in dict.fromkeys(name for name, _ in self._locations.values()):
+                if not self._client.bucket_exists(name):
+                    self._make(name)
 
         await self._call(look)
 
-    def _make(self, bucket: Bucket) -> None:
+    def _locate(self, bucket: Bucket, key: str) -> tuple[str, str]:
+        name, prefix = self._locations[bucket]
+        return name, prefix + key
+
+    def _credentials_for_link(self) -> Credentials | None:
+        """A link ends with the credentials that signed it. This runs on the event loop, so it doesn't wait for new ones."""
+        if isinstance(self._credentials, StaticProvider):
+            return self._credentials.retrieve()
+        credentials = self._credentials.lasting(LINK_SECONDS)
+        if credentials is None and (self._renewal is None or self._renewal.done()):
+            self._renewal = self._threads.submit(self._credentials.retrieve)
+        return credentials
+
+    def _send(self, bucket: Bucket, key: str, source: Path, content_type: str) -> None:
+        """The SDK's own put would hold the object in memory. This sends it in one request, so no unfinished parts are left behind.
+        The digest is signed, and the store checks it before it keeps anything."""
+        name, path = self._locate(bucket, key)
+        url = self._url.build(method="PUT", region=self._region, bucket_name=name, object_name=path)
+        credentials, now = self._credentials.retrieve(), datetime.now(UTC)
+        with source.open("rb") as file:
+            headers = {
+                "Host": url.netloc,
+                "Content-Length": str(source.stat().st_size),
+                "Content-MD5": base64.b64encode(hashlib.file_digest(file, "md5").digest()).decode(),
+                "Content-Type": content_type,
+                "X-Amz-Content-Sha256": UNSIGNED_PAYLOAD,
+                "X-Amz-Date": to_amz_date(now),
+            }
+            if credentials.session_token:
+                headers["X-Amz-Security-Token"] = credentials.session_token
+            signed = sign_v4_s3(
+                method="PUT",
+                url=url,
+                region=self._region,
+                headers=dict(headers),
+                credentials=credentials,
+                content_sha256=UNSIGNED_PAYLOAD,
+                date=now,
+            )
+            headers["Authorization"] = str(signed["Authorization"])
+            file.seek(0)
+            answer = self._http.request("PUT", url.geturl(), body=file, headers=headers)
+        if answer.status != HTTPStatus.OK:
+            raise S3Error.fromxml(answer)
+
+    def _make(self, name: str) -> None:
         try:
-            self._client.make_bucket(bucket)
+            self._client.make_bucket(name)
         except S3Error as error:
+            if error.code == "AccessDenied":
+                reason = f"there is no bucket {name}, and this account may not create it (AccessDenied); check its name"
+                raise Unavailable("object store", reason) from error
             if error.code not in MADE_MEANWHILE:
                 raise
 
     def _opened(self, bucket: Bucket, key: str, part: range | None) -> tuple[BaseHTTPResponse, int]:
         offset, length = (part.start, len(part)) if part else (0, 0)
-        response = self._client.get_object(bucket, key, offset, length)
+        response = self._client.get_object(*self._locate(bucket, key), offset, length)
         # Without a length, the end couldn't be told from a broken connection.
         size = response.length_remaining
         if size is None or (part and size != length):
@@ -182,7 +250,26 @@ class MinioBlobStore(ObjectReader):
         except FAILURES as error:
             if isinstance(error, S3Error) and error.code == NO_OBJECT:
                 raise BlobNotFound("The object store has no such object.") from None
-            reason = f"{error.code}: {error.message}" if isinstance(error, S3Error) else f"{type(error).__name__}: {error}"
-            raise Unavailable("object store", reason[:500]) from error
+            raise Unavailable("object store", _reason(error, self._region)[:500]) from error
         finally:
             self._free.release()
+
+
+def _base_url(variable: str, endpoint: str, region: str) -> BaseURL:
+    try:
+        return BaseURL(endpoint if "://" in endpoint else f"http://{endpoint}", region)
+    except ValueError as error:
+        raise WrongConfiguration("MINIO_REGION" if "invalid region" in str(error) else variable, str(error)) from None
+
+
+def _reason(error: Exception, region: str) -> str:
+    if isinstance(error, MaxRetryError) and error.reason:
+        error = error.reason
+    if not isinstance(error, S3Error):
+        return f"{type(error).__name__}: {error}"
+    if error.response.status in ELSEWHERE:
+        named = re.search(rb"<Region>([\w-]+)</Region>", error.response.data or b"")
+        right = named[1].decode() if named else error.response.headers.get("x-amz-bucket-region")
+        if right and right != region:
+            return f"the bucket is in the region {right}, not in {region}; set MINIO_REGION={right}"
+    return f"{error.code}: {error.message}"

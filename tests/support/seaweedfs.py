@@ -1,0 +1,41 @@
+"""A SeaweedFS of a test's own: a second real server that speaks S3. It listens on loopback, and sends no telemetry."""
+
+import json
+from contextlib import contextmanager
+
+import httpx
+
+from tests.support.polling import wait_until
+from tests.support.programs import from_conda_forge
+from tests.support.sockets import free_port
+from tests.support.stack import Process
+
+
+@contextmanager
+def running_seaweedfs(folder, access_key, secret_key):
+    """Yields its S3 endpoint."""
+    account = {"name": "test", "credentials": [{"accessKey": access_key, "secretKey": secret_key}], "actions": ["Admin"]}
+    (folder / "s3.json").write_text(json.dumps({"identities": [account]}))
+    ports = {f"{part}.port{kind}": free_port() for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")}
+    arguments = [
+        *("server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none"),
+        *("-master.volumeSizeLimitMB=256", "-volume.max=32", "-filer.localSocket=filer.sock"),
+        *("-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock"),
+        *(f"-{name}={port}" for name, port in ports.items()),
+    ]
+    endpoint = f"127.0.0.1:{ports['s3.port']}"
+    server = Process(arguments, {}, folder / "seaweedfs.log", [from_conda_forge("seaweedfs", "4.18") / "weed"])
+
+    def answers():
+        assert server.is_running(), server.log.read_text()
+        try:
+            return http.get(f"http://{endpoint}/status").is_success
+        except httpx.TransportError:
+            return False
+
+    try:
+        with httpx.Client(trust_env=False) as http:
+            wait_until(answers, f"SeaweedFS; its log: {server.log}", 90)
+        yield endpoint
+    finally:
+        server.kill()
