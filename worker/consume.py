@@ -103,7 +103,7 @@ async def _process(delivery: Delivery, handle: Handle, neighbours: _Neighbours) 
                     await handle(job)
         except asyncio.CancelledError:
             await asyncio.shield(delivery.requeue())
-            DELIVERIES.labels(Outcome.REQUEUE).inc()
+            _count(Outcome.REQUEUE)
             raise
         except Exception as caught:  # noqa: BLE001 - every message needs an answer
             error = caught
@@ -113,7 +113,7 @@ async def _process(delivery: Delivery, handle: Handle, neighbours: _Neighbours) 
             await asyncio.sleep(PAUSE_SECONDS)
         elif error is not None:
             log.error("message not processed", outcome=outcome, exc_info=error)
-        DELIVERIES.labels(outcome).inc()
+        _count(outcome)
         match outcome:
             case Outcome.ACK:
                 await delivery.ack()
@@ -121,6 +121,12 @@ async def _process(delivery: Delivery, handle: Handle, neighbours: _Neighbours) 
                 await delivery.requeue()
             case Outcome.REJECT:
                 await delivery.reject()
+
+
+def _count(outcome: Outcome) -> None:
+    DELIVERIES.labels(outcome).inc()
+    if outcome is Outcome.REQUEUE:
+        DELIVERIES.labels("hand-back").inc()  # its name in the first release, which alerts may still use
 
 
 def _outcome_of(error: Exception | None) -> Outcome:

@@ -78,7 +78,7 @@ class Pushing:
             # The next attempt needs a new image. But a damaged file would only fail again, and leave another failed image.
             if isinstance(error, Refused) or error.code != FailureCode.CORRUPT_IMAGE:
                 self._notes.forget_upload(source.path)
-            self._report.note_failed(source.path, error.detail)
+            self._report.note_failed(source.path, error.detail, str(error.status) if isinstance(error, Refused) else error.code)
         except NotFinished as error:
             self._report.note_failed(source.path, f"{error} Run the same command again to fetch it.")
 

@@ -71,12 +71,13 @@ class Report:
         self.no_pictures += 1
         self._tell(None, file=str(source), status="no-picture")
 
-    def note_failed(self, source: Path, error: str) -> None:
+    def note_failed(self, source: Path, error: str, code: str | None = None) -> None:
+        """`code`: the failed image's error code, or the HTTP status of a refusal."""
         self.failed += 1
-        line = f"{source}: {error}"
+        line = f"{source}: {code}: {error}" if code else f"{source}: {error}"
         if len(self._failures) < REPEATED:
             self._failures.append(line)
-        self._tell(line, is_error=True, file=str(source), status="failed", error=error)
+        self._tell(line, is_error=True, file=str(source), status="failed", error=error, code=code)
 
     def summarize(self) -> None:
         """Says how it went, unless a single picture's line has said it all."""

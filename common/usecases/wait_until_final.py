@@ -21,7 +21,7 @@ async def wait_until_final(ports: Ports, read: Callable[[], Awaitable[Image]], i
     deadline = now() + seconds
     with ports.notifier.subscribe(image_id) as notified:
         image = await read()
-        seen = image.version
+        seen, found_by = image.version, "woken"
         while not image.status.is_final and (seconds_left := deadline - now()) > 0:
             with suppress(TimeoutError):
                 await asyncio.wait_for(notified.wait(), min(seconds_left, LOOK_AGAIN_SECONDS))
@@ -30,9 +30,10 @@ async def wait_until_final(ports: Ports, read: Callable[[], Awaitable[Image]], i
                 if version is not None and version <= seen:
                     continue
                 seen = version or seen
+            found_by = "woken" if notified.is_set() else "polled"
             notified.clear()
             image = await read()
-    WAITS.labels("woken" if image.status.is_final else "over").inc()
+    WAITS.labels(found_by if image.status.is_final else "over").inc()
     return image
 
 

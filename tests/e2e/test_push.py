@@ -54,7 +54,7 @@ def test_a_folder_becomes_one_folder_for_each_rendition(stack: Stack, tmp_path: 
     assert files(tmp_path / "out") == ["tiny/a b/Öl\n.jpg", "tiny/cat.jpg", "tiny/cat.png", *web]
     with Image.open(tmp_path / "out/tiny/cat.png") as tiny, Image.open(tmp_path / "out/web/cat.webp") as larger:
         assert (tiny.size, larger.size) == ((8, 6), (32, 24))
-    assert ended.stderr.startswith("photos/bad.jpg: The file is damaged")
+    assert ended.stderr.startswith("photos/bad.jpg: corrupt-image: The file is damaged")
     assert "; 1 file without a picture skipped; 1 failed." in ended.stdout
 
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from uuid import UUID
 
 import pytest
+from prometheus_client import REGISTRY
 
 from common.domain.ids import uuid7
 from common.domain.image import Priority
@@ -186,8 +187,13 @@ async def test_stopping_requeues_what_does_not_finish_in_time() -> None:
         started.set()
         await asyncio.Event().wait()
 
+    def counted():
+        return [REGISTRY.get_sample_value("image_processor_deliveries_total", {"outcome": o}) for o in ("requeue", "hand-back")]
+
+    before = counted()
     await run_until(started, source, handle, shutdown_seconds=0.01)
 
+    assert counted() == [count + 1 for count in before]
     assert source._deliveries[0].settled == ["requeue"]
     assert source.closed
 

@@ -10,6 +10,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
+from prometheus_client import REGISTRY
 
 from common.domain.image import Image
 from common.domain.principal import Principal
@@ -213,6 +214,7 @@ async def test_without_the_cache_it_is_woken_all_the_same(world: World, monkeypa
 
 
 async def test_a_final_state_that_nobody_told_of_is_found_soon(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    before = REGISTRY.get_sample_value("image_processor_waits_total", {"result": "polled"})
     monkeypatch.setattr(module, "LOOK_AGAIN_SECONDS", 0.01)
     image = await world.submit()
     async with waiting(world, image) as waiter:
@@ -221,6 +223,7 @@ async def test_a_final_state_that_nobody_told_of_is_found_soon(world: World, mon
         assert not waiter.done()
         await world.process(image)
         assert (await waiter).status is ImageStatus.COMPLETED
+    assert REGISTRY.get_sample_value("image_processor_waits_total", {"result": "polled"}) == before + 1
 
 
 async def test_waiting_readers_leave_the_database_alone(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

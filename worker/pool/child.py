@@ -36,6 +36,8 @@ RenderFunction = Callable[[Files, str, Limits], Rendered | None]
 
 # No order and no answer is longer.
 MESSAGE_BYTES = 1 << 16
+# Begins an outcome's line if the process had too much memory after the render.
+OUTGROWN = b"+"
 _TRACEBACK_CHARACTERS = 8000
 _PR_SET_PDEATHSIG = 1
 # Source: mallopt(3).
@@ -77,8 +79,7 @@ def render_in_child(
     """Renders a picture within limits.
 
     If the render takes more than `cpu_seconds` of CPU time, SIGPROF ends this process, even in the middle of C code. The render may
-    take `more_bytes` of memory, in addition to up to `resident_bytes` that earlier ones left here. If this process then has more
-    than `resident_bytes`, it gives back what it has freed."""
+    take `more_bytes` of memory, in addition to up to `resident_bytes` that earlier ones left here."""
     _limit_memory(more_bytes, resident_bytes)
     signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
     try:
@@ -98,8 +99,14 @@ def render_in_child(
         return traceback.format_exc()[-_TRACEBACK_CHARACTERS:]
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
-        if _GLIBC is not None and memory_bytes()[1] > resident_bytes:
-            _GLIBC.malloc_trim(0)
+
+
+def _give_back(resident_bytes: int) -> bool:
+    """Gives back the memory that this process has freed, if it has more than `resident_bytes`. Returns whether it had."""
+    if _GLIBC is None or memory_bytes()[1] <= resident_bytes:
+        return False
+    _GLIBC.malloc_trim(0)
+    return True
 
 
 def serve_forks(module: str) -> None:
@@ -140,13 +147,15 @@ def _serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoR
         while True:
             order, descriptors, *_ = socket.recv_fds(channel, MESSAGE_BYTES, len(Files._fields))
             _answer(channel, is_confined)
-            _answer(channel, render_in_child(descriptors, *pickle.loads(order)))  # noqa: S301 # nosec B301 - from the worker
+            arguments = pickle.loads(order)  # noqa: S301 # nosec B301 - from the worker
+            outcome = render_in_child(descriptors, *arguments)
+            _answer(channel, outcome, OUTGROWN if _give_back(resident_bytes=arguments[-1]) else b"")
     finally:
         os._exit(1)
 
 
-def _answer(channel: socket.socket, answer: Outcome | int) -> None:
-    os.write(channel.fileno(), json.dumps(answer, default=asdict).encode() + b"\n")
+def _answer(channel: socket.socket, answer: Outcome | int, mark: bytes = b"") -> None:
+    os.write(channel.fileno(), mark + json.dumps(answer, default=asdict).encode() + b"\n")
 
 
 def _die_with(parent: int) -> None:

@@ -28,11 +28,11 @@ from common.domain.processing import Processing
 from common.domain.rendition import Failure, FailureCode, Rendered
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
 from common.formats import Size
-from common.observability.telemetry import CHILDREN_LOST, POOL_RESTARTS, log
+from common.observability.telemetry import CHILDREN_LOST, CHILDREN_OUTGROWN, POOL_RESTARTS, log
 from worker.imaging.rendering import render
 from worker.imaging.shared import share, shared_processing
 from worker.pool.answers import crashed, parse_answer, take_result
-from worker.pool.child import MESSAGE_BYTES, DiskFull, Outcome, RenderFunction
+from worker.pool.child import MESSAGE_BYTES, OUTGROWN, DiskFull, Outcome, RenderFunction
 from worker.pool.files import Files, open_files, shared_beside
 
 # `render_seconds` limits CPU time. A render takes longer on a busy machine, but if it takes this many times as long, it hangs.
@@ -230,8 +230,10 @@ class _Child:
             while b"\n" not in self._unread and len(self._unread) < MESSAGE_BYTES and (more := await self._receive()):
                 self._unread += more
         line, _, self._unread = self._unread.partition(b"\n")
+        if line.startswith(OUTGROWN):
+            CHILDREN_OUTGROWN.inc()
         try:
-            return parse_answer(line)
+            return parse_answer(line.removeprefix(OUTGROWN))
         except ValueError:
             return -signal.SIGKILL  # with its server, or now, for its false answer
 
