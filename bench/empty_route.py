@@ -16,7 +16,7 @@ from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
 from common.config.settings import Settings, load
 from common.domain.principal import Principal
 from common.runtime.serving import listen, serve
-from gateway.protocol import LimitedProtocol
+from gateway.server import LimitedProtocol
 
 PATH = "/empty"
 

@@ -27,7 +27,7 @@ from common.domain.image import Image
 from common.domain.rendition import Result
 from common.runtime.loopback import DIRECT
 from common.runtime.serving import allow_open_files
-from gateway.events import MAX_STREAMS
+from gateway.answers.events import MAX_STREAMS
 from tests.support.builders import image
 from tests.support.databases import opened
 

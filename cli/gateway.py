@@ -22,7 +22,7 @@ from common.observability.tracing import exporting
 from common.runtime.serving import allow_open_files, copies_of, listen, measured_lag, server_config
 from common.wiring import open_ports
 
-PROTOCOL = "gateway.protocol:LimitedProtocol"
+PROTOCOL = "gateway.server:LimitedProtocol"
 # While a thread parses a hostile upload, the event loop waits this long for Python's lock after each system call. Default: 0.005.
 SWITCH_SECONDS = 0.001
 
@@ -90,7 +90,7 @@ class GatewayProcess:
         """Opens the services before the first request, and closes them after the last one."""
         # Imported here because it takes seconds. By now, this process answers the supervisor's health checks.
         from gateway.app import create_app
-        from gateway.protocol import LimitedProtocol
+        from gateway.server import LimitedProtocol
 
         settings = self._settings
         configure_logging(settings.log_level, settings.log_format)

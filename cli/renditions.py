@@ -30,8 +30,8 @@ def add(
 
     Stop it at any time, and run it again to go on: images that have the rendition are left alone."""
     # Here, because every other command would import the gateway, too.
-    from gateway.dependencies import rendition_policy
-    from gateway.renditions import check_name, resolved
+    from gateway.inputs.renditions import check_name, resolved
+    from gateway.state import rendition_policy
 
     settings = settings_for(data)
     configure_logging("error", settings.log_format)

@@ -24,7 +24,7 @@ from common.errors import WrongConfiguration
 from common.runtime.serving import listen, serve
 from common.wiring import migrate, open_dev_issuer, open_ports
 from gateway.app import create_app
-from gateway.protocol import LimitedProtocol
+from gateway.server import LimitedProtocol
 from image_processor_client import Password
 from worker.app import open_renderer, run_worker
 

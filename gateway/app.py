@@ -15,22 +15,22 @@ from common.domain.image import Principal
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
 from common.usecases.check_dependencies import Dependencies
-from gateway.dependencies import Gateway, gateway_of
-from gateway.documentation import add_docs, security_schemes
+from gateway.answers.reading import add_read
+from gateway.inputs.parameters import only_known_parameters
 from gateway.middleware import middleware
-from gateway.page import add_page
-from gateway.parameters import only_known_parameters
 from gateway.pauses import LONGEST_PIECE_SECONDS
 from gateway.problems import DOCUMENTED, install_problems
-from gateway.reading import add_read
+from gateway.routes.documentation import add_docs, security_schemes
 from gateway.routes.events import events_router
 from gateway.routes.images import images_router
 from gateway.routes.links import links_router, shown_router
 from gateway.routes.listing import listing_router
+from gateway.routes.page import add_page
 from gateway.routes.processing import processing_router
 from gateway.routes.renditions import renditions_router
 from gateway.routes.uploads import uploads_router
 from gateway.routes.webhooks import webhooks_router
+from gateway.state import Gateway, gateway_of
 
 if TYPE_CHECKING:
     from common.adapters.dev_issuer import DevIssuer

@@ -26,7 +26,7 @@ from common.errors import HeadersTooLarge, ImageProcessorError, Unavailable
 from common.observability.probes import PROBES
 from common.observability.telemetry import HTTP_REQUESTS, HTTP_SECONDS, log
 from common.observability.tracing import NO_SPAN, Span, mark_failed, span
-from gateway.loopback import LOOPBACK_ORIGIN, wrong_host
+from gateway.http.loopback import LOOPBACK_ORIGIN, wrong_host
 from gateway.pauses import CountTime
 from gateway.places import GroupTurns, Turn
 from gateway.problems import METHODS, drop_traceback, internal_problem, problem_of

@@ -55,7 +55,7 @@ from common.errors import (
     WrongConfiguration,
 )
 from common.observability.telemetry import log
-from gateway.schemas import FieldError, Problem
+from gateway.answers.schemas import FieldError, Problem
 
 MEDIA_TYPE = "application/problem+json"
 ANY_ORIGIN = {"Access-Control-Allow-Origin": "*"}

@@ -10,8 +10,8 @@ from typing import Any
 from fastapi import Request, Response
 from fastapi.routing import APIRoute
 
-from gateway.dependencies import caller_of, gateway_of, image_id_of
-from gateway.parameters import only_known_parameters
+from gateway.inputs.parameters import only_known_parameters
+from gateway.state import caller_of, gateway_of, image_id_of
 
 
 class ImageRoute(APIRoute):

@@ -17,7 +17,7 @@ from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.errors import InvalidParameter
 from common.runtime.loopback import DIRECT
-from gateway.renditions import check_name
+from gateway.inputs.renditions import check_name
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
 EXIT_FAILED, EXIT_STOPPED = 1, 130

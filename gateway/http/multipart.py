@@ -22,7 +22,7 @@ from multipart import (  # type: ignore[import-untyped] # it ships no types
 )
 
 from common.errors import BadMultipart, BadRequest, InvalidParameter, TooLarge, Unavailable, UnsupportedMedia, readable_size
-from gateway.parameters import readable
+from gateway.inputs.parameters import readable
 
 IMAGE_FIELDS = ("image", "file", "document")
 TEXT_FIELDS = ("processing", "priority", "rendition")

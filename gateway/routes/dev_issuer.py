@@ -12,7 +12,7 @@ from fastapi.responses import HTMLResponse, JSONResponse, RedirectResponse
 
 from common.adapters.dev_issuer import DevIssuer
 from common.errors import TooLarge
-from gateway.loopback import LOOPBACK_ORIGIN
+from gateway.http.loopback import LOOPBACK_ORIGIN
 
 MAX_FORM_BYTES = 16 * 1024
 NO_STORE = {"Cache-Control": "no-store"}

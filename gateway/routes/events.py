@@ -10,11 +10,11 @@ from pydantic import BaseModel
 from common.errors import InvalidParameter
 from common.usecases.describe_event import EventResource
 from common.usecases.read_events import visible_owner
-from gateway.dependencies import Caller, InGateway
-from gateway.events import EventStream
+from gateway.answers.events import EventStream
+from gateway.answers.reading import add_read
 from gateway.http.negotiation import EVENT_STREAM, wants_stream
-from gateway.reading import add_read
 from gateway.routes.listing import NOT_KEPT
+from gateway.state import Caller, InGateway
 
 EVENTS = "/api/v1/events"
 LAST_SEEN = "Last-Event-ID"

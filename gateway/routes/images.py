@@ -10,12 +10,12 @@ from common.domain.resources import IMAGES, ImageResource, StatusResource
 from common.formats import Format
 from common.usecases.delete_image import delete_image
 from common.usecases.fetch_content import content_of, find_content, find_original
-from gateway.dependencies import Caller, ImageId, InGateway
+from gateway.answers.reading import KEPT, NEGOTIATED, add_read, content_response, image_resource, json_response, resource_response
+from gateway.answers.schemas import Deleted
+from gateway.answers.waiting import awaited
 from gateway.http.negotiation import require_json, wants_picture
-from gateway.reading import KEPT, NEGOTIATED, add_read, content_response, image_resource, json_response, resource_response
 from gateway.routing import ImageRoute
-from gateway.schemas import Deleted
-from gateway.waiting import awaited
+from gateway.state import Caller, ImageId, InGateway
 
 IMAGE = f"{IMAGES}/{{id}}"
 PICTURE = {kind.value: {"schema": {"type": "string", "format": "binary"}} for kind in Format}

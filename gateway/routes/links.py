@@ -15,15 +15,15 @@ from common.errors import InvalidLink, LinkExpired
 from common.formats import Format
 from common.usecases.add_rendition import expected_bytes
 from common.usecases.fetch_content import content_of
-from gateway.dependencies import Caller, Gateway, ImageId, InGateway, gateway_of, image_id_of
+from gateway.answers.links import Link
+from gateway.answers.reading import add_read, head_of, json_response
 from gateway.http.bodies import describes_json, json_body
 from gateway.http.streaming import Streamed
-from gateway.links import Link
+from gateway.inputs.renditions import DESCRIBED, resolved
 from gateway.problems import ANY_ORIGIN
-from gateway.reading import add_read, head_of, json_response
-from gateway.renditions import DESCRIBED, resolved
 from gateway.routes.images import BYTES, IMAGE
 from gateway.routing import ImageRoute
+from gateway.state import Caller, Gateway, ImageId, InGateway, gateway_of, image_id_of
 
 # A century.
 LONGEST_SECONDS = 36_525 * 86_400

@@ -10,11 +10,11 @@ from common.domain.image import ImageStatus
 from common.domain.resources import IMAGES
 from common.usecases.get_usage import get_usage
 from common.usecases.list_images import list_images
-from gateway.cursors import cursor_of, position_in
-from gateway.dependencies import Caller, InGateway
+from gateway.answers.reading import NEGOTIATED, add_read, image_resource, json_response
+from gateway.answers.schemas import USAGE, ImagePage, UsageResource
 from gateway.http.negotiation import require_json
-from gateway.reading import NEGOTIATED, add_read, image_resource, json_response
-from gateway.schemas import USAGE, ImagePage, UsageResource
+from gateway.inputs.cursors import cursor_of, position_in
+from gateway.state import Caller, InGateway
 
 Status = Annotated[ImageStatus | None, Query(description="only images with this status")]
 Limit = Annotated[int, Query(ge=1, le=100, description="images per page")]

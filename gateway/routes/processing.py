@@ -5,11 +5,11 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, Field
 
-from gateway.dependencies import Caller, InGateway
+from gateway.answers.reading import add_read, json_response
 from gateway.http.negotiation import require_json
-from gateway.reading import add_read, json_response
-from gateway.renditions import DESCRIBED, resolved
+from gateway.inputs.renditions import DESCRIBED, resolved
 from gateway.routes.listing import NOT_KEPT
+from gateway.state import Caller, InGateway
 
 PROCESSING = "/api/v1/processing"
 Text = Annotated[str | None, Query(description="as in an upload", json_schema_extra=DESCRIBED)]

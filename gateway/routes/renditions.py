@@ -12,14 +12,14 @@ from common.domain.resources import RenditionResource
 from common.errors import ImageNotFound
 from common.usecases.add_rendition import add_rendition, further_rendition
 from common.usecases.fetch_content import content_of, find_rendition
-from gateway.dependencies import Caller, Gateway, ImageId, InGateway
+from gateway.answers.reading import NEGOTIATED, add_read, addresses, content_response, json_response
+from gateway.answers.waiting import awaited
 from gateway.http.bodies import describes_json, json_body
 from gateway.http.negotiation import prefers_json
-from gateway.reading import NEGOTIATED, add_read, addresses, content_response, json_response
-from gateway.renditions import DESCRIBED, NAME, check_name, checked_priority, resolved
+from gateway.inputs.renditions import DESCRIBED, NAME, check_name, checked_priority, resolved
 from gateway.routes.images import BYTES, IMAGE
 from gateway.routing import ImageRoute
-from gateway.waiting import awaited
+from gateway.state import Caller, Gateway, ImageId, InGateway
 
 RENDITION = f"{IMAGE}/renditions/{{name}}"
 IN_PATH: dict[str, Any] = {

@@ -21,12 +21,12 @@ from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, UPLOADS_SHED, 
 from common.observability.tracing import traceparent
 from common.usecases.add_rendition import expected_bytes, further_rendition
 from common.usecases.submit_upload import submit_upload
-from gateway.dependencies import Caller, Gateway, InGateway
+from gateway.answers.reading import image_resource
 from gateway.http.filenames import kept_name
 from gateway.http.multipart import IMAGE_FIELDS, REPEATED, Form, receive_form
-from gateway.inspection import inspect
-from gateway.reading import image_resource
-from gateway.renditions import PROCESSING, check_name, checked_priority, resolved
+from gateway.inputs.inspection import inspect
+from gateway.inputs.renditions import PROCESSING, check_name, checked_priority, resolved
+from gateway.state import Caller, Gateway, InGateway
 
 KeyHeader = Annotated[
     str | None,

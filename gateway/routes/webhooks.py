@@ -13,12 +13,12 @@ from common.domain.ids import uuid7
 from common.domain.image import Event, EventType, Principal
 from common.domain.webhook import EVERYBODY, Delivery, DeliveryStatus, Webhook
 from common.errors import Forbidden, InvalidParameter, WebhookNotFound
-from gateway.cursors import cursor_of, position_in
-from gateway.dependencies import Caller, Gateway, InGateway
+from gateway.answers.reading import add_read, json_response
 from gateway.http.bodies import describes_json, json_body
 from gateway.http.negotiation import require_json
-from gateway.reading import add_read, json_response
+from gateway.inputs.cursors import cursor_of, position_in
 from gateway.routes.listing import NOT_KEPT, Cursor, Limit
+from gateway.state import Caller, Gateway, InGateway
 
 WEBHOOKS = "/api/v1/webhooks"
 WEBHOOK = f"{WEBHOOKS}/{{id}}"

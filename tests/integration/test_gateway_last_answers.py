@@ -12,7 +12,7 @@ import pytest
 import uvloop
 from fastapi import Response
 
-from gateway import protocol
+from gateway import server as protocol
 from gateway.socket_buffers import ClosedConnection
 from tests.support.gateway_server import Server, serving
 from tests.support.polling import eventually

@@ -23,7 +23,8 @@ from common.domain.principal import Principal
 from common.errors import Unauthorized
 from common.ports.blob_store import Blob
 from common.runtime.serving import listen, server_config
-from gateway import parsing, protocol, slow_reads
+from gateway import parsing, slow_reads
+from gateway import server as protocol
 from gateway.http import multipart
 from gateway.parsing import MAX_HEAD_BYTES, MAX_HEADERS
 from tests.support.gateway import PICTURE

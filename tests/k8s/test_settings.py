@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from common.config.settings import SECRETS, Settings, load
-from gateway.waiting import LONGEST_WAIT_SECONDS
+from gateway.answers.waiting import LONGEST_WAIT_SECONDS
 from tests.support.compose_secrets import SCRIPT
 from tests.support.manifests import (
     ALL,

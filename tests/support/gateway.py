@@ -22,7 +22,7 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
 from gateway.app import create_app
-from gateway.dependencies import Gateway
+from gateway.state import Gateway
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeImageStore, FakeTokenVerifier
 from tests.support.pictures import photo_jpeg
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS

@@ -8,7 +8,7 @@ from typing import Any
 from uuid import UUID
 
 from common.runtime.serving import listen, serve
-from gateway.protocol import LimitedProtocol
+from gateway.server import LimitedProtocol
 from tests.support.gateway import PICTURE, World
 
 PART = b'--x\r\nContent-Disposition: form-data; name="image"; filename="a.jpg"\r\n\r\n'

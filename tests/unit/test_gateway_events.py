@@ -224,7 +224,7 @@ async def test_refusals(world: World) -> None:
 
 
 async def test_a_quiet_stream_has_heartbeats(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gateway.events.HEARTBEAT_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.answers.events.HEARTBEAT_SECONDS", 0.01)
     async with stream(world) as client:
         assert [await client.part() for _ in range(3)] == [":\n\n"] * 3
 
@@ -244,7 +244,7 @@ async def test_a_stream_ends_when_its_token_expires(world: World) -> None:
 
 
 async def test_an_outage_of_the_database_delays_events(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gateway.events.LONGEST_PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.answers.events.LONGEST_PAUSE_SECONDS", 0.01)
     async with stream(world) as client:
         with monkeypatch.context() as outage:
             outage.setattr(world.events, "events_after", away)

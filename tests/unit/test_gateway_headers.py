@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 
 from common.errors import RateLimited
 from common.runtime.serving import listen, serve
-from gateway.protocol import LimitedProtocol
+from gateway.server import LimitedProtocol
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, away, running
 
 COMPLETED = "/api/v1/images/{completed}"

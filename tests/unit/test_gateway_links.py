@@ -23,8 +23,8 @@ from common.domain.processing import parse
 from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
 from common.ports.blob_store import Blob, Bucket
 from common.usecases.fetch_content import find_original
-from gateway import links
-from gateway.dependencies import AHEAD_BYTES
+from gateway.answers import links
+from gateway.state import AHEAD_BYTES
 from tests.support.gateway import ALICE, BOB, MOMENT, PICTURE, RESULT, World, running, slug
 from tests.support.pictures import photo
 from tests.support.polling import eventually

@@ -30,12 +30,12 @@ from common.ports.blob_store import Blob
 from common.runtime.serving import OPEN_FILES
 from common.usecases.fetch_content import Content, find_content, find_original
 from common.usecases.get_image import get_image
-from gateway.dependencies import ADMITTED_AT_ONCE, AHEAD_BYTES, CHUNKS_AT_ONCE, READS_AT_ONCE
-from gateway.events import MAX_STREAMS
+from gateway.answers.events import MAX_STREAMS
 from gateway.http.multipart import BATCH_BYTES, _FormReader
-from gateway.inspection import inspect
+from gateway.inputs.inspection import inspect
 from gateway.middleware import STRANGERS_AT_ONCE, USUAL_HEAD_BYTES, Strangers
 from gateway.places import MAX_DOWNLOADS, MAX_LISTS, AlternateTurns
+from gateway.state import ADMITTED_AT_ONCE, AHEAD_BYTES, CHUNKS_AT_ONCE, READS_AT_ONCE
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running, slug
 from tests.support.polling import eventually
 
@@ -46,7 +46,7 @@ PLACES = 4
 
 @pytest.fixture
 async def world(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[World]:
-    monkeypatch.setattr("gateway.dependencies.MAX_DOWNLOADS", PLACES)
+    monkeypatch.setattr("gateway.state.MAX_DOWNLOADS", PLACES)
     async with running(max_concurrent_uploads=PLACES, max_concurrent_waits=PLACES) as world:
         yield world
 
@@ -769,7 +769,7 @@ async def test_requests_that_wait_do_not_keep_all_renditions_in_memory(
         return bool(copies)
 
     copies: list[weakref.ref[Names]] = []
-    monkeypatch.setattr("gateway.dependencies.get_image", read)
+    monkeypatch.setattr("gateway.state.get_image", read)
     method, _, path = call.partition(" ")
     async with running() as world:
         form = {"rendition": [f"r{width}=resize:{width}" for width in range(1, count + 1)]}

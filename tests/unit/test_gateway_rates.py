@@ -12,7 +12,7 @@ import pytest
 from prometheus_client import REGISTRY
 
 from common.errors import RateLimited, Unavailable
-from gateway.dependencies import ADMITTED_AT_ONCE
+from gateway.state import ADMITTED_AT_ONCE
 from tests.support.gateway import ALICE, BOB, World, slug
 
 

@@ -22,10 +22,10 @@ from common.errors import RateLimited
 from common.runtime.serving import server_config
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent
-from gateway.dependencies import ADMITTED_AT_ONCE
 from gateway.middleware import STRANGERS_AT_ONCE, Strangers
-from gateway.protocol import LimitedProtocol
+from gateway.server import LimitedProtocol
 from gateway.socket_buffers import Buffers
+from gateway.state import ADMITTED_AT_ONCE
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running
 from tests.support.polling import eventually
 
@@ -81,8 +81,8 @@ def head(path: str, headers: dict[str, str]) -> bytes:
 @pytest.fixture
 async def clients(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Clients]:
     monkeypatch.setattr(LimitedProtocol, "max_memory_bytes", MEMORY_BYTES)
-    monkeypatch.setattr("gateway.protocol.buffers_of", lambda _: Buffers())
-    monkeypatch.setattr("gateway.protocol.empty_on_close", Mock())
+    monkeypatch.setattr("gateway.server.buffers_of", lambda _: Buffers())
+    monkeypatch.setattr("gateway.server.empty_on_close", Mock())
     async with running() as world:
         clients = Clients(world)
         yield clients
@@ -157,7 +157,7 @@ async def test_no_further_answer_is_made_while_one_is_unread(clients: Clients, m
 async def test_too_many_connections_without_a_token_do_not_end_a_linked_picture(
     clients: Clients, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    monkeypatch.setattr("gateway.server.most_connections", lambda: 4)
     image = await clients.world.get("/api/v1/images/{}", await clients.world.completed())
     visitor = await clients.ask(image.json()["result"]["url"], {})
 
@@ -170,7 +170,7 @@ async def test_too_many_connections_without_a_token_do_not_end_a_linked_picture(
 async def test_within_a_group_an_answer_that_is_being_read_outlasts_later_requests(
     clients: Clients, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    monkeypatch.setattr("gateway.server.most_connections", lambda: 4)
     reading, *unread = [await clients.ask(USAGE, BOB) for _ in range(4)]
 
     reading.connection.resume_writing()
@@ -181,7 +181,7 @@ async def test_within_a_group_an_answer_that_is_being_read_outlasts_later_reques
 
 
 async def test_within_a_group_an_answer_that_is_not_read_yet_is_not_idle(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    monkeypatch.setattr("gateway.server.most_connections", lambda: 4)
     reading = await clients.ask("/api/v1/images", BOB)
 
     async with clients.world.app.state.gateway.queries.of(Principal(subject="bob")):
@@ -195,13 +195,13 @@ async def test_within_a_group_an_answer_that_is_not_read_yet_is_not_idle(clients
 async def test_within_a_group_an_answer_that_the_system_still_sends_is_not_idle(
     clients: Clients, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    monkeypatch.setattr("gateway.server.most_connections", lambda: 4)
     reading, *idle = [await clients.ask(USAGE, BOB) for _ in range(4)]
     await clients.have_requests(0)
     for each in (reading, *idle):
         each.connection.resume_writing()
 
-    with patch("gateway.protocol.buffers_of", lambda socket: Buffers(unsent_bytes=socket.transport is reading)):
+    with patch("gateway.server.buffers_of", lambda socket: Buffers(unsent_bytes=socket.transport is reading)):
         clients.send(b"")
 
     assert [each.is_closing() for each in (reading, *idle)] == [False, True, False, False]
@@ -220,7 +220,7 @@ async def test_within_a_group_those_that_have_sent_requests_ahead_go_first(clien
 
 
 async def test_a_crowd_for_one_link_does_not_end_the_download_of_another(clients: Clients, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    monkeypatch.setattr("gateway.server.most_connections", lambda: 4)
     images = [await clients.world.get("/api/v1/images/{}", await clients.world.completed()) for _ in range(2)]
     quiet, crowded = (image.json()["result"]["url"] for image in images)
     visitor = await clients.ask(quiet, {})
@@ -275,7 +275,7 @@ async def test_what_comes_into_the_systems_buffer_counts(
     monkeypatch.setattr("gateway.room.BUFFER_SECONDS", 0.01)
     monkeypatch.setattr("gateway.slow_reads.PAUSE_SECONDS", 60)
     other, buffered = await clients.ask(USAGE, ALICE, unread_bytes=1), Mock(return_value=0)
-    monkeypatch.setattr("gateway.protocol.buffers_of", lambda socket: Buffers(0 if socket.transport is other else buffered()))
+    monkeypatch.setattr("gateway.server.buffers_of", lambda socket: Buffers(0 if socket.transport is other else buffered()))
 
     gateway, bob = clients.world.app.state.gateway, Principal(subject="bob")
     async with AsyncExitStack() as turns:
@@ -299,7 +299,7 @@ async def test_the_systems_buffer_counts_while_a_closing_connection_has_an_unrea
     await clients.have_requests(0)
     assert closing.close.called
 
-    monkeypatch.setattr("gateway.protocol.buffers_of", lambda _: Buffers(MEMORY_BYTES))
+    monkeypatch.setattr("gateway.server.buffers_of", lambda _: Buffers(MEMORY_BYTES))
 
     await eventually(AsyncMock(side_effect=lambda: closing.abort.called), "the connection to be closed", 5)
 
@@ -430,7 +430,7 @@ async def test_the_first_request_of_a_pipeline_notices_that_its_client_has_left(
 async def test_a_connection_counts_until_its_last_answer_is_read(
     clients: Clients, monkeypatch: pytest.MonkeyPatch, limit: str
 ) -> None:
-    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4 if limit == "files" else 100)
+    monkeypatch.setattr("gateway.server.most_connections", lambda: 4 if limit == "files" else 100)
     unread_bytes = 1 if limit == "files" else MEMORY_BYTES // 4
 
     crowd = [await clients.ask("/health", {"Connection": "close"}, unread_bytes) for _ in range(10)]
@@ -443,7 +443,7 @@ async def test_a_body_counts_in_full_while_a_part_of_it_is_unread(
     clients: Clients, monkeypatch: pytest.MonkeyPatch, path: str
 ) -> None:
     event = ToldEvent(id=uuid7(), type=EventType.IMAGE_COMPLETED, text="a" * MEMORY_BYTES)
-    monkeypatch.setattr("gateway.dependencies.read_events", AsyncMock(return_value=[event]))
+    monkeypatch.setattr("gateway.state.read_events", AsyncMock(return_value=[event]))
     clients.world.app.add_route("/large", lambda _: Response(event.text))
 
     assert (await clients.ask(path, ALICE, unread_bytes=10)).is_closing()
@@ -452,7 +452,7 @@ async def test_a_body_counts_in_full_while_a_part_of_it_is_unread(
 async def test_an_old_connection_is_not_the_first_to_go_while_its_next_token_is_checked(
     clients: Clients, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("gateway.protocol.most_connections", lambda: 4)
+    monkeypatch.setattr("gateway.server.most_connections", lambda: 4)
     caller = await clients.ask(USAGE, ALICE)
     caller.connection.resume_writing()
     crowd = [clients.send(b"") for _ in range(3)]
@@ -490,7 +490,7 @@ async def test_a_waiting_client_that_leaves_does_not_interrupt_a_query(clients: 
             await going_on
         return await get_image(*arguments)
 
-    monkeypatch.setattr("gateway.dependencies.get_image", slow)
+    monkeypatch.setattr("gateway.state.get_image", slow)
     transport = clients.send(head(f"/status/{image_id}", ALICE | {"Prefer": "wait=10"}))
     await querying.wait()
 

@@ -19,7 +19,7 @@ from common.domain.principal import Principal
 from common.domain.processing import DEFAULT
 from common.domain.rendition import ImageStatus
 from common.errors import UnsupportedMedia
-from gateway.dependencies import READS_AT_ONCE
+from gateway.state import READS_AT_ONCE
 from tests.support.gateway import ADMIN, ALICE, PICTURE, World, away, running, slug
 from tests.support.hostile_files import apng
 from tests.support.pictures import huge_header_png, photo_png

@@ -13,7 +13,7 @@ from starlette.datastructures import Headers
 
 from common.adapters.memory import MemoryStatusNotifier
 from common.domain.ids import uuid7
-from gateway.waiting import wait_seconds
+from gateway.answers.waiting import wait_seconds
 from tests.support.gateway import ALICE, BOB, RESULT, World, running, slug
 from tests.support.polling import eventually
 

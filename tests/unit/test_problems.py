@@ -11,8 +11,8 @@ import pytest
 from common.config.settings import Settings
 from common.domain.rendition import FailureCode
 from common.errors import Forbidden, ImageProcessorError, InvalidParameter, ResultNotReady, Unauthorized, Unavailable
+from gateway.answers.schemas import Problem
 from gateway.problems import ERRORS, INTERNAL, STATUSES, kind_of, problem_of
-from gateway.schemas import Problem
 
 APP = SimpleNamespace(state=SimpleNamespace(gateway=SimpleNamespace(settings=Settings(_env_file=None))))
 SCOPE = {"type": "http", "app": APP, "path": "/a b/ü", "state": {"request_id": "request-1"}}

@@ -11,7 +11,7 @@ import pytest
 from PIL import Image, ImageChops, ImageStat
 
 from common.formats import Limits
-from gateway.inspection import inspect
+from gateway.inputs.inspection import inspect
 from tests.support.hostile_files import riff_chunk, tiff, webp, webp_canvas, webp_frame, webp_picture
 from tests.support.pictures import chunk, photo, stored
 from tests.support.rendering import image, refusal, render

@@ -32,7 +32,7 @@ from gateway.owners import Owners
 from gateway.places import MAX_DOWNLOADS, GroupTurns, Places, Turns
 
 if TYPE_CHECKING:
-    from gateway.dependencies import Gateway
+    from gateway.state import Gateway
 
 LONGEST_WAIT_SECONDS = 20.0
 # Pictures up to this size are sent from memory.

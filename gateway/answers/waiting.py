@@ -16,9 +16,9 @@ from starlette.datastructures import Headers
 from common.domain.image import Image, Principal
 from common.observability.telemetry import WAIT_SECONDS, WAITS
 from common.usecases.wait_until_final import wait_until_final
-from gateway.dependencies import Gateway
 from gateway.http.streaming import disconnected
 from gateway.places import abandon
+from gateway.state import Gateway
 
 LONGEST_WAIT_SECONDS = 30
 # RFC 7240, section 2, and 4.3 for `wait`.

@@ -5,7 +5,7 @@ from collections import Counter
 from fastapi import Request
 
 from common.errors import InvalidParameter
-from gateway.dependencies import Caller
+from gateway.state import Caller
 
 
 async def only_known_parameters(request: Request, caller: Caller) -> None:

@@ -14,8 +14,8 @@ from fastapi.openapi.models import OAuthFlowAuthorizationCode, OAuthFlowPassword
 from fastapi.security import HTTPBearer, OAuth2
 
 from common.config.settings import Settings
-from gateway.page import KnownFiles
-from gateway.reading import add_read
+from gateway.answers.reading import add_read
+from gateway.routes.page import KnownFiles
 
 DOCS = "/docs"
 OPENAPI = "/openapi.json"

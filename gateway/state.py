@@ -24,8 +24,8 @@ from common.usecases.add_rendition import RenditionPolicy
 from common.usecases.fetch_content import Content, first_of, opened_in_parts
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent, read_events
-from gateway.events import MAX_STREAMS, EventFeed
-from gateway.links import LinkedPictures
+from gateway.answers.events import MAX_STREAMS, EventFeed
+from gateway.answers.links import LinkedPictures
 from gateway.pauses import Pauses, PausingTurns
 from gateway.places import MAX_DOWNLOADS, MAX_LISTS, MAX_SCRAPES, Places, Turns
 

@@ -17,10 +17,10 @@ from common.domain.image import Image, Principal
 from common.domain.resources import Addresses, ImageResource
 from common.ports.blob_store import Bucket
 from common.usecases.fetch_content import Content
-from gateway.dependencies import Gateway
 from gateway.http.conditions import is_known, part_asked
 from gateway.http.filenames import content_disposition
 from gateway.http.streaming import Streamed
+from gateway.state import Gateway
 
 KEPT = {"Cache-Control": "private, no-cache", "Vary": "Authorization"}
 # For answers that also depend on what the client accepts.

@@ -14,10 +14,10 @@ from starlette.staticfiles import StaticFiles
 from starlette.types import Scope
 
 from common.config.settings import Settings
-from gateway.reading import add_read
+from gateway.answers.reading import add_read
 
 STATIC = "/static"
-FILES = Path(__file__).parent / "static"
+FILES = Path(__file__).parents[1] / "static"
 # After an upgrade, a page must not run with files of two versions.
 NOT_REUSED = {"Cache-Control": "no-cache"}
 

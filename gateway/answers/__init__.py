@@ -1,0 +1,1 @@
+"""Builds what clients get: resources, downloads, waits, event streams and linked pictures."""

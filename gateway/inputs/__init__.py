@@ -1,0 +1,1 @@
+"""Reads and checks what clients send. Several routes share each module."""
