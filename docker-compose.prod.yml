@@ -13,14 +13,8 @@
 # to its path (beginning with / or ./); what is missing is made there. accounts/ has what the programs' accounts may do in each service,
 # and docs/operations/security.md the commands that change a password.
 #
-# Variables, of the environment or `.env`: SECRETS_DIR; GATEWAY_PORT, KEYCLOAK_PORT, RABBITMQ_CONSOLE_PORT, MINIO_CONSOLE_PORT,
-# PROMETHEUS_PORT, GRAFANA_PORT; GATEWAY_BIND and KEYCLOAK_BIND, the addresses to publish on (loopback, for a TLS proxy before them);
-# KEYCLOAK_PUBLIC_URL, where clients see Keycloak: the issuer in their tokens; PUBLIC_URL, where they see the gateway; SIMD=avx2, for processors that have it;
-# WORKERS, how many there are, and WORKER_PROCESSES, WORKER_CPUS and WORKER_MEMORY, the size of each; GATEWAY_PROCESSES, GATEWAY_CPUS
-# and GATEWAY_MEMORY, that of the gateway; and of the programs' own settings (docs/reference/configuration.md) LOG_LEVEL, OTEL_EXPORTER_OTLP_ENDPOINT,
-# CORS_ORIGINS, PRESETS, PRESETS_ONLY, RATE_LIMIT, HIGH_PRIORITY_ROLE, RETENTION_DAYS, EVENT_DAYS, WEBHOOK_HOSTS,
-# MAX_UPLOAD_BYTES, MAX_CONCURRENT_UPLOADS, MAX_CONNECTIONS_BYTES, MAX_PIXELS, MAX_FRAMES, MAX_TOTAL_PIXELS, MAX_RESULT_BYTES,
-# MAX_STORED_BYTES, MAX_RENDITIONS, RENDER_SECONDS, RENDER_MEMORY_BYTES, RENDER_TASKS_PER_CHILD and LINK_MAX_AGE.
+# Every setting in `.env` (docs/reference/configuration.md) reaches the gateway and the workers, except those in STACK_OVERRIDES below.
+# docs/operations/deployment.md lists the stack's own variables, for ports, sizes and images, and proxy.md those of nginx.
 #
 # The realm that is imported has one user, `administrator`, who sees every image. docs/operations/deployment.md says how to make the demo users for a trial.
 name: image-processor
@@ -44,19 +38,42 @@ x-build: &build
   args:
     SIMD: ${SIMD:-sse4}
 
+x-env-file: &env-file
+  - { path: "${ENV_FILE:-.env}", required: false }
+
 x-settings: &settings
+  # The stack decides these itself. If `.env` sets one, the programs say at their start that it has no effect.
+  STACK_OVERRIDES: >-
+    ${ENVIRONMENT:+ENVIRONMENT} ${POSTGRES_URL:+POSTGRES_URL} ${POSTGRES_URL_FILE:+POSTGRES_URL_FILE} ${REDIS_URL:+REDIS_URL}
+    ${REDIS_URL_FILE:+REDIS_URL_FILE} ${RABBITMQ_URL:+RABBITMQ_URL} ${RABBITMQ_URL_FILE:+RABBITMQ_URL_FILE}
+    ${MINIO_ACCESS_KEY:+MINIO_ACCESS_KEY} ${MINIO_ACCESS_KEY_FILE:+MINIO_ACCESS_KEY_FILE} ${MINIO_SECRET_KEY:+MINIO_SECRET_KEY}
+    ${MINIO_SECRET_KEY_FILE:+MINIO_SECRET_KEY_FILE} ${LINK_KEYS:+LINK_KEYS} ${LINK_KEYS_FILE:+LINK_KEYS_FILE}
+    ${STORAGE_TYPE:+STORAGE_TYPE} ${MINIO_ENDPOINT:+MINIO_ENDPOINT} ${KEYCLOAK_URL:+KEYCLOAK_URL} ${GATEWAY_HOST:+GATEWAY_HOST}
+    ${WORKER_HOST:+WORKER_HOST} ${WORKER_PORT:+WORKER_PORT}
   ENVIRONMENT: production
+  POSTGRES_URL: ""
+  REDIS_URL: ""
+  RABBITMQ_URL: ""
+  MINIO_ACCESS_KEY: ""
+  MINIO_SECRET_KEY: ""
+  LINK_KEYS: ""
   POSTGRES_URL_FILE: /run/secrets/postgres_url
   REDIS_URL_FILE: /run/secrets/redis_url
   RABBITMQ_URL_FILE: /run/secrets/rabbitmq_url
+  STORAGE_TYPE: s3
   MINIO_ENDPOINT: minio:9000
   MINIO_ACCESS_KEY_FILE: /run/secrets/minio_access_key
   MINIO_SECRET_KEY_FILE: /run/secrets/minio_secret_key
   LINK_KEYS_FILE: /run/secrets/link_keys
-  PUBLIC_URL: ${PUBLIC_URL:-http://localhost:${GATEWAY_PORT:-3000}}
+  GATEWAY_HOST: 0.0.0.0
+  # In `.env`, GATEWAY_PORT is the port that nginx is published on.
+  GATEWAY_PORT: 3000
+  WORKER_HOST: 0.0.0.0
+  WORKER_PORT: 3001
+  PUBLIC_URL: ${PUBLIC_URL:-http${TLS_CERT_FILE:+s}://localhost:${GATEWAY_PORT:-3000}}
   KEYCLOAK_URL: http://keycloak:8080
-  KEYCLOAK_PUBLIC_URL: &issuer ${KEYCLOAK_PUBLIC_URL:-http://localhost:${KEYCLOAK_PORT:-8080}}
-  # Without a value: set only where the environment or `.env` sets them.
+  KEYCLOAK_PUBLIC_URL: &issuer ${KEYCLOAK_PUBLIC_URL:-http${TLS_CERT_FILE:+s}://localhost:${KEYCLOAK_PORT:-8080}}
+  # These can also come from the shell that runs `docker compose`. A new setting needs no line here.
   LOG_LEVEL:
   OTEL_EXPORTER_OTLP_ENDPOINT:
   CORS_ORIGINS:
@@ -82,16 +99,60 @@ x-settings: &settings
   LINK_MAX_AGE:
 
 services:
+  nginx:
+    <<: *program
+    image: ${NGINX_IMAGE:-nginx:stable}
+    user: "101:101"
+    entrypoint: [sh, /proxy/start]
+    environment:
+      TLS_CERT_FILE: ${TLS_CERT_FILE:+/run/secrets/certificate.pem}
+      TLS_KEY_FILE: ${TLS_KEY_FILE:+/run/secrets/key.pem}
+      LINK_CACHE_SECONDS:
+      TRUSTED_PROXIES:
+      ADMIN_NETWORKS:
+      PROXY_CONNECTIONS:
+      PROXY_REQUESTS_PER_SECOND:
+      PROXY_LOGINS_PER_SECOND:
+      KEYCLOAK_REALM:
+    # /tmp has the cache, and the answers that slow readers haven't taken yet.
+    volumes: ["./nginx:/proxy:ro", "secrets-nginx:/run/secrets:ro", "proxy:/tmp"]
+    ports:
+      - ${GATEWAY_BIND:-127.0.0.1}:${GATEWAY_PORT:-3000}:3000
+      - ${KEYCLOAK_BIND:-127.0.0.1}:${KEYCLOAK_PORT:-8080}:8080
+    networks: [public]
+    depends_on:
+      secrets: { condition: service_completed_successfully }
+      gateway: { condition: service_started }
+    healthcheck:
+      test: [CMD, curl, -fsk, --noproxy, "*", "http${TLS_CERT_FILE:+s}://127.0.0.1:3000/health"]
+      interval: 5s
+      timeout: 5s
+      retries: 12
+      start_period: 60s
+    sysctls:
+      # By default, the kernel holds megabytes of this container's memory for each client that doesn't read.
+      net.ipv4.tcp_notsent_lowat: 65536
+      # A refused upload ends its connection to the gateway. A flood of them would use up the ports.
+      net.ipv4.tcp_tw_reuse: 1
+    mem_limit: 1g
+    cpus: 1
+    pids_limit: 64
+    # Running requests may end first.
+    stop_signal: SIGQUIT
+    stop_grace_period: 50s
+
   gateway:
     <<: *program
+    scale: ${GATEWAYS:-1}
     image: image-processor-api
     build: { <<: *build, dockerfile: Dockerfile.api }
+    env_file: *env-file
     environment:
       <<: *settings
       GATEWAY_PROCESSES: ${GATEWAY_PROCESSES:-1}
     # /tmp has the uploads while they are received, up to 2 GB a process (MAX_CONCURRENT_UPLOADS). In memory one caller could fill it.
     volumes: ["secrets-app:/run/secrets:ro", "uploads:/tmp"]
-    ports: ["${GATEWAY_BIND:-127.0.0.1}:${GATEWAY_PORT:-3000}:3000"]
+    # `public` too, to reach an issuer or a store elsewhere.
     networks: [internal, public]
     depends_on:
       migrate: { condition: service_completed_successfully }
@@ -112,10 +173,11 @@ services:
     scale: ${WORKERS:-1}
     image: image-processor-worker
     build: { <<: *build, dockerfile: Dockerfile.worker }
+    env_file: *env-file
     environment:
       <<: *settings
       WORKER_PROCESSES: ${WORKER_PROCESSES:-1}
-      POSTGRES_POOL_SIZE: 4
+      POSTGRES_POOL_SIZE: ${POSTGRES_POOL_SIZE:-4}
     # /tmp has the pictures that are being processed. In memory a few large results could fill it.
     volumes: ["secrets-app:/run/secrets:ro", "renders:/tmp"]
     # `public` too, to send webhooks.
@@ -143,6 +205,7 @@ services:
     environment:
       POSTGRES_URL_FILE: /run/secrets/postgres_url
       LOG_LEVEL:
+      LOG_FORMAT:
     volumes: ["secrets-migrate:/run/secrets:ro"]
     tmpfs: ["/tmp:size=16m"]
     networks: [internal]
@@ -161,6 +224,8 @@ services:
     command: [make]
     environment:
       GATEWAY_PORT: ${GATEWAY_PORT:-3000}
+      TLS_CERT_FILE:
+      TLS_KEY_FILE:
     restart: "no"
     security_opt: ["no-new-privileges:true"]
     read_only: true
@@ -174,6 +239,10 @@ services:
       - ./accounts:/accounts:ro
       - ./keycloak/ImageProcessor-realm.json:/realm.json:ro
       - ${SECRETS_DIR:-secrets}:/secrets
+      # nginx gets copies, because its user may not read a private key of the host.
+      - { type: bind, source: "${TLS_CERT_FILE:-/dev/null}", target: /tls/certificate.pem, read_only: true }
+      - { type: bind, source: "${TLS_KEY_FILE:-/dev/null}", target: /tls/key.pem, read_only: true }
+      - secrets-nginx:/for/nginx
       - secrets-app:/for/app
       - secrets-migrate:/for/migrate
       - secrets-postgres:/for/postgres
@@ -323,6 +392,7 @@ services:
       # One issuer, whichever address a token was asked for at.
       KC_HOSTNAME: *issuer
       KC_HTTP_ENABLED: "true"
+      KC_PROXY_HEADERS: xforwarded
       KC_HEALTH_ENABLED: "true"
       # One node: no cluster to look for.
       KC_CACHE: local
@@ -334,7 +404,6 @@ services:
     volumes:
       - secrets-keycloak:/run/secrets:ro
       - secrets-realm:/opt/keycloak/data/import:ro
-    ports: ["${KEYCLOAK_BIND:-127.0.0.1}:${KEYCLOAK_PORT:-8080}:8080"]
     networks: [internal, public]
     depends_on:
       <<: *secrets
@@ -443,7 +512,9 @@ volumes:
   minio:
   uploads:
   renders:
+  proxy:
   secrets:
+  secrets-nginx:
   secrets-app:
   secrets-migrate:
   secrets-postgres:

@@ -45,7 +45,8 @@ filled() { sed "$passwords" "/accounts/$1"; }
 # The web page may log in from the gateway's port.
 # shellcheck disable=SC2154 # make() assigns it
 realm() {
-    sed -e '/^  "users": /,$d' -e "s|:3000\([/\"]\)|:${GATEWAY_PORT:-3000}\1|g" /realm.json
+    sed -e '/^  "users": /,$d' -e "s|http\(://[^/]*:3000\)|http${TLS_CERT_FILE:+s}\1|g" \
+        -e "s|:3000\([/\"]\)|:${GATEWAY_PORT:-3000}\1|g" /realm.json
     cat << JSON
   "users": [
     {
@@ -94,6 +95,8 @@ export app_minio_password=$app_minio_password"
 bootstrap-admin-username=admin
 bootstrap-admin-password=$keycloak_admin_password"
     put /for/realm/ImageProcessor-realm.json "$(realm)"
+    put /for/nginx/certificate.pem "${TLS_CERT_FILE:+$(cat /tls/certificate.pem)}"
+    put /for/nginx/key.pem "${TLS_KEY_FILE:+$(cat /tls/key.pem)}"
     put /for/grafana/password "$grafana_password"
     put /for/migrate/postgres_url "postgresql://image_processor:$owner_database_password@postgres:5432/image_processor"
     put /for/app/postgres_url "postgresql://image_processor_app:$app_database_password@postgres:5432/image_processor"

@@ -1,0 +1,65 @@
+"""Runs the proxy of the production stack, nginx/, in a real nginx on loopback."""
+
+import os
+import subprocess
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.support.polling import wait_until
+from tests.support.sockets import free_port
+from tests.support.stack import Process
+
+ROOT = Path(__file__).parents[2]
+START = ROOT / "nginx/start"
+NGINX = ROOT / "scripts/nginx"
+
+
+@dataclass(frozen=True)
+class Nginx:
+    """`port` leads to the gateway. `process` is the master, whose children do the work."""
+
+    port: int
+    keycloak_port: int
+    process: Process
+
+    @property
+    def url(self):
+        return f"http://127.0.0.1:{self.port}"
+
+
+def require_program(*command):
+    """Skips if the command fails; in CI fails."""
+    found = subprocess.run(command, capture_output=True, text=True, check=False)
+    if found.returncode:
+        (pytest.fail if os.environ.get("CI") else pytest.skip)(found.stderr)
+
+
+@contextmanager
+def nginx_before(gateway_port, folder, **variables):
+    """Yields an Nginx in front of that port. `variables`: those of docs/operations/proxy.md.
+
+    Its limits count by address. A client on loopback can name its own in X-Forwarded-For."""
+    require_program(NGINX, "-v")
+    port, keycloak_port, nowhere = free_port(), free_port(), f"127.0.0.1:{free_port()}"
+    own = folder / f"nginx-{port}"
+    environment = {
+        "NGINX_PROGRAM": str(NGINX),
+        "PROXY_DIR": str(own),
+        "PROXY_RESOLVER": nowhere,
+        "GATEWAY_LISTEN": f"127.0.0.1:{port}",
+        "KEYCLOAK_LISTEN": f"127.0.0.1:{keycloak_port}",
+        "GATEWAY_ADDRESS": f"127.0.0.1:{gateway_port}",
+        "KEYCLOAK_ADDRESS": nowhere,
+    }
+    # Root's nginx would work as nobody, who can't enter a test's folder.
+    arguments = ["-g", "user root root;"] if os.getuid() == 0 else []
+    process = Process(arguments, environment | variables, own.with_suffix(".log"), [str(START)])
+    try:
+        wait_until(lambda: (own / "nginx.pid").exists() or not process.is_running(), "nginx to listen")
+        assert process.is_running(), process.log.read_text()
+        yield Nginx(port, keycloak_port, process)
+    finally:
+        process.stop()
