@@ -1,6 +1,7 @@
 """One stack a session for each way of running, each on names of its own: database, vhost and cache are made and dropped again."""
 
 import asyncio
+import copy
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -16,6 +17,7 @@ import pytest
 from common.adapters.sql.migrate import upgrade
 from common.config.settings import Settings
 from tests.conftest import require_services
+from tests.support.nginx import nginx_before
 from tests.support.redis_servers import own_database
 from tests.support.stack import Stack
 
@@ -103,9 +105,19 @@ def services_stack(
         yield stack
 
 
-@pytest.fixture(scope="session", params=["embedded", "services"])
+@pytest.fixture(scope="session")
+def nginx_stack(services_stack: Stack) -> Iterator[Stack]:
+    """The same programs, reached through the production stack's proxy."""
+    with nginx_before(services_stack.port, services_stack.folder) as nginx:
+        stack = copy.copy(services_stack)
+        stack.port, stack.url = nginx.port, nginx.url
+        with httpx.Client(base_url=nginx.url, timeout=60, limits=httpx.Limits(max_connections=100)) as stack.http:
+            yield stack
+
+
+@pytest.fixture(scope="session", params=["embedded", "services", "nginx"])
 def stack(request: pytest.FixtureRequest) -> Stack:
-    """The running service, for each way of running it. Both go on until the session ends, because a start takes seconds."""
+    """The running service, for each way of running it. All go on until the session ends, because a start takes seconds."""
     running: Stack = request.getfixturevalue(f"{request.param}_stack")
     return running
 
