@@ -27,7 +27,7 @@ from common.domain.image import Image
 from common.domain.rendition import Result
 from common.runtime.loopback import DIRECT
 from common.runtime.serving import allow_open_files
-from gateway.answers.events import MAX_STREAMS
+from gateway.limits import MAX_STREAMS
 from tests.support.builders import image
 from tests.support.databases import opened
 
@@ -73,7 +73,7 @@ class Stream:
     async def _count(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             while line := await reader.readline():
-                self.events += line.startswith(b"id: ")
+                self.events += line.startswith(b"event: ")
         finally:
             writer.close()
 

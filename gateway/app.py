@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from functools import wraps
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
@@ -11,14 +10,12 @@ from typing import TYPE_CHECKING, Any
 from fastapi import Depends, FastAPI, Request, Response, Security
 
 from common.config.settings import Settings
-from common.domain.image import Principal
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
 from common.usecases.check_dependencies import Dependencies
 from gateway.answers.reading import add_read
 from gateway.inputs.parameters import only_known_parameters
 from gateway.middleware import middleware
-from gateway.pauses import LONGEST_PIECE_SECONDS
 from gateway.problems import DOCUMENTED, install_problems
 from gateway.routes.documentation import add_docs, security_schemes
 from gateway.routes.events import events_router
@@ -70,7 +67,7 @@ def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None
     app.include_router(events_router(), dependencies=secured)
     app.include_router(webhooks_router(), dependencies=secured)
     as_text: dict[str, Any] = {"response_class": Response, "responses": {200: {"content": {"text/plain": {}}}}}
-    for path, endpoint in (PROBES | {METRICS: _metrics_in_turn}).items():
+    for path, endpoint in (PROBES | {METRICS: _limited_metrics}).items():
         add_read(app.router, path, endpoint, tags=["System"], **(as_text if path == METRICS else {}))
     add_docs(app, settings)
     add_page(app, settings)
@@ -82,11 +79,7 @@ def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None
 
 
 @wraps(metrics)
-async def _metrics_in_turn(request: Request) -> Response:
-    """Anybody may ask for them, and they take a thread many milliseconds. So all who ask are one group."""
-    gateway, scrapers = await gateway_of(request), Principal(subject="readers of metrics")
-    async with gateway.scrapes.taken_by(scrapers), gateway.queries.of(scrapers):
-        began = time.process_time()
-        answer = await metrics(request)
-        gateway.pauses.count(scrapers, min(time.process_time() - began, LONGEST_PIECE_SECONDS))
-        return answer
+async def _limited_metrics(request: Request) -> Response:
+    """Anybody may ask for them, and they take a thread many milliseconds."""
+    async with (await gateway_of(request)).limits.scrapes.slot("anybody"):
+        return await metrics(request)

@@ -6,7 +6,7 @@ This is plain ASGI, so that bodies are streamed. Logs and metrics never contain 
 import asyncio
 import re
 import time
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
@@ -27,8 +27,6 @@ from common.observability.probes import PROBES
 from common.observability.telemetry import HTTP_REQUESTS, HTTP_SECONDS, log
 from common.observability.tracing import NO_SPAN, Span, mark_failed, span
 from gateway.http.loopback import LOOPBACK_ORIGIN, wrong_host
-from gateway.pauses import CountTime
-from gateway.places import GroupTurns, Turn
 from gateway.problems import METHODS, drop_traceback, internal_problem, problem_of
 
 MAX_HEADERS = 100
@@ -41,19 +39,6 @@ MAX_PARSED_BYTES = 2 * 1024
 _PARSED = frozenset(name.lower().encode() for name in PARSED)
 # The answer to a preflight request repeats the names of headers. nginx takes a gateway for broken if an answer's head is too long.
 MAX_REPEATED_BYTES = 1024
-# Of clients without a token, how many may be answered in the same turn of the event loop.
-STRANGERS_AT_ONCE = 2
-# How many may wait for that. If there are more, those that have waited for longest are answered at once, within about a second.
-MOST_STRANGERS = 1000
-# Clients with neither token nor link are answered for so long, and then others have as much time.
-SLICE_SECONDS = 0.01
-# Answers that are further apart than this aren't those of a crowd.
-CROWD_SECONDS = 0.1
-# The memory of a usual request's head, as gateway/parsing.py counts it. It is enough for about 30 headers.
-USUAL_HEAD_BYTES = 6 * 1024
-# A preflight request, a probe or a linked picture waits for its turn for so long at most. Kubernetes gives probes five
-# seconds. With much less, a thousand clients that ask again at once would take all of the callers' time.
-URGENT_SECONDS = 4.0
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
 _LONG_SEGMENT = re.compile(r"[^/]{43,}")
@@ -65,8 +50,6 @@ def middleware(settings: Settings) -> list[Middleware]:
     cors = [Middleware(Cors, **_cors(settings.cors_origins, is_embedded))] if settings.cors_origins else []
     return [
         Middleware(RequestRecord),
-        Middleware(CountTime),
-        Middleware(Strangers),
         *cors,
         Middleware(Guard, loopback_only=is_embedded),
     ]
@@ -164,76 +147,6 @@ def _describe(traced: Span, method: str, route: str, path: str, status: int | No
         traced.set_attribute("http.response.status_code", status)
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             mark_failed(traced)
-
-
-class Strangers:
-    """Answers a few clients without a token at a time, and callers in between.
-
-    A caller's request takes many turns of the event loop, because it waits for the services. Otherwise hundreds of clients that
-    only ask for /health could have an answer each in every turn.
-
-    Even a few in every turn keep the process busy, and its threads then wait for the interpreter. So clients that get no picture
-    by a link have only about half of the time, together with callers who go on beyond their rate limit."""
-
-    def __init__(self, app: ASGIApp) -> None:
-        self._app = app
-        self._turns = GroupTurns(STRANGERS_AT_ONCE, MOST_STRANGERS)
-        self._slice = time.monotonic(), time.process_time()
-        self._pausing = asyncio.Lock()
-        # So that an answer waits for only one of many downloads.
-        self._going_on = Turn()
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        async def send_in_turn(message: Message) -> None:
-            group, status = scope["state"].get("group"), message.get("status")
-            if status and "caller" not in scope["state"]:
-                try:
-                    await self._wait_for_turn(scope, status)
-                except TimeoutError:
-                    pass  # an urgent request goes on without a turn
-                except Unavailable:
-                    # Otherwise the client could ask again at once, and push the next one out of the queue.
-                    MutableHeaders(scope=message)["Connection"] = "close"
-            elif status == HTTPStatus.TOO_MANY_REQUESTS or (message.get("more_body") and group is None):
-                async with self._going_on:
-                    await self._give_way()
-            await send(message)
-
-        # Guard catches this for the routes, but not for its own refusals or for preflight answers.
-        with suppress(ClientDisconnect):
-            await self._app(scope, receive, send_in_turn if scope["type"] == "http" else send)
-
-    async def _wait_for_turn(self, scope: Scope, status: int) -> None:
-        """Raises Unavailable if too many wait, TimeoutError if an urgent request has waited for too long, and ClientDisconnect."""
-        group, kind, key = scope["state"].get("group"), _urgent_kind(scope, status), object()
-        gives_way = group is None or status >= HTTPStatus.BAD_REQUEST
-        patience = URGENT_SECONDS if kind or not gives_way else None
-        async with asyncio.timeout(patience), self._turns.of((group, gives_way, kind)).turn(key):
-            if gives_way:
-                await self._give_way()
-            async with self._turns.turn(key):
-                await asyncio.sleep(0)
-
-    async def _give_way(self) -> None:
-        """Pauses at the end of a slice in which this process was mostly busy."""
-        async with self._pausing:
-            began, cpu_seconds = self._slice
-            elapsed = time.monotonic() - began
-            if elapsed >= SLICE_SECONDS:
-                if elapsed < min(CROWD_SECONDS, 2 * (time.process_time() - cpu_seconds)):
-                    await asyncio.sleep(SLICE_SECONDS)
-                self._slice = time.monotonic(), time.process_time()
-
-
-def _urgent_kind(scope: Scope, status: int) -> str | None:
-    """Browsers' preflight requests and probes can't have a token, and callers depend on them. So each kind has a queue of its own.
-
-    Anybody can send them, so only those that are quick to answer count."""
-    if status != HTTPStatus.OK or scope["state"].get("head_bytes", 0) > USUAL_HEAD_BYTES:
-        return None
-    if scope["method"] == "OPTIONS":
-        return "preflight"
-    return "probe" if scope["path"].startswith("/health") else None
 
 
 class Guard:

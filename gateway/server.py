@@ -1,182 +1,205 @@
-"""Limits for connections, which uvicorn doesn't have: how slowly a client may read its answer, and how many files and bytes all
-connections may take."""
+"""What the gateway adds to uvicorn: a cap on connections, deadlines, and problems for requests that can't be parsed.
+
+The parser is h11. It reads one request at a time, keeps trailers apart from headers, and reads the body of a request with
+`Upgrade`. httptools is faster, but takes that body for the next request. Floods are the proxy's job (docs/operations/limits.md).
+"""
 
 import asyncio
+import re
 import socket
+import struct
+from collections.abc import Callable
 from contextlib import suppress
-from functools import partial
 from typing import Any, ClassVar
-from weakref import WeakKeyDictionary
 
-from starlette.types import Message, Send
-from uvicorn.protocols.http.httptools_impl import RequestResponseCycle
-from uvicorn.server import ServerState
+import h11
+from starlette.types import Message, Receive, Scope, Send
+from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from common.config.settings import Settings
+from common.domain.ids import uuid7
+from common.errors import BadRequest, HeadersTooLarge, ImageProcessorError, Unavailable
+from common.observability.telemetry import HTTP_REQUESTS, log
 from common.runtime.serving import most_connections
-from gateway.middleware import USUAL_HEAD_BYTES
-from gateway.parsing import HEADER_BYTES, ParsingProtocol
-from gateway.places import abandon
-from gateway.room import Connection, Memory, make_room
-from gateway.socket_buffers import ClosedConnection, buffers_of, empty_on_close
+from gateway.problems import HEADERS_TOO_LARGE, kind_of, problem_of
 
+# These two are higher than the middleware's limits, because its answer explains more.
+MAX_HEAD_BYTES = 64 * 1024
+MAX_HEADERS = 250
+# Every chunk of a body takes time, however short it is. One read of the socket can bring tens of thousands of them.
+SHORT_CHUNK_BYTES = 64
+MAX_SHORT_CHUNKS = 4096
+HEAD_SECONDS = 15.0
 # A client has to read about 128 KiB of its answer in this time. Half of that is in the system's buffer (common/runtime/serving.py).
 UNREAD_SECONDS = 30.0
-# The memory of a connection and of a running request, beside what the client has sent.
-CONNECTION_BYTES = 8 * 1024
-REQUEST_BYTES = 40 * 1024
-# What a download holds beside the bytes that it has written.
-STREAM_BYTES = 128 * 1024
+# How long a client may go on sending a body that was refused.
+DRAIN_SECONDS = 60.0
+# The memory of a connection with a usual request.
+CONNECTION_BYTES = 48 * 1024
+_ORIGIN = re.compile(rb"\Ahttps?://[^/?]*/?", re.IGNORECASE)
+_TOO_LONG = f"The head of a request may have {MAX_HEADERS} headers and {MAX_HEAD_BYTES} bytes."
 
 
-class LimitedProtocol(ParsingProtocol):
+class _Parser(h11.Connection):
+    """Checks what it has parsed, and passes errors to `refuse`. uvicorn would answer them in plain text."""
+
+    def __init__(self, refuse: Callable[[ImageProcessorError], None]) -> None:
+        super().__init__(h11.SERVER, MAX_HEAD_BYTES)
+        self._refuse = refuse
+        self._short_chunks = 0
+
+    def next_event(self) -> h11.Event | type[h11.NEED_DATA] | type[h11.PAUSED]:
+        try:
+            event = super().next_event()
+            if isinstance(event, h11.Request):
+                self._short_chunks = 0
+                return _checked(event)
+            if isinstance(event, h11.Data):
+                self._count(event)
+        except h11.RemoteProtocolError as error:
+            malformed = BadRequest("This is not a valid HTTP/1.1 request with one Host header (RFC 9112).")
+            self._refuse(HeadersTooLarge(_TOO_LONG) if error.error_status_hint == HEADERS_TOO_LARGE.status else malformed)
+        except ImageProcessorError as error:
+            self._refuse(error)
+        else:
+            return event
+        return h11.NEED_DATA
+
+    def _count(self, piece: h11.Data) -> None:
+        self._short_chunks += piece.chunk_start and len(piece.data) < SHORT_CHUNK_BYTES
+        if self._short_chunks > MAX_SHORT_CHUNKS:
+            raise BadRequest(f"The body comes in pieces of less than {SHORT_CHUNK_BYTES} bytes; send larger ones.")
+
+
+def _checked(request: h11.Request) -> h11.Request:
+    """Returns the request without `Upgrade` (RFC 9110, section 7.8), and with a path as its target (RFC 9112, section 3.2.2)."""
+    headers = request.headers.raw_items()
+    if len(headers) > MAX_HEADERS or len(request.target) + sum(len(name) + len(value) for name, value in headers) > MAX_HEAD_BYTES:
+        raise HeadersTooLarge(_TOO_LONG)
+    names = {name.lower() for name, _ in headers}
+    # A proxy may see the end of these two elsewhere, and its clients would get each other's answers (RFC 9112, section 6.3).
+    if {b"content-length", b"transfer-encoding"} <= names:
+        raise BadRequest("Send either Content-Length or Transfer-Encoding.")
+    if request.method == b"CONNECT":
+        raise BadRequest("This is not a proxy, so it doesn't take CONNECT.")
+    if b"upgrade" not in names and request.target.startswith(b"/"):
+        return request
+    kept = [(name, value) for name, value in headers if name.lower() != b"upgrade"]
+    return h11.Request(
+        method=request.method, target=_ORIGIN.sub(b"/", request.target), headers=kept, http_version=request.http_version
+    )
+
+
+class LimitedProtocol(H11Protocol):
     """One connection of a gateway."""
 
     max_memory_bytes: ClassVar[int] = Settings.model_fields["max_connections_bytes"].default
-    _memories: ClassVar[WeakKeyDictionary[ServerState, Memory]] = WeakKeyDictionary()
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
-        # The latest body of an answer. All of it stays in memory while any of it is unread.
-        self._body_bytes = 0
-        self._buffer_bytes = 0
-        self._is_aborted = False
-        self._unread_timer: asyncio.TimerHandle | None = None
-        self._task: asyncio.Task[Any] | None = None
-        self.used_at = self.loop.time()
-        self.is_new = False
+        self.conn, self.app = _Parser(self._refuse), self._answer
+        self._deadlines: dict[str, asyncio.TimerHandle] = {}
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
         super().connection_made(transport)
-        # Any unread byte pauses the writing, and starts its timer. Otherwise `close` could wait for the client for ever.
+        # Any unread byte pauses the writing, and starts its deadline. Otherwise `close` could wait for the client for ever.
         transport.set_write_buffer_limits(0)
-        self._socket: socket.socket = transport.get_extra_info("socket")
-        self._memory = self._memories.setdefault(self.server_state, Memory(self.max_memory_bytes))
-        if len(self.connections) > most_connections() and len(alive := self._alive()) > most_connections():
-            make_room(dict.fromkeys(alive, 1), most_connections(), "open files")
-        self._memory.count(self)
-
-    def _alive(self) -> list[Connection]:
-        connections: set[Any] = self.connections  # those of this class, and closed ones
-        return [each for each in connections if each.is_alive]
-
-    @property
-    def is_alive(self) -> bool:
-        """A connection that is closing keeps its file and memory until the client has read its answer."""
-        return self.flow.write_paused or not self.transport.is_closing()
-
-    @property
-    def memory_bytes(self) -> int:
-        size: int = CONNECTION_BYTES + self._unparsed_bytes + len(self.flow.held) + HEADER_BYTES * len(self.headers or ())
-        size += self._buffer_bytes
-        if self.flow.write_paused:
-            size += max(self._body_bytes, self.transport.get_write_buffer_size())
-        if self.cycle:
-            size += self.cycle.scope["state"]["head_bytes"]
-        if not self.is_idle:
-            size += REQUEST_BYTES + len(self.cycle.body) + (STREAM_BYTES if self.cycle.expected_content_length else 0)
-        return size
-
-    @property
-    def subgroup(self) -> str | None:
-        if self.group:
-            return str(self.cycle.scope["path"])
-        if self.is_new:  # those of a similar size count together, so that large ones don't push out the others
-            return f"{self.memory_bytes.bit_length()} bits"
-        return "" if self.cycle is None and self.memory_bytes <= CONNECTION_BYTES + USUAL_HEAD_BYTES else None
-
-    @property
-    def is_at_work(self) -> bool:
-        """Never for a stranger, because an idle one may be a caller who has only just connected."""
-        if self.group is None or self.flow.is_stalled:
-            return False
-        return not self.is_idle or self.flow.write_paused or buffers_of(self._socket).unsent_bytes > 0
-
-    def abort(self) -> None:
-        self._is_aborted = True
-        self.transport.abort()
-        self._drop_request()
-        self.flow.resume_writing()
-
-    def _drop_request(self) -> None:
-        """Frees its memory at once. uvicorn would leave that to the garbage collector."""
-        self.flow.held = b""
-        if self.cycle:
-            self.cycle.disconnected |= not self.is_idle
-            self.cycle.body.clear()
-            self.cycle.message_event.set()
+        self._set_deadline("head", HEAD_SECONDS, transport.close)
+        if len(self.connections) > min(most_connections(), self.max_memory_bytes // CONNECTION_BYTES):
+            self._refuse(Unavailable("gateway", "too many connections", "The gateway has too many connections; try again soon."))
 
     def data_received(self, data: bytes) -> None:
+        if self.conn.their_state is h11.IDLE and not self.conn.trailing_data[0]:
+            data = data.lstrip(b"\r\n")  # RFC 9112, section 2.2
+        if not data or self.conn.their_state is h11.MUST_CLOSE or self.transport.is_closing():
+            return
         super().data_received(data)
-        self._memory.count(self)
-
-    def measure_buffers(self) -> None:
-        self._buffer_bytes = sum(buffers_of(self._socket))
+        if self.conn.their_state is h11.IDLE:
+            self._set_deadline("head", HEAD_SECONDS, self.transport.close)
+        else:
+            self._clear_deadline("head")
+        # Requests that are sent ahead wait in the parser, which has no limit for them.
+        if len(self.conn.trailing_data[0]) > MAX_HEAD_BYTES and not self.transport.is_closing():
+            self._reset()
 
     def on_response_complete(self) -> None:
-        self.used_at = self.loop.time()
-        self.cycle.body.clear()
+        self.cycle.body.clear()  # or an idle connection would keep a body that nobody has read
         super().on_response_complete()
-        self._memory.count(self)
-
-    def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:
-        async def after_reading(scope: Any, receive: Any, send: Any) -> None:
-            self._task, self.is_new = asyncio.current_task(), False
-            # Otherwise a second answer would wait in memory, where it isn't counted.
-            await self.flow.drain()
-            cycle.disconnected |= self.transport.is_closing()
-            if not cycle.disconnected:
-                await app(scope, receive, partial(self._send, send))
-
-        self.is_new = cycle.scope["state"]["head_bytes"] <= USUAL_HEAD_BYTES
-        # If the check of its token or link has to wait, it counts as a stranger's. It must not be the oldest of them.
-        self.used_at = self.loop.time()
-        super()._start_asgi_task(cycle, after_reading)
-
-    async def _send(self, send: Send, message: Message) -> None:
-        # A view of a part keeps the whole in memory.
-        whole = memoryview(message.get("body", b"")).obj
-        self._body_bytes = memoryview(whole).nbytes
-        if self.flow.write_paused:
-            self._memory.count(self)
-        await super()._send(send, message)
 
     def pause_writing(self) -> None:
-        self._unread_timer = self.loop.call_later(UNREAD_SECONDS, self.abort)
+        self._set_deadline("answer", UNREAD_SECONDS, self._reset)
         super().pause_writing()
-        self._memory.count(self)
 
     def resume_writing(self) -> None:
-        self.used_at = self.loop.time()
-        if self._unread_timer:
-            self._unread_timer.cancel()
+        self._clear_deadline("answer")
         super().resume_writing()
-        self._memory.count(self)
 
     def shutdown(self) -> None:
-        """uvicorn calls this when the server stops. Answers that are held back (`Prefer: wait`) are then sent at once."""
+        """uvicorn calls this when the server stops. Waits and event streams then end at once."""
         if stopping := self.app_state.get("stopping"):
             stopping.set()
-        super().shutdown()
+        if "drain" in self._deadlines or self.transport.is_closing():
+            self.transport.close()
+        else:
+            super().shutdown()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        if self._unread_timer:
-            self._unread_timer.cancel()
-        self._drop_request()
-        super().connection_lost(exc)
-        self._memory.forget(self)
-        self._leave_nothing_uncounted()
-        # It refers to this object, and would keep it with all its headers.
-        self.cycle = None  # type: ignore[assignment]  # as uvicorn's first value
-        if self._task:
-            abandon(self._task)
+        for name in list(self._deadlines):
+            self._clear_deadline(name)
+        # Given an error, uvicorn would leave its timer running, which keeps this object for as long as an idle connection.
+        super().connection_lost(None)
+        # These refer back to this object, so its buffers would stay until the garbage is collected.
+        self.conn, self.app = h11.Connection(h11.SERVER), self.config.loaded_app
 
-    def _leave_nothing_uncounted(self) -> None:
-        """The system would keep the buffers for minutes after the socket is closed."""
-        buffers = buffers_of(self._socket)
-        # With unread bytes, the system resets the connection in any case.
-        if buffers.unsent_bytes and not buffers.unread_bytes and not self._is_aborted:
-            with suppress(OSError):
-                self._memory.count(ClosedConnection(self._socket, self, self.connections, UNREAD_SECONDS))
-                return
-        empty_on_close(self._socket)
+    async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Runs the application. If it answers before the body has arrived, this drops the rest and then closes the connection.
+
+        Many clients read only after they have sent everything. Closing earlier would reset the connection and lose the answer."""
+        is_early = is_held = False
+
+        async def send_answer(message: Message) -> None:
+            nonlocal is_early, is_held
+            while self.transport.is_closing() and (await receive())["type"] != "http.disconnect":
+                pass  # uvicorn would write to the closed connection until it notices
+            if message["type"] == "http.response.start":
+                if is_early := self.conn.their_state is h11.SEND_BODY:
+                    message = {**message, "headers": [*message["headers"], (b"connection", b"close")]}
+            elif is_early and not message.get("more_body"):
+                message, is_held = {**message, "more_body": True}, True
+            await send(message)
+
+        await self.config.loaded_app(scope, receive, send_answer)
+        if is_held:
+            self._set_deadline("drain", DRAIN_SECONDS, self.transport.close)
+            # The server cancels this if it stops meanwhile.
+            with suppress(asyncio.CancelledError):
+                while self.conn.their_state is h11.SEND_BODY and (await receive())["type"] != "http.disconnect":
+                    pass
+            is_early = False
+            await send_answer({"type": "http.response.body"})
+
+    def _set_deadline(self, name: str, seconds: float, end: Callable[[], None]) -> None:
+        if name not in self._deadlines and self in self.connections:
+            self._deadlines[name] = self.loop.call_later(seconds, end)
+
+    def _clear_deadline(self, name: str) -> None:
+        if deadline := self._deadlines.pop(name, None):
+            deadline.cancel()
+
+    def _reset(self) -> None:
+        """Also empties the system's buffers, which count as the container's memory for minutes after a normal close."""
+        with suppress(OSError):
+            self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        self.transport.abort()
+
+    def _refuse(self, error: ImageProcessorError) -> None:
+        """Answers with a problem, unless an answer has begun, and closes the connection."""
+        if self.conn.our_state in (h11.IDLE, h11.SEND_RESPONSE) and not self.transport.is_closing():
+            request_id, kind = str(uuid7()), kind_of(error)
+            answer = problem_of({"path": "/", "state": {"request_id": request_id}}, error)
+            answer.headers.update({"Connection": "close", "X-Request-ID": request_id, "X-Content-Type-Options": "nosniff"})
+            head = [f"HTTP/1.1 {kind.status} {kind.title}", *(f"{name}: {value}" for name, value in answer.headers.items())]
+            self.transport.write("\r\n".join([*head, "", ""]).encode() + answer.body)
+            HTTP_REQUESTS.labels("other", "unparsed", str(kind.status)).inc()
+            log.info("request refused", status=kind.status, request_id=request_id)
+        self.transport.close()

@@ -18,6 +18,8 @@ Protocol = type[asyncio.Protocol] | str
 
 BACKLOG = 2048
 ACCEPTED_AT_ONCE = 16
+# Longer than the 60 s of most proxies. Otherwise a proxy could send a request just as its connection closes.
+IDLE_SECONDS = 75
 LAG_INTERVAL_SECONDS = 0.5
 # How much of an answer the kernel may hold for a client that doesn't read. By default it takes megabytes, which hides slow readers.
 UNSENT_BYTES = 64 * 1024
@@ -94,7 +96,7 @@ def server_config(
         access_log=False,
         server_header=False,
         proxy_headers=False,
-        timeout_keep_alive=30,
+        timeout_keep_alive=IDLE_SECONDS,
         timeout_graceful_shutdown=max(1, int(drain_seconds)),
         timeout_worker_healthcheck=HEALTH_CHECK_SECONDS,
     )

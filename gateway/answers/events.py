@@ -12,6 +12,7 @@ from contextvars import Context
 from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
+from weakref import WeakValueDictionary
 
 from fastapi import Response
 from starlette.types import Receive, Scope, Send
@@ -24,16 +25,13 @@ from common.runtime.waiters import Waiters
 from common.usecases.read_events import PAGE_EVENTS, ToldEvent, visible_owner
 from gateway.http.negotiation import EVENT_STREAM
 from gateway.http.streaming import disconnected
-from gateway.pauses import Pauses, PausingTurns
+from gateway.limits import Limit
 
-MAX_STREAMS = 2000
 # Keeps proxies from closing a quiet stream.
 HEARTBEAT_SECONDS = 15.0
 # An event may become visible shortly after its notification. So this looks again soon, and then less and less often.
 SHORTEST_PAUSE_SECONDS = 0.05
 LONGEST_PAUSE_SECONDS = 2.0
-# Limits how many streams read at the same moment, so that other requests are answered in between.
-READS_AT_ONCE = 4
 # Pages that streams at the same position share.
 SHARED_PAGES = 30
 # What a stream holds of a page of its own while its client doesn't read.
@@ -54,7 +52,7 @@ class Page:
 class EventFeed:
     """The new events of all streams in this process."""
 
-    def __init__(self, ports: Ports, read: ReadEvents, keep_for: timedelta, pauses: Pauses, stopping: asyncio.Event) -> None:
+    def __init__(self, ports: Ports, read: ReadEvents, keep_for: timedelta, reads: Limit, stopping: asyncio.Event) -> None:
         self.stopping = stopping
         self._ports = ports
         self._read = read
@@ -63,8 +61,8 @@ class EventFeed:
         self._streams: Waiters[str | None] = Waiters()
         self._watching: asyncio.Task[None] | None = None
         self._shared: dict[tuple[str | None, UUID], Page | None] = {}
-        self._turns = PausingTurns(pauses)
-        self._reads = asyncio.Semaphore(READS_AT_ONCE)
+        self._reads = reads
+        self._reading: WeakValueDictionary[tuple[str | None, UUID], asyncio.Lock] = WeakValueDictionary()
 
     def following(self, caller: Principal) -> AbstractContextManager[asyncio.Event]:
         """Yields an event that is set when the caller may have new events."""
@@ -76,11 +74,13 @@ class EventFeed:
     async def after(self, caller: Principal, position: UUID) -> Page | None:
         """Returns the caller's next events, if any, for a stream that is `following`. Raises EventsExpired and Unavailable."""
         key = visible_owner(caller), position
-        async with self._turns.of(caller), self._reads:
+        # Of the streams at one position, the first reads for all.
+        async with self._reading.setdefault(key, asyncio.Lock()):
             # If there are new events while this reads, `_watch` replaces the pages, and this one isn't shared any more.
             shared = self._shared
             if key not in shared:
-                events = await self._read(caller, position)
+                async with self._reads.slot(caller.subject):
+                    events = await self._read(caller, position)
                 if len(shared) >= SHARED_PAGES:
                     shared.clear()
                 shared[key] = _page(events) if events else None
@@ -136,6 +136,8 @@ class EventStream(Response):
         with EVENT_STREAMS.track_inprogress():
             try:
                 await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})
+                # A reader that loses the connection before its first event goes on from here. Without data, this is no event.
+                await _send_pieces(send, f"id: {self._position}\n\n".encode())
                 await self._send_events(receive, send)
                 await send({"type": "http.response.body", "body": b""})
             finally:
@@ -180,9 +182,8 @@ class EventStream(Response):
 
 
 async def _send_pieces(send: Send, text: bytes) -> None:
-    """Sends views, by which protocol.py counts the whole text while the client doesn't read."""
     for start in range(0, len(text), PIECE_BYTES):
-        await send({"type": "http.response.body", "body": memoryview(text)[start : start + PIECE_BYTES], "more_body": True})
+        await send({"type": "http.response.body", "body": text[start : start + PIECE_BYTES], "more_body": True})
         # Neither reading a shared page nor sending has to wait, so others might not get a turn.
         await asyncio.sleep(0)
 

@@ -7,32 +7,27 @@ picture is made even if its first client leaves, and a client that has left cost
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import ExitStack, asynccontextmanager, contextmanager, nullcontext, suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING
 from uuid import UUID
 
 from fastapi import Request
 from starlette.requests import ClientDisconnect
 
-from common.domain.image import AskedBy, Image, Principal, Priority
+from common.domain.image import AskedBy, Image, Priority
 from common.domain.processing import Processing
 from common.errors import ImageNotFound, InvalidProcessing, QuotaExceeded, Unavailable
 from common.formats import Format
-from common.ports.blob_store import Blob
+from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, expected_bytes, further_rendition
-from common.usecases.fetch_content import Content, content_of, opened
-from gateway.http.negotiation import picture_formats
+from common.usecases.fetch_content import content_of, opened
+from gateway.http.negotiation import ranked_types
 from gateway.http.streaming import disconnected
-from gateway.owners import Owners
-from gateway.places import MAX_DOWNLOADS, GroupTurns, Places, Turns
-
-if TYPE_CHECKING:
-    from gateway.state import Gateway
+from gateway.limits import Limits
 
 LONGEST_WAIT_SECONDS = 20.0
 # Pictures up to this size are sent from memory.
@@ -40,15 +35,8 @@ SMALL_BYTES = 256 * 1024
 KEPT_BYTES = 64 * 1024 * 1024
 # What a picture takes beside its bytes, at most.
 OVERHEAD_BYTES = 8192
-# Large pictures of one owner that are sent at the same time. Other clients wait. Three owners get as many places as that.
-READ_AT_ONCE = MAX_DOWNLOADS // 4
-# So many of them may be for the same link.
-SAME_AT_ONCE = READ_AT_ONCE * 4 // 5
-LONGEST_TURN_SECONDS = 60.0
-# Looks at the rows and small pictures for all links together, so that strangers leave the services to callers with a token.
-LOOKS_AT_ONCE = 4
-# New pictures of one owner that are added at the same time.
-ADDED_AT_ONCE = 2
+# The account in the limits until the row says whose image a link shows.
+VISITORS = "visitors"
 
 Key = tuple[UUID, Processing | None]
 """An upload's id, and the processing of one of its pictures. None stands for the upload itself."""
@@ -56,20 +44,13 @@ Key = tuple[UUID, Processing | None]
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """What a link says. `picks_format`: its processing has `format:auto`. `accept`: the header, where the format depends on it.
-    `address`: its visitor's, if a proxy has named it."""
+    """What a link says. `picks_format`: its processing has `format:auto`. `accept`: the header, where the format depends on it."""
 
     image_id: UUID
     steps: Processing
     picks_format: bool
     accept: str
     expires_at: datetime | None
-    address: str = ""
-
-    @property
-    def name(self) -> str:
-        """The same for all files that the link can show, however its address is spelled."""
-        return f"{self.image_id} {self.steps.canonical} {self.picks_format}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,29 +71,14 @@ class Picture:
 
 
 class LinkedPictures:
-    def __init__(self, gateway: "Gateway") -> None:
-        self._gateway = gateway
+    def __init__(self, ports: Ports, limits: Limits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
+        self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
         # The first one is the first to go.
         self._kept: dict[Key, Picture] = {}
         self._kept_bytes = 0
-        self._owners = Owners(gateway.ports.images)
         self._looks: dict[Key, asyncio.Task[Picture]] = {}
         self._watches: dict[Key, asyncio.Task[Picture]] = {}
         self._clients: Counter[asyncio.Task[Picture]] = Counter()
-        # Apart from those of callers with a token, from whom strangers can take nothing.
-        self._waits = Places(gateway.settings.max_concurrent_waits, "linked pictures")
-        self._downloads = Places(MAX_DOWNLOADS, "linked pictures")
-        self._turns = Turns(READ_AT_ONCE)
-        self._link_turns = Turns(SAME_AT_ONCE)
-        # Looks outlast their clients, so each owner's queue needs a limit.
-        self._additions = GroupTurns(ADDED_AT_ONCE, max(1, gateway.settings.max_concurrent_waits // 2))
-        self._reading = GroupTurns(LOOKS_AT_ONCE, gateway.settings.max_concurrent_waits)
-
-    async def admit(self, request: Request, image_id: UUID) -> None:
-        """Puts the request into the group of its owner's visitors, and waits for their pause. Raises Unavailable."""
-        if owner := await self._owners.find(image_id):
-            request.state.group = visitors = visitors_of(owner)
-            await self._gateway.pauses.wait(visitors)
 
     async def find(self, request: Request, link: Link) -> Picture:
         """Returns what the link shows: a row that is final. If the picture is still to be made, this waits for it.
@@ -122,7 +88,7 @@ class LinkedPictures:
         if link.picks_format:
             upload = self._current((link.image_id, None)) or await self._wait(request, (link.image_id, None))
             formats = picture_formats(link.accept, steps.output_format(Format(upload.row.content_type)))
-            steps = with_format(steps, upload.row, tuple(formats), self._gateway.renditions)
+            steps = with_format(steps, upload.row, tuple(formats), self._policy)
         picture = self._current((link.image_id, steps))
         if picture is None or not picture.row.status.is_final:
             picture = await self._wait(request, (link.image_id, steps))
@@ -138,7 +104,7 @@ class LinkedPictures:
         """Waits until the picture is final, the client has left, or the time is over."""
         now = asyncio.get_running_loop().time
         deadline = now() + LONGEST_WAIT_SECONDS
-        ended = [asyncio.create_task(disconnected(request.receive)), asyncio.create_task(self._gateway.stopping.wait())]
+        ended = [asyncio.create_task(disconnected(request.receive)), asyncio.create_task(self._stopping.wait())]
 
         async def result_of(shared: asyncio.Task[Picture]) -> Picture:
             await asyncio.wait([shared, *ended], timeout=deadline - now(), return_when=asyncio.FIRST_COMPLETED)
@@ -153,7 +119,7 @@ class LinkedPictures:
             picture = self._current(key) or await result_of(self._look(key))
             if key[1] is None or picture.row.status.is_final:
                 return picture
-            async with self._waits.taken_by(visitors_of(picture.row.owner)):
+            async with self._limits.waits.slot(visitors_of(picture.row.owner)):
                 with self._watched(key) as watching:
                     return await result_of(watching)
         finally:
@@ -191,35 +157,7 @@ class LinkedPictures:
                 async with asyncio.timeout_at(picture.until):
                     await picture.changed.wait()
 
-    @asynccontextmanager
-    async def opened(self, link: Link, content: Content, part: range | None) -> AsyncIterator[Blob]:
-        """Opens a picture that is too large to be kept. Clients that want pictures of the same owner wait for each other.
-
-        Raises ImageNotFound, and Unavailable if it takes too long."""
-        visitors = visitors_of(content.owner)
-        # By address and link first, because all visitors may have the address of a CDN.
-        of_address = (f"{link.name} at {link.address}", f"at {link.address}") if link.address else ()
-        async with (
-            self._link_turns.within(LONGEST_TURN_SECONDS, Principal(subject=link.name)),
-            self._turns.within(LONGEST_TURN_SECONDS, visitors),
-            self._downloads.taken_by(visitors),
-            self._gateway.opened(visitors, content, part, *of_address, link.name) as blob,
-        ):
-            yield blob
-
-    @asynccontextmanager
-    async def _turn(self, key: Key) -> AsyncIterator[None]:
-        """Looks take turns by image, and then by owner."""
-        # Looks outlast their clients. Too many go straight to their owner's queue, or each image could have a full one.
-        is_crowded = len(self._looks) > self._gateway.settings.max_concurrent_waits
-        of_image = nullcontext() if is_crowded else self._reading.of(key[0]).turn(key)
-        async with of_image, self._reading.turn_in(self._owners.known(key[0]), key):
-            yield
-
     def _look(self, key: Key) -> asyncio.Task[Picture]:
-        self._reading.of(key[0]).want_again(key)
-        self._reading.of(self._owners.known(key[0])).want_again(key)
-        self._reading.want_again(key)
         looking = self._looks.get(key)
         if looking is None:
             looking = self._looks[key] = asyncio.create_task(self._picture(key))
@@ -249,10 +187,10 @@ class LinkedPictures:
         image_id, steps = key
         with ExitStack() as watching:
             # Before the row is read, so that no change is missed.
-            changed = watching.enter_context(self._gateway.ports.notifier.subscribe(image_id))
+            changed = watching.enter_context(self._ports.notifier.subscribe(image_id))
             until = asyncio.get_running_loop().time() + CACHED_SECONDS
             if steps is None:
-                async with self._turn(key):
+                async with self._limits.reads.slot(VISITORS):
                     row = await self._upload(image_id)
             else:
                 row = await self._row(image_id, steps)
@@ -262,23 +200,23 @@ class LinkedPictures:
 
     async def _row(self, image_id: UUID, steps: Processing) -> Image:
         """Returns the row of the picture, and adds it if there is none."""
-        policy = self._gateway.renditions
-        async with self._turn((image_id, steps)):
-            row = await self._gateway.ports.images.rendition(image_id, steps.canonical)
+        policy = self._policy
+        async with self._limits.reads.slot(VISITORS):
+            row = await self._ports.images.rendition(image_id, steps.canonical)
             if row is not None:
                 return row
             upload = await self._upload(image_id)
         try:
             # This can take seconds while the queue is away, and pictures that are there needn't wait for it.
-            async with self._additions.of(upload.owner).turn((image_id, steps)):
+            async with self._limits.changes.slot(visitors_of(upload.owner)):
                 wanted = further_rendition(upload, steps, policy, Priority.HIGH, AskedBy.LINK)
-                return await add_rendition(self._gateway.ports, wanted, None, policy)
+                return await add_rendition(self._ports, wanted, None, policy)
         except QuotaExceeded as error:
             error.detail = "The image's owner has no room left for another picture."  # strangers needn't know how much there is
             raise
 
     async def _upload(self, image_id: UUID) -> Image:
-        upload = await self._gateway.ports.images.row(image_id)
+        upload = await self._ports.images.row(image_id)
         if upload is None or upload.upload_id is not None:
             raise ImageNotFound
         return replace(upload, names={})
@@ -290,13 +228,23 @@ class LinkedPictures:
             return None
         if before is not None and before.row.result == result:
             return before.body
-        async with self._turn(key), opened(self._gateway.ports, content_of(row), None, SMALL_BYTES) as blob:
+        async with (
+            self._limits.transfers.slot(visitors_of(row.owner)),
+            opened(self._ports, content_of(row), None, SMALL_BYTES) as blob,
+        ):
             return b"".join([chunk async for chunk in blob.chunks])
 
 
-def visitors_of(owner: str) -> Principal:
-    """Stands for all who follow links to images of this owner, where limits are by caller. So only they can delay each other."""
-    return Principal(subject=f"visitors of {owner}")
+def visitors_of(owner: str) -> str:
+    """Returns the account, in the limits, of all who follow links to this owner's images."""
+    return f"visitors of {owner}"
+
+
+def picture_formats(accept: str, own: Format) -> list[Format]:
+    """Returns AVIF, WebP and a picture's own format, as far as the client takes them, the one that it likes best first.
+
+    AVIF and WebP have to be named, because programs that accept `image/*` or everything often can't show them."""
+    return ranked_types(accept, (Format.AVIF, Format.WEBP), own)
 
 
 @lru_cache(maxsize=512)

@@ -6,7 +6,6 @@ Clients may keep an answer for themselves (`private`), and have to ask each time
 import asyncio
 import time
 from collections.abc import Callable, Mapping
-from contextlib import AsyncExitStack
 from functools import partial
 from typing import Any
 
@@ -17,9 +16,9 @@ from common.domain.image import Image, Principal
 from common.domain.resources import Addresses, ImageResource
 from common.ports.blob_store import Bucket
 from common.usecases.fetch_content import Content
+from gateway.answers.downloads import download
 from gateway.http.conditions import is_known, part_asked
 from gateway.http.filenames import content_disposition
-from gateway.http.streaming import Streamed
 from gateway.state import Gateway
 
 KEPT = {"Cache-Control": "private, no-cache", "Vary": "Authorization"}
@@ -48,15 +47,14 @@ def addresses(gateway: Gateway, row: Image) -> Addresses:
     return Addresses(gateway.ports.blobs.link(Bucket.PROCESSED, result.key, result.content_type, disposition), link)
 
 
-async def image_resource(gateway: Gateway, caller: Principal, image: Image) -> ImageResource:
+async def image_resource(gateway: Gateway, image: Image) -> ImageResource:
     """Signing a link can take most of a millisecond. If the image has many renditions, this lets other requests run in between."""
     if len(image.names) <= FEW_RENDITIONS:
         return ImageResource.of(image, partial(addresses, gateway))
     signed = {}
-    async with gateway.reads.of(caller):
-        for row in (image, *image.named().values()):
-            signed[row.id, row.result] = addresses(gateway, row)
-            await asyncio.sleep(0)
+    for row in (image, *image.named().values()):
+        signed[row.id, row.result] = addresses(gateway, row)
+        await asyncio.sleep(0)
     return ImageResource.of(image, lambda row: signed[row.id, row.result])
 
 
@@ -86,10 +84,7 @@ async def content_response(
     status, headers, part = head_of(request, content, {**headers, **disposition})
     if status == 304 or request.method == "HEAD":
         return Response(status_code=status, headers=headers)
-    async with AsyncExitStack() as opening:
-        await opening.enter_async_context(gateway.downloads.taken_by(caller))
-        blob = await opening.enter_async_context(gateway.opened(caller, content, part))
-        return Streamed(blob.chunks, opening.pop_all(), status, headers)
+    return await download(gateway, caller.subject, content, part, headers)
 
 
 def head_of(request: Request, content: Content, headers: Mapping[str, str]) -> tuple[int, dict[str, str], range | None]:

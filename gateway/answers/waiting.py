@@ -17,7 +17,6 @@ from common.domain.image import Image, Principal
 from common.observability.telemetry import WAIT_SECONDS, WAITS
 from common.usecases.wait_until_final import wait_until_final
 from gateway.http.streaming import disconnected
-from gateway.places import abandon
 from gateway.state import Gateway
 
 LONGEST_WAIT_SECONDS = 30
@@ -43,10 +42,10 @@ async def awaited(
     if seconds is None:
         return image, {}
     if seconds and not image.status.is_final:
-        if not gateway.waits.has_one_for(caller):
+        if not gateway.limits.waits.is_free_for(caller.subject):
             WAITS.labels("declined").inc()
             return image, {}
-        async with gateway.waits.taken_by(caller):
+        async with gateway.limits.waits.slot(caller.subject):
             started = time.perf_counter()
             try:
                 image = await _wait(request, gateway, image, read, seconds)
@@ -79,6 +78,5 @@ async def _uninterrupted(read: Callable[[], Awaitable[Image]]) -> Image:
     try:
         return await asyncio.shield(reading)
     except asyncio.CancelledError:
-        abandon(reading)
         await asyncio.gather(reading, return_exceptions=True)
         raise

@@ -1,6 +1,5 @@
 """Reads bodies in JSON: small ones, and no longer than a client may take for any body."""
 
-import asyncio
 from typing import TypeVar
 
 from fastapi import Request
@@ -26,9 +25,6 @@ async def json_body(request: Request, model: type[M]) -> M:
         body += chunk
         if len(body) > MAX_JSON_BYTES:
             raise TooLarge(f"The body may have {MAX_JSON_BYTES} bytes.")
-    # A caller can end thousands of bodies at the same moment, long after their requests were admitted.
-    async with request.app.state.gateway.bodies.of(request.state.caller):
-        await asyncio.sleep(0)
     try:
         return model.model_validate_json(bytes(body))
     except ValidationError as error:

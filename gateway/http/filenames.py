@@ -47,3 +47,8 @@ def _fitting(name: str, content_type: str) -> str:
 
 def _extension(content_type: str) -> str:
     return _TYPES.guess_extension(content_type, strict=False) or ""
+
+
+def readable(name: str) -> str:
+    """Makes a name that a client sent safe to repeat in an answer: printable and short."""
+    return "".join(char if char.isprintable() else "?" for char in name[:100]) or "(without a name)"

@@ -1,13 +1,13 @@
-"""Reads an upload's form as a stream: the picture into a temporary file, and the few text fields into memory.
+"""Reads a form as a stream: its one file into a temporary file, and the few text fields into memory.
 
-Memory use doesn't depend on the body's size. A bad body is refused as soon as possible. This module doesn't look into the picture.
+Memory use doesn't depend on the body's size. A bad body is refused as soon as possible. This module doesn't look into the file.
 """
 
 import asyncio
 import hashlib
 import tempfile
 from collections import defaultdict
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -22,17 +22,13 @@ from multipart import (  # type: ignore[import-untyped] # it ships no types
 )
 
 from common.errors import BadMultipart, BadRequest, InvalidParameter, TooLarge, Unavailable, UnsupportedMedia, readable_size
-from gateway.inputs.parameters import readable
+from gateway.http.filenames import readable
 
-IMAGE_FIELDS = ("image", "file", "document")
-TEXT_FIELDS = ("processing", "priority", "rendition")
-# Fields that may be repeated, and how often.
-REPEATED = {"rendition": 20}
 MAX_TEXT_BYTES = 8 * 1024
-MAX_PARTS = 30
+MAX_PARTS = 100
 # RFC 2046, section 5.1.1.
 LONGEST_BOUNDARY = 70
-# For everything in the form that isn't the picture: boundaries, the parts' headers, text fields.
+# For everything in the form that isn't the file: boundaries, the parts' headers, text fields.
 FORM_ALLOWANCE_BYTES = 64 * 1024
 # How long a client may send nothing, or fall behind LEAST_BYTES_PER_SECOND. Phones lose their connection for a moment.
 PATIENCE_SECONDS = 30.0
@@ -42,13 +38,31 @@ BATCH_BYTES = 256 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Form:
-    """`filename` is as the client sent it. `texts`: the values of each text field, in their order."""
+class FormFields:
+    """What a form may contain.
+
+    `file`: the names of the file's field; messages call the file by the first. `texts`: how often each text field may be given.
+    `is_ignored` says which other fields are dropped instead of refused."""
+
+    file: tuple[str, ...]
+    texts: Mapping[str, int]
+    is_ignored: Callable[[str], bool]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReceivedFile:
+    """`filename` is as the client sent it."""
 
     path: Path
     filename: str | None
     size_bytes: int
     sha256: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Form(ReceivedFile):
+    """`texts`: the values of each text field, in their order."""
+
     texts: dict[str, list[str]]
 
 
@@ -57,26 +71,27 @@ async def receive_form(
     body: AsyncIterable[bytes],
     content_type: str,
     content_length: int | None,
-    max_image_bytes: int,
+    max_file_bytes: int,
+    fields: FormFields,
     in_thread: Callable[[Callable[[], None]], Awaitable[None]] = asyncio.to_thread,
 ) -> AsyncIterator[Form]:
-    """Reads the form. The picture is in a temporary file, which is removed on exit.
+    """Reads the form. Its file is a temporary one, which is removed on exit.
 
     `content_type` and `content_length`: the request's headers. `in_thread` runs a function that blocks.
     Raises UnsupportedMedia, TooLarge, BadMultipart, BadRequest and InvalidParameter, and Unavailable if the disk is full."""
-    boundary = _boundary(content_type)
-    limit = max_image_bytes + FORM_ALLOWANCE_BYTES
+    boundary = _boundary(content_type, fields.file[0])
+    limit = max_file_bytes + FORM_ALLOWANCE_BYTES
     if content_length is not None and content_length > limit:
-        raise _too_large(max_image_bytes)
+        raise too_large(fields.file[0], max_file_bytes)
     with _translated_errors():
         file = tempfile.NamedTemporaryFile(prefix="upload-")  # noqa: SIM115 - closed below, outside this `with`
     try:
-        reader = _FormReader(boundary, file, max_image_bytes)
+        reader = _FormReader(boundary, file, max_file_bytes, fields)
         received, batch = 0, bytearray()
         async for chunk in patiently(body):
             received += len(chunk)
             if received > limit:
-                raise _too_large(max_image_bytes)
+                raise too_large(fields.file[0], max_file_bytes)
             batch += chunk
             if len(batch) >= BATCH_BYTES:
                 await in_thread(partial(reader.feed, batch))
@@ -104,40 +119,42 @@ async def patiently(body: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
         except TimeoutError:
             raise BadRequest(
                 f"The body stopped, or came at less than {LEAST_BYTES_PER_SECOND >> 10} KiB a second. "
-                "Send it again over a better connection, or send a smaller picture."
+                "Send it again over a better connection, or send a smaller file."
             ) from None
         waited += clock() - began
         received += len(chunk)
         yield chunk
 
 
-def _boundary(content_type: str) -> str:
+def _boundary(content_type: str, field: str) -> str:
     media_type, options = parse_options_header(content_type)
     boundary: str = options.get("boundary", "")
     if media_type != "multipart/form-data" or not boundary:
-        raise UnsupportedMedia("Send the image as multipart/form-data, in the field image, with the boundary in Content-Type.")
+        raise UnsupportedMedia(f"Send the {field} as multipart/form-data, in the field {field}, with the boundary in Content-Type.")
     if len(boundary) > LONGEST_BOUNDARY:
         raise BadMultipart(f"The boundary may have {LONGEST_BOUNDARY} characters.")
     return boundary
 
 
-def _too_large(max_image_bytes: int) -> TooLarge:
-    return TooLarge(f"The image may have {readable_size(max_image_bytes)}, and this one is larger. Send a smaller one.")
+def too_large(what: str, max_file_bytes: int) -> TooLarge:
+    return TooLarge(f"The {what} may have {readable_size(max_file_bytes)}, and this one is larger. Send a smaller one.")
 
 
 class _FormReader:
-    """Parses the form, hashes the picture and writes it to the file. `feed` and `finish` block."""
+    """Parses the form, and hashes and writes its file. `feed` and `finish` block."""
 
-    def __init__(self, boundary: str, file: IO[bytes], max_image_bytes: int) -> None:
+    def __init__(self, boundary: str, file: IO[bytes], max_file_bytes: int, fields: FormFields) -> None:
+        self._fields = fields
         self._parser = PushMultipartParser(boundary, max_segment_count=MAX_PARTS)
         self._file = file
         self._hash = hashlib.sha256()
         self._size_bytes = 0
-        self._max_image_bytes = max_image_bytes
-        self._image: MultipartSegment | None = None
+        self._max_file_bytes = max_file_bytes
+        self._file_part: MultipartSegment | None = None
         self._texts: defaultdict[str, list[bytearray]] = defaultdict(list)
         self._unknown: str | None = None
-        # The text field that is being read; None while it is the picture.
+        self._is_dropped = False
+        # The text field that is being read; None while it is the file.
         self._text: tuple[str, bytearray] | None = None
 
     def feed(self, body: bytearray) -> None:
@@ -155,29 +172,34 @@ class _FormReader:
             self._file.flush()
 
     def form(self) -> Form:
-        if self._image is None:
-            raise BadMultipart("There is no image in the form: send one in the field image (or file, or document).")
+        if self._file_part is None:
+            name, *others = self._fields.file
+            aliases = f" (or {', or '.join(others)})" if others else ""
+            raise BadMultipart(f"There is no {name} in the form: send one in the field {name}{aliases}.")
         if self._unknown is not None:
-            known = ", ".join((*IMAGE_FIELDS, *TEXT_FIELDS))
+            known = ", ".join((*self._fields.file, *self._fields.texts))
             raise InvalidParameter(readable(self._unknown), f"there is no such field; there are {known}")
         return Form(
             path=Path(self._file.name),
-            filename=self._image.filename,
+            filename=self._file_part.filename,
             size_bytes=self._size_bytes,
             sha256=self._hash.hexdigest(),
             texts={name: [_decoded(name, content) for content in contents] for name, contents in self._texts.items()},
         )
 
     def _begin(self, segment: MultipartSegment) -> None:
-        name = segment.name or ""
-        if name in IMAGE_FIELDS:
-            if self._image is not None:
-                raise BadMultipart("There are several images in the form: send one image in one upload.")
-            self._image, self._text = segment, None
-        elif name not in TEXT_FIELDS:
-            # Refused at the end. If there is no image either, that is the better message.
-            self._unknown, self._text = name, None
-        elif len(self._texts[name]) == (most := REPEATED.get(name, 1)):
+        name, self._is_dropped = segment.name or "", False
+        if name in self._fields.file:
+            if self._file_part is not None:
+                what = self._fields.file[0]
+                raise BadMultipart(f"There are several {what}s in the form: send one {what} in one upload.")
+            self._file_part, self._text = segment, None
+        elif name not in self._fields.texts:
+            self._is_dropped = True
+            if not self._fields.is_ignored(name):
+                # Refused at the end. If there is no file either, that is the better message.
+                self._unknown = name
+        elif len(self._texts[name]) == (most := self._fields.texts[name]):
             raise InvalidParameter(
                 name, "may be given once" if most == 1 else f"may be given {most} times; add more after the upload"
             )
@@ -186,12 +208,12 @@ class _FormReader:
             self._text = name, self._texts[name][-1]
 
     def _take(self, content: bytes) -> None:
-        if self._unknown is not None:
+        if self._is_dropped or self._unknown is not None:
             return
         if self._text is None:
             self._size_bytes += len(content)
-            if self._size_bytes > self._max_image_bytes:
-                raise _too_large(self._max_image_bytes)
+            if self._size_bytes > self._max_file_bytes:
+                raise too_large(self._fields.file[0], self._max_file_bytes)
             self._hash.update(content)
             self._file.write(content)
             return

@@ -1,15 +1,16 @@
-"""Reads `Accept`: does the client want an image as JSON or as a picture (RFC 9110, section 12.5.1)?
+"""Reads `Accept`: which of several media types the client prefers (RFC 9110, section 12.5.1).
 
 Parameters of media types and malformed parts are ignored. If nothing is left, everything is acceptable, as without the header.
 """
 
 import re
+from collections.abc import Iterable
 from functools import lru_cache
+from typing import TypeVar
 
 from starlette.datastructures import Headers
 
 from common.errors import NotAcceptable
-from common.formats import Format
 
 JSON = "application/json"
 EVENT_STREAM = "text/event-stream"
@@ -22,11 +23,13 @@ _QUOTED = re.compile(r'"(?:[^"\\]|\\.?)*(?:"|$)')
 # The others are ignored. Browsers send about ten.
 MOST_RANGES = 50
 
+T = TypeVar("T", bound=str)
 
-def wants_picture(headers: Headers, content_type: str) -> bool:
-    """Returns whether the client prefers a picture of that type to JSON. Raises NotAcceptable if it accepts neither."""
-    json_quality, picture_quality = _quality(headers, JSON), _quality(headers, content_type)
-    if picture_quality > json_quality:
+
+def wants_content(headers: Headers, content_type: str) -> bool:
+    """Returns whether the client prefers content of that type to JSON. Raises NotAcceptable if it accepts neither."""
+    json_quality, content_quality = _quality(headers, JSON), _quality(headers, content_type)
+    if content_quality > json_quality:
         return True
     if json_quality > 0:
         return False
@@ -34,16 +37,14 @@ def wants_picture(headers: Headers, content_type: str) -> bool:
 
 
 def prefers_json(headers: Headers, content_type: str) -> bool:
-    """Returns whether the client prefers JSON to a picture of that type, which it gets otherwise."""
+    """Returns whether the client prefers JSON to content of that type, which it gets otherwise."""
     return _quality(headers, JSON) > _quality(headers, content_type)
 
 
-def picture_formats(accept: str, own: Format) -> list[Format]:
-    """Returns AVIF, WebP and a picture's own format, as far as the client takes them, the one that it likes best first.
-
-    AVIF and WebP have to be named, because programs that accept `image/*` or everything often can't show them."""
+def ranked_types(accept: str, if_named: Iterable[T], usual: T) -> list[T]:
+    """Returns the types that the client takes, the one that it likes best first. A wildcard counts only for the `usual` type."""
     ranges = _ranges(accept)
-    quality = {kind: ranges.get(kind, 0.0) for kind in (Format.AVIF, Format.WEBP)} | {own: _best_match(ranges, own)}
+    quality = {kind: ranges.get(kind, 0.0) for kind in if_named} | {usual: _best_match(ranges, usual)}
     return sorted((kind for kind in quality if quality[kind] > 0), key=lambda kind: -quality[kind])
 
 

@@ -1,11 +1,17 @@
-"""Refuses unknown query parameters, because a misspelt one would otherwise be ignored."""
+"""Reads the id in a path. Refuses unknown query parameters, because a misspelt one would otherwise be ignored."""
 
+import re
 from collections import Counter
+from typing import Annotated
+from uuid import UUID
 
-from fastapi import Request
+from fastapi import Depends, Path, Request
 
-from common.errors import InvalidParameter
-from gateway.state import Caller
+from common.errors import ImageNotFound, InvalidParameter
+from gateway.auth import Caller
+from gateway.http.filenames import readable
+
+_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 
 
 async def only_known_parameters(request: Request, caller: Caller) -> None:
@@ -19,6 +25,11 @@ async def only_known_parameters(request: Request, caller: Caller) -> None:
             raise InvalidParameter(name, "may be given once")
 
 
-def readable(name: str) -> str:
-    """Makes a name that a client sent safe to repeat in an answer: printable and short."""
-    return "".join(char if char.isprintable() else "?" for char in name[:100]) or "(without a name)"
+async def image_id_of(image_id: Annotated[str, Path(alias="id", json_schema_extra={"format": "uuid"})]) -> UUID:
+    """Reads the id in the path. An id that isn't a UUID can't belong to an image, so this raises ImageNotFound."""
+    if not _UUID.fullmatch(image_id):
+        raise ImageNotFound
+    return UUID(image_id)
+
+
+ImageId = Annotated[UUID, Depends(image_id_of)]

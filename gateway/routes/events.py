@@ -12,9 +12,10 @@ from common.usecases.describe_event import EventResource
 from common.usecases.read_events import visible_owner
 from gateway.answers.events import EventStream
 from gateway.answers.reading import add_read
+from gateway.auth import Caller
 from gateway.http.negotiation import EVENT_STREAM, wants_stream
 from gateway.routes.listing import NOT_KEPT
-from gateway.state import Caller, InGateway
+from gateway.state import InGateway
 
 EVENTS = "/api/v1/events"
 LAST_SEEN = "Last-Event-ID"
@@ -47,8 +48,9 @@ async def read_events(caller: Caller, gateway: InGateway, request: Request, afte
     With `Accept: application/json`, a page of the events that there are now."""
     as_stream = wants_stream(request.headers)
     async with AsyncExitStack() as opening:
-        await opening.enter_async_context((gateway.streams if as_stream else gateway.lists).taken_by(caller))
-        async with gateway.queries.of(caller):
+        if as_stream:
+            await opening.enter_async_context(gateway.limits.streams.slot(caller.subject))
+        async with gateway.limits.reads.slot(caller.subject):
             given = _position(request.headers.get(LAST_SEEN) or after)
             position = given or await gateway.ports.events.latest_event(visible_owner(caller))
             # Also before a stream, whose answer couldn't say any more that the position has expired.

@@ -13,9 +13,10 @@ from common.usecases.fetch_content import content_of, find_content, find_origina
 from gateway.answers.reading import KEPT, NEGOTIATED, add_read, content_response, image_resource, json_response, resource_response
 from gateway.answers.schemas import Deleted
 from gateway.answers.waiting import awaited
-from gateway.http.negotiation import require_json, wants_picture
-from gateway.routing import ImageRoute
-from gateway.state import Caller, ImageId, InGateway
+from gateway.auth import Caller
+from gateway.http.negotiation import require_json, wants_content
+from gateway.inputs.parameters import ImageId
+from gateway.state import InGateway
 
 IMAGE = f"{IMAGES}/{{id}}"
 PICTURE = {kind.value: {"schema": {"type": "string", "format": "binary"}} for kind in Format}
@@ -28,7 +29,7 @@ BYTES: dict[int | str, dict[str, Any]] = {
 
 
 def images_router() -> APIRouter:
-    router = APIRouter(tags=["Images"], route_class=ImageRoute)
+    router = APIRouter(tags=["Images"])
     of_state = _headers(Prefer="wait=30", If_None_Match='W/"3"')
     of_bytes = _headers(If_None_Match='"9f86d081884c7d65"', Range="bytes=0-65535", If_Range='"9f86d081884c7d65"')
     for path in (f"{IMAGE}/status", "/status/{id}"):
@@ -54,19 +55,19 @@ def _headers(**examples: str) -> dict[str, Any]:
 async def read_image(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """The image resource as JSON, or the processed picture if `Accept` prefers `image/*` to JSON."""
     image = await gateway.image(caller, image_id)
-    as_picture = wants_picture(request.headers, _content_type(image))
+    as_picture = wants_content(request.headers, _content_type(image))
     image, applied = await awaited(request, gateway, caller, image)
     if as_picture:
         # A cached image that isn't final may be old.
-        async with gateway.reads.of(caller):
+        async with gateway.limits.reads.slot(caller.subject):
             content = content_of(image) if image.status.is_final else await find_content(gateway.ports, caller, image_id)
         return await content_response(request, gateway, caller, content, NEGOTIATED | applied)
-    if len(image.rows) == 1:  # the others were left out
-        async with gateway.large_resources.of(caller):
+    if len(image.rows) == 1:  # the others were left out; with them, it can be as large as a page of a search
+        async with gateway.limits.searches.slot(caller.subject):
             image = await gateway.whole_image(caller, image_id)
-            resource = await image_resource(gateway, caller, image)
+            resource = await image_resource(gateway, image)
     else:
-        resource = await image_resource(gateway, caller, image)
+        resource = await image_resource(gateway, image)
     return resource_response(request, image, resource, applied, has_link=resource.has_presigned_urls)
 
 
@@ -81,21 +82,21 @@ async def read_status(caller: Caller, gateway: InGateway, image_id: ImageId, req
 # These two ignore Accept, because browsers' <img> and download programs rarely set it to what they can really use.
 async def read_content(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """The processed picture, whatever `Accept` says; `409` until there is one."""
-    async with gateway.reads.of(caller):
+    async with gateway.limits.reads.slot(caller.subject):
         content = await find_content(gateway.ports, caller, image_id)
     return await content_response(request, gateway, caller, content, KEPT)
 
 
 async def read_original(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """The bytes as uploaded, whatever `Accept` says."""
-    async with gateway.reads.of(caller):
+    async with gateway.limits.reads.slot(caller.subject):
         content = await find_original(gateway.ports, caller, image_id)
     return await content_response(request, gateway, caller, content, KEPT)
 
 
 async def delete(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """Deletes the image with its original and result, even while it is being processed."""
-    async with gateway.reads.of(caller):
+    async with gateway.limits.changes.slot(caller.subject):
         await delete_image(gateway.ports, caller, image_id)
     return json_response(Deleted(), {"Cache-Control": "no-store"})
 

@@ -1,13 +1,9 @@
 """Links, by which anybody can see a picture: making one, and following one."""
 
 import time
-from collections.abc import Callable, Coroutine
-from contextlib import AsyncExitStack
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 from fastapi import APIRouter, Request, Response
-from fastapi.routing import APIRoute
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.link import AUTO, PREFIX, canonical_linked, is_signed, parse_linked, without_end
@@ -15,20 +11,19 @@ from common.errors import InvalidLink, LinkExpired
 from common.formats import Format
 from common.usecases.add_rendition import expected_bytes
 from common.usecases.fetch_content import content_of
-from gateway.answers.links import Link
+from gateway.answers.downloads import download
+from gateway.answers.links import Link, visitors_of
 from gateway.answers.reading import add_read, head_of, json_response
+from gateway.auth import Caller
 from gateway.http.bodies import describes_json, json_body
-from gateway.http.streaming import Streamed
+from gateway.inputs.parameters import ImageId, image_id_of
 from gateway.inputs.renditions import DESCRIBED, resolved
 from gateway.problems import ANY_ORIGIN
 from gateway.routes.images import BYTES, IMAGE
-from gateway.routing import ImageRoute
-from gateway.state import Caller, Gateway, ImageId, InGateway, gateway_of, image_id_of
+from gateway.state import Gateway, InGateway
 
 # A century.
 LONGEST_SECONDS = 36_525 * 86_400
-# In characters, of IPv6.
-LONGEST_ADDRESS = 45
 
 
 class WantedLink(BaseModel):
@@ -46,7 +41,7 @@ class LinkResource(BaseModel):
 
 
 def links_router() -> APIRouter:
-    router = APIRouter(tags=["Links"], route_class=ImageRoute)
+    router = APIRouter(tags=["Links"])
     router.add_api_route(
         f"{IMAGE}/links",
         make_link,
@@ -59,7 +54,7 @@ def links_router() -> APIRouter:
 
 
 def shown_router() -> APIRouter:
-    router = APIRouter(tags=["Links"], route_class=LinkRoute)
+    router = APIRouter(tags=["Links"])
     names = {"signature": {}, "id": {"format": "uuid"}, "steps": {"description": "of a processing, with / between them"}}
     parameters = [
         {"name": name, "in": "path", "required": True, "schema": {"type": "string", **kind}} for name, kind in names.items()
@@ -95,19 +90,6 @@ async def make_link(caller: Caller, gateway: InGateway, image_id: ImageId, reque
     return response
 
 
-class LinkRoute(APIRoute):
-    """The endpoint's arguments have to be `gateway: InGateway, request: Request`. Like ImageRoute, it is faster than FastAPI's."""
-
-    def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
-        endpoint = self.endpoint
-
-        async def handle(request: Request) -> Response:
-            response: Response = await endpoint(await gateway_of(request), request)
-            return response
-
-        return handle
-
-
 async def show_picture(gateway: InGateway, request: Request) -> Response:
     """The picture, for anybody who has the link. It is made on the first request, and kept."""
     link = await _read(gateway, request)
@@ -118,11 +100,8 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
     if status == 304 or request.method == "HEAD":
         return Response(status_code=status, headers=headers)
     if picture.body is not None:
-        # Not a copy, because a thousand answers may wait for their turn.
-        return Response(memoryview(picture.body)[part.start : part.stop] if part else picture.body, status, headers)
-    async with AsyncExitStack() as opening:
-        blob = await opening.enter_async_context(gateway.links.opened(link, content, part))
-        return Streamed(blob.chunks, opening.pop_all(), status, headers)
+        return Response(picture.body[part.start : part.stop] if part else picture.body, status, headers)
+    return await download(gateway, visitors_of(content.owner), content, part, headers)
 
 
 async def _read(gateway: Gateway, request: Request) -> Link:
@@ -135,12 +114,9 @@ async def _read(gateway: Gateway, request: Request) -> Link:
     text, expires_at = without_end(steps)
     _seconds_left(expires_at)
     image_id = await image_id_of(given_id)
-    await gateway.links.admit(request, image_id)
     processing, picks_format = parse_linked(text)
     accept = ",".join(request.headers.getlist("Accept")) if picks_format else ""
-    # The nearest proxy writes the last one. Without a proxy, a made-up one gains nothing: it only adds limits.
-    address = ",".join(request.headers.getlist("X-Forwarded-For")).rpartition(",")[2].strip()[:LONGEST_ADDRESS]
-    return Link(image_id, processing, picks_format, accept, expires_at, address)
+    return Link(image_id, processing, picks_format, accept, expires_at)
 
 
 def _headers(gateway: Gateway, link: Link) -> dict[str, str]:

@@ -12,9 +12,10 @@ from common.usecases.get_usage import get_usage
 from common.usecases.list_images import list_images
 from gateway.answers.reading import NEGOTIATED, add_read, image_resource, json_response
 from gateway.answers.schemas import USAGE, ImagePage, UsageResource
+from gateway.auth import Caller
 from gateway.http.negotiation import require_json
 from gateway.inputs.cursors import cursor_of, position_in
-from gateway.state import Caller, InGateway
+from gateway.state import InGateway
 
 Status = Annotated[ImageStatus | None, Query(description="only images with this status")]
 Limit = Annotated[int, Query(ge=1, le=100, description="images per page")]
@@ -50,12 +51,12 @@ async def list_page(
     require_json(request.headers)
     query = (caller.subject, owner, status, *([name] if name else []))
     after = None if cursor is None else position_in(cursor, *query)
-    async with gateway.lists.taken_by(caller), gateway.queries.of(caller):
+    async with gateway.limits.searches.slot(caller.subject):
         page = await list_images(gateway.ports, caller, owner=owner, status=status, name=name, after=after, limit=limit)
-        # Within the turn, because a page can take megabytes of memory.
+        # Within the slot, because a page can take megabytes of memory.
         items = []
         for image in page.items:
-            items.append(await image_resource(gateway, caller, image))
+            items.append(await image_resource(gateway, image))
             # Signing a link can take most of a millisecond. This lets other requests run in between.
             await asyncio.sleep(0)
     return json_response(ImagePage(items=items, next_cursor=cursor_of(page.last, *query) if page.last else None), NOT_KEPT)
@@ -64,7 +65,7 @@ async def list_page(
 async def usage(caller: Caller, gateway: InGateway, request: Request, owner: Owner = None) -> Response:
     """How much the caller has stored, and may store. An upload that would exceed the limit is refused with `409`."""
     require_json(request.headers)
-    async with gateway.lists.taken_by(caller), gateway.queries.of(caller):
+    async with gateway.limits.searches.slot(caller.subject):
         found = await get_usage(gateway.ports, caller, owner)
     content = UsageResource(
         images=found.images, stored_bytes=found.stored_bytes, max_stored_bytes=gateway.settings.max_stored_bytes

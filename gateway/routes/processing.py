@@ -6,10 +6,11 @@ from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, Field
 
 from gateway.answers.reading import add_read, json_response
+from gateway.auth import Caller
 from gateway.http.negotiation import require_json
 from gateway.inputs.renditions import DESCRIBED, resolved
 from gateway.routes.listing import NOT_KEPT
-from gateway.state import Caller, InGateway
+from gateway.state import InGateway
 
 PROCESSING = "/api/v1/processing"
 Text = Annotated[str | None, Query(description="as in an upload", json_schema_extra=DESCRIBED)]

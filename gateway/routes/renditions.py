@@ -2,9 +2,9 @@
 
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Annotated
 
-from fastapi import APIRouter, Request, Response
+from fastapi import APIRouter, Path, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.image import AskedBy, Image, Principal, Priority
@@ -14,17 +14,16 @@ from common.usecases.add_rendition import add_rendition, further_rendition
 from common.usecases.fetch_content import content_of, find_rendition
 from gateway.answers.reading import NEGOTIATED, add_read, addresses, content_response, json_response
 from gateway.answers.waiting import awaited
+from gateway.auth import Caller
 from gateway.http.bodies import describes_json, json_body
 from gateway.http.negotiation import prefers_json
+from gateway.inputs.parameters import ImageId
 from gateway.inputs.renditions import DESCRIBED, NAME, check_name, checked_priority, resolved
 from gateway.routes.images import BYTES, IMAGE
-from gateway.routing import ImageRoute
-from gateway.state import Caller, Gateway, ImageId, InGateway
+from gateway.state import Gateway, InGateway
 
 RENDITION = f"{IMAGE}/renditions/{{name}}"
-IN_PATH: dict[str, Any] = {
-    "parameters": [{"name": "name", "in": "path", "required": True, "schema": {"type": "string", "pattern": f"^{NAME}$"}}]
-}
+Name = Annotated[str, Path(json_schema_extra={"pattern": f"^{NAME}$"})]
 
 
 class WantedRendition(BaseModel):
@@ -35,7 +34,7 @@ class WantedRendition(BaseModel):
 
 
 def renditions_router() -> APIRouter:
-    router = APIRouter(tags=["Renditions"], route_class=ImageRoute)
+    router = APIRouter(tags=["Renditions"])
     router.add_api_route(
         RENDITION,
         make_rendition,
@@ -43,22 +42,21 @@ def renditions_router() -> APIRouter:
         status_code=202,
         response_model=RenditionResource,
         responses={200: {"model": RenditionResource, "description": "It is there already"}},
-        openapi_extra=IN_PATH | describes_json(WantedRendition),
+        openapi_extra=describes_json(WantedRendition),
     )
-    add_read(router, RENDITION, read_rendition, response_class=Response, responses=BYTES, openapi_extra=IN_PATH)
+    add_read(router, RENDITION, read_rendition, response_class=Response, responses=BYTES)
     return router
 
 
-async def make_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
+async def make_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, name: Name, request: Request) -> Response:
     """Make one more picture from an upload, under a name of your choice. Nothing is made twice; one that failed is tried again."""
     image = await gateway.image(caller, image_id)
-    name = request.path_params["name"]
     check_name(name)
     wanted = await json_body(request, WantedRendition)
     settings = gateway.settings
     priority = checked_priority(wanted.priority, caller, settings.high_priority_role)
     steps = resolved(wanted.processing, settings)
-    async with gateway.queries.of(caller):
+    async with gateway.limits.changes.slot(caller.subject):
         row = await add_rendition(
             gateway.ports, further_rendition(image, steps, gateway.renditions, priority, AskedBy.NAME), name, gateway.renditions
         )
@@ -68,10 +66,9 @@ async def make_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, 
     return _as_json(gateway, row, name, applied, status)
 
 
-async def read_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
+async def read_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, name: Name, request: Request) -> Response:
     """The rendition's bytes, or its state as JSON if `Accept` prefers that."""
-    name = request.path_params["name"]
-    async with gateway.reads.of(caller):
+    async with gateway.limits.reads.slot(caller.subject):
         row = _without_names(await find_rendition(gateway.ports, caller, image_id, name))
     if prefers_json(request.headers, row.result.content_type if row.result else "image/*"):
         row, applied = await awaited(request, gateway, caller, row, partial(_row, gateway, caller, row))
@@ -80,7 +77,7 @@ async def read_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, 
 
 
 async def _row(gateway: Gateway, caller: Principal, row: Image) -> Image:
-    async with gateway.reads.of(caller):
+    async with gateway.limits.reads.slot(caller.subject):
         found = await gateway.ports.images.row(row.id)
     if found is None:
         raise ImageNotFound

@@ -14,11 +14,12 @@ from common.domain.image import Event, EventType, Principal
 from common.domain.webhook import EVERYBODY, Delivery, DeliveryStatus, Webhook
 from common.errors import Forbidden, InvalidParameter, WebhookNotFound
 from gateway.answers.reading import add_read, json_response
+from gateway.auth import Caller
 from gateway.http.bodies import describes_json, json_body
 from gateway.http.negotiation import require_json
 from gateway.inputs.cursors import cursor_of, position_in
 from gateway.routes.listing import NOT_KEPT, Cursor, Limit
-from gateway.state import Caller, Gateway, InGateway
+from gateway.state import Gateway, InGateway
 
 WEBHOOKS = "/api/v1/webhooks"
 WEBHOOK = f"{WEBHOOKS}/{{id}}"
@@ -138,7 +139,7 @@ async def create(caller: Caller, gateway: InGateway, request: Request) -> Respon
         secret=f"whsec_{base64.b64encode(secrets.token_bytes(SECRET_BYTES)).decode()}",
         created_at=datetime.now(UTC),
     )
-    async with gateway.queries.of(caller):
+    async with gateway.limits.changes.slot(caller.subject):
         await gateway.ports.webhooks.add_webhook(webhook, MOST)
     return _answer(NewWebhook.of(webhook), 201, Location=f"{WEBHOOKS}/{webhook.id}")
 
@@ -147,7 +148,7 @@ async def read_all(caller: Caller, gateway: InGateway, request: Request) -> Resp
     """The caller's webhooks, the oldest first; with the role `admin`, also those that get everybody's events."""
     require_json(request.headers)
     owners = [caller.subject, EVERYBODY] if caller.is_admin else [caller.subject]
-    async with gateway.queries.of(caller):
+    async with gateway.limits.reads.slot(caller.subject):
         found = await gateway.ports.webhooks.webhooks_of(owners)
     return _answer(WebhookList(items=[WebhookResource.of(webhook) for webhook in found]))
 
@@ -164,7 +165,7 @@ async def change(caller: Caller, gateway: InGateway, webhook_id: WebhookId, requ
     changes = await json_body(request, WebhookChanges)
     if changes.url is not None:
         gateway.ports.web.check(changes.url)
-    async with gateway.queries.of(caller):
+    async with gateway.limits.changes.slot(caller.subject):
         changed = await gateway.ports.webhooks.change_webhook(
             webhook.id, url=changes.url, types=changes.types, enabled=changes.enabled
         )
@@ -176,7 +177,7 @@ async def change(caller: Caller, gateway: InGateway, webhook_id: WebhookId, requ
 async def delete(caller: Caller, gateway: InGateway, webhook_id: WebhookId) -> Response:
     """Delete a webhook. Nothing more is sent to it."""
     webhook = await _find(gateway, caller, webhook_id)
-    async with gateway.queries.of(caller):
+    async with gateway.limits.changes.slot(caller.subject):
         if not await gateway.ports.webhooks.remove_webhook(webhook.id):
             raise _not_found()
     return Response(status_code=204)
@@ -189,7 +190,7 @@ async def test(caller: Caller, gateway: InGateway, webhook_id: WebhookId) -> Res
     event = Event(
         id=uuid7(), type=EventType.TEST, image_id=webhook.id, row_id=webhook.id, owner=caller.subject, created_at=datetime.now(UTC)
     )
-    async with gateway.queries.of(caller):
+    async with gateway.limits.changes.slot(caller.subject):
         delivery = await gateway.ports.webhooks.add_delivery(webhook.id, event)
     return _answer(DeliveryResource.of(delivery), 202)
 
@@ -201,7 +202,7 @@ async def read_deliveries(
     require_json(request.headers)
     webhook = await _find(gateway, caller, webhook_id)
     before = None if cursor is None else position_in(cursor, str(webhook.id))
-    async with gateway.lists.taken_by(caller), gateway.queries.of(caller):
+    async with gateway.limits.searches.slot(caller.subject):
         found = await gateway.ports.webhooks.deliveries(webhook.id, before, limit)
     following = cursor_of(found[-1].event.id, str(webhook.id)) if len(found) == limit else None
     return _answer(DeliveryPage(items=[DeliveryResource.of(each) for each in found], next_cursor=following))
@@ -210,7 +211,7 @@ async def read_deliveries(
 async def retry(caller: Caller, gateway: InGateway, webhook_id: WebhookId, event_id: EventId) -> Response:
     """Send an event again, whether the receiver has it or not."""
     webhook = await _find_enabled(gateway, caller, webhook_id)
-    async with gateway.queries.of(caller):
+    async with gateway.limits.changes.slot(caller.subject):
         delivery = await gateway.ports.webhooks.retry_delivery(webhook.id, _uuid(event_id))
     if delivery is None:
         raise _not_found()
@@ -219,7 +220,7 @@ async def retry(caller: Caller, gateway: InGateway, webhook_id: WebhookId, event
 
 async def _find(gateway: Gateway, caller: Principal, webhook_id: str) -> Webhook:
     """Raises WebhookNotFound, also if it is somebody else's."""
-    async with gateway.queries.of(caller):
+    async with gateway.limits.reads.slot(caller.subject):
         webhook = await gateway.ports.webhooks.webhook(_uuid(webhook_id))
     if webhook is None or not (webhook.owner == caller.subject or (webhook.owner == EVERYBODY and caller.is_admin)):
         raise _not_found()

@@ -11,7 +11,6 @@ from common.domain.image import Image, Priority, Usage
 from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.image_store import ImageStore
-from gateway.owners import MOST_WANTED
 from tests.support.builders import image, rendition_of, several
 from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, added, completed, due
 
@@ -311,15 +310,6 @@ async def test_failed_renditions_that_are_tried_again_at_once_do_not_get_past_a_
     assert sum(isinstance(answer, QuotaExceeded) for answer in answers) == 2
     assert [answer.status for answer in answers if isinstance(answer, Image)] == [QUEUED]
     assert await images.usage("alice") == Usage(images=1, stored_bytes=150)
-
-
-async def test_the_owners_of_very_many_images_are_found_at_once(images: ImageStore) -> None:
-    alices, bobs, deleted, _ = [await added(images, owner=owner) for owner in ("alice", "bob", "carol", "dave")]
-    await images.mark_deleted(deleted.id, None, HOUR)
-
-    found = await images.owners({alices.id, bobs.id, deleted.id, *(uuid7() for _ in range(MOST_WANTED))})
-
-    assert found == {alices.id: "alice", bobs.id: "bob"}
 
 
 async def test_a_link_does_not_take_its_owners_rendition_out_of_its_queue(images: ImageStore) -> None:

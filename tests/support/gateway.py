@@ -1,6 +1,5 @@
 """The gateway over fakes, asked as a client would ask it."""
 
-import math
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from copy import copy
@@ -56,8 +55,6 @@ def _app(settings: Settings, ports: Ports) -> FastAPI:
         _apps.append((settings, made))
     app = copy(made)
     app.state = State({"gateway": Gateway(settings, ports), "dependencies": Dependencies(ports, judges_tokens=True)})
-    # Otherwise it would depend on this machine's speed what a turn of the event loop does.
-    app.state.gateway.pauses.quick_seconds = math.inf
     return app
 
 

@@ -1,0 +1,50 @@
+"""Finds out who sent a request. Routes get that as the dependency `Caller`.
+
+The token is checked first, and then the caller's rate, before anything else in the request is read. Tokens are never logged.
+"""
+
+from typing import Annotated
+
+from fastapi import Depends, Request
+
+from common.domain.principal import Principal
+from common.errors import RateLimited, Unauthorized, Unavailable
+from common.observability.telemetry import RATE_LIMITED, RATE_UNKNOWN, log
+from gateway.state import Gateway, gateway_of
+
+
+async def caller_of(request: Request) -> Principal:
+    """Returns who sent the request. Reads the access token from the header only (RFC 6750, section 2.1).
+
+    Raises Unauthorized, RateLimited, and Unavailable if the token can't be checked."""
+    given = request.headers.getlist("Authorization")
+    if len(given) > 1:
+        raise Unauthorized("There are several Authorization headers; send one.")
+    # Python's strip() without arguments would also remove characters that don't count as spaces in a header.
+    scheme, _, token = (given[0] if given else "").strip(" \t").partition(" ")
+    token = token.strip(" ")
+    if scheme.lower() != "bearer" or not token:
+        raise Unauthorized("Send an access token in the header Authorization: Bearer …", token_given=False)
+    gateway = await gateway_of(request)
+    principal = await gateway.ports.tokens.verify(token)
+    await check_rate(gateway, principal.subject)
+    return principal
+
+
+async def check_rate(gateway: Gateway, account: str) -> None:
+    """Counts a request of the account. Raises RateLimited. Admits everybody while the rates can't be looked up."""
+    if gateway.ports.limiter is None:
+        return
+    # Otherwise a burst could use up the cache's connections, and pass uncounted.
+    async with gateway.limits.reads.slot(account):
+        try:
+            await gateway.ports.limiter.admit(account)
+        except RateLimited:
+            RATE_LIMITED.inc()
+            raise
+        except Unavailable as error:
+            RATE_UNKNOWN.inc()
+            log.debug("rate not looked up", reason=error.reason)
+
+
+Caller = Annotated[Principal, Depends(caller_of)]

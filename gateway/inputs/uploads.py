@@ -1,0 +1,154 @@
+"""The steps of an upload, for every way in which a picture arrives.
+
+A route holds a slot of `limits.uploads`, gets the file (`received_form`), checks what is asked for (`terms_of`), and calls
+`accept_upload`.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from functools import partial
+from typing import Annotated, TypeVar
+
+from fastapi import Header, Request
+
+from common.config.settings import Settings
+from common.domain.ids import uuid7
+from common.domain.image import DEFAULT_NAME, AskedBy, Image, Principal, Priority
+from common.domain.processing import Processing
+from common.errors import BadRequest, InvalidParameter, TooManyRenditions
+from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, log
+from common.observability.tracing import traceparent
+from common.usecases.add_rendition import RenditionPolicy, expected_bytes, further_rendition
+from common.usecases.submit_upload import submit_upload
+from gateway.http.filenames import kept_name
+from gateway.http.multipart import Form, FormFields, ReceivedFile, receive_form
+from gateway.inputs.inspection import inspect
+from gateway.inputs.renditions import check_name, checked_priority, resolved
+from gateway.state import Gateway
+
+KeyHeader = Annotated[
+    str | None,
+    Header(
+        alias="Idempotency-Key",
+        min_length=1,
+        max_length=255,
+        pattern=r"^[\x20-\x7e]+$",
+        description="chosen by the client; repeated uploads with the same key create one image",
+    ),
+]
+FIELDS = FormFields(
+    file=("image", "file", "document"),
+    texts={"processing": 1, "priority": 1, "rendition": 20},
+    # Uppy and Dropzone add these by themselves.
+    is_ignored=lambda name: name in ("name", "type", "relativePath", "fullPath"),
+)
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Terms:
+    """What an upload asks for. `renditions`: by name, in their order."""
+
+    renditions: dict[str, Processing]
+    priority: Priority
+
+
+@asynccontextmanager
+async def received_form(
+    request: Request, gateway: Gateway, owner: str, fields: FormFields = FIELDS, max_bytes: int | None = None
+) -> AsyncIterator[Form]:
+    """Reads the request's form, as `receive_form` does. `max_bytes`: of the picture; by default, MAX_UPLOAD_BYTES."""
+    declared, seconds = request.headers.get("Content-Length", ""), gateway.settings.upload_seconds
+    async with aclosing(request.stream()) as body, AsyncExitStack() as kept:
+        receiving = receive_form(
+            body,
+            request.headers.get("Content-Type", ""),
+            int(declared) if declared.isdecimal() else None,
+            max_bytes or gateway.settings.max_upload_bytes,
+            fields,
+            partial(_in_thread, gateway, owner),
+        )
+        try:
+            async with asyncio.timeout(seconds):
+                form = await kept.enter_async_context(receiving)
+        except TimeoutError:
+            raise BadRequest(f"The body did not come within {seconds:g} seconds; send it faster, or less of it.") from None
+        yield form
+
+
+def terms_of(form: Form, caller: Principal, settings: Settings) -> Terms:
+    """Reads the text fields of a form. Raises what `checked_priority` and `checked_renditions` do."""
+    priority = checked_priority(form.texts.get("priority", [Priority.NORMAL])[0], caller, settings.high_priority_role)
+    asked = [(DEFAULT_NAME, text) for text in form.texts.get("processing", []) if text]
+    for text in form.texts.get("rendition", []):
+        name, has_steps, steps = text.partition("=")
+        asked.append((name, steps if has_steps else f"@{name}"))
+    return Terms(renditions=checked_renditions(asked, settings), priority=priority)
+
+
+def checked_renditions(asked: Iterable[tuple[str, str]], settings: Settings) -> dict[str, Processing]:
+    """Parses pairs of a name and a processing. Without any, this returns the default rendition.
+
+    Raises InvalidParameter, InvalidProcessing and TooManyRenditions."""
+    names: dict[str, Processing] = {}
+    for name, text in list(asked) or [(DEFAULT_NAME, "")]:
+        check_name(name)
+        if name in names:
+            raise InvalidParameter("rendition", f"the name {name} is given twice; each rendition needs its own")
+        names[name] = resolved(text, settings)
+    if len(names) > (most := settings.max_renditions):
+        raise TooManyRenditions(f"An image may have {most} renditions, and this asks for {len(names)}. Ask for fewer.")
+    return names
+
+
+async def accept_upload(gateway: Gateway, owner: str, file: ReceivedFile, terms: Terms, key: str | None, request_id: str) -> Image:
+    """Checks the picture against the limits and the terms, and stores it. `key`: the Idempotency-Key.
+
+    Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `submit_upload` does."""
+    policy = gateway.renditions
+    image = await _in_thread(gateway, owner, partial(_checked_image, owner, file, terms, policy, request_id))
+    slot = gateway.limits.transfers.slot(owner)
+    image = await submit_upload(gateway.ports, image, file.path, policy.stale_after, key, policy.max_stored_bytes, slot)
+    UPLOADS.labels(image.content_type).inc()
+    UPLOAD_BYTES.inc(image.size_bytes)
+    log.info("upload accepted", image_id=str(image.id), content_type=image.content_type, size_bytes=image.size_bytes)
+    return image
+
+
+def _checked_image(owner: str, file: ReceivedFile, terms: Terms, policy: RenditionPolicy, request_id: str) -> Image:
+    """Blocks: a hostile file can take a tenth of a second, and each rendition some milliseconds."""
+    header = inspect(file.path, policy.limits)
+    size, names, now = header.upright_size, terms.renditions, datetime.now(UTC)
+    # Two names for the same processing share a rendition.
+    first, *others = {steps.canonical: steps for steps in names.values()}.values()
+    image = Image(
+        id=uuid7(),
+        owner=owner,
+        filename=kept_name(file.filename, header.kind),
+        content_type=header.kind.value,
+        size_bytes=file.size_bytes,
+        sha256=file.sha256,
+        width=size[0],
+        height=size[1],
+        frames=header.frames,
+        processing=first.canonical,
+        priority=terms.priority,
+        created_at=now,
+        updated_at=now,
+        request_id=request_id,
+        traceparent=traceparent(),
+        expected_bytes=expected_bytes(first, header.kind, size, header.frames, policy),
+    )
+    further = [further_rendition(image, steps, policy, terms.priority, AskedBy.UPLOAD) for steps in others]
+    if list(names) != [DEFAULT_NAME]:
+        image = replace(image, names={name: steps.canonical for name, steps in names.items()}, has_more=bool(further))
+    return image.as_whole(further) if further else image
+
+
+async def _in_thread(gateway: Gateway, owner: str, work: Callable[[], T]) -> T:
+    async with gateway.limits.parsing.slot(owner):
+        return await asyncio.to_thread(work)

@@ -1,0 +1,139 @@
+"""How much work one gateway process does at once. docs/operations/limits.md describes this for operators."""
+
+import asyncio
+from collections import Counter, deque
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+
+from common.config.settings import Settings
+from common.errors import Unavailable
+from common.observability.telemetry import UPLOADS_SHED
+
+DEADLINE_SECONDS = 30.0
+MAX_DOWNLOADS = 1000
+MAX_STREAMS = 2000
+# For work that takes milliseconds, and little memory while it waits.
+LONG_QUEUE = 10_000
+
+
+class _Slots:
+    """Counts slots by account. The last tenth is a reserve: an account gets one of those only while it has fewer than are free."""
+
+    def __init__(self, size: int) -> None:
+        self.held: Counter[str] = Counter()
+        self.free = size
+        self._reserve = max(1, size // 10)
+
+    def has_one_for(self, account: str) -> bool:
+        return self.free > min(self._reserve, self.held[account])
+
+    def add(self, account: str, count: int) -> None:
+        self.free -= count
+        self.held[account] += count
+        if not self.held[account]:
+            del self.held[account]
+
+
+class Limit:
+    """Lets `size` things run at once, and `queue` more wait for up to `deadline_seconds`.
+
+    One account may use nine tenths of both. A slot that comes free goes to the waiting account that has fewest, and accounts with
+    equally many alternate. `what` names the work in messages, in the plural. `on_refusal` is called for each refusal."""
+
+    def __init__(
+        self,
+        what: str,
+        size: int,
+        queue: int,
+        deadline_seconds: float = DEADLINE_SECONDS,
+        on_refusal: Callable[[], None] = lambda: None,
+    ) -> None:
+        self._what, self._size, self._deadline_seconds, self._on_refusal = what, size, deadline_seconds, on_refusal
+        self._running, self._queued = _Slots(size), _Slots(queue)
+        self._waiting: dict[str, deque[asyncio.Event]] = {}
+
+    @property
+    def running(self) -> int:
+        return self._size - self._running.free
+
+    @property
+    def waiting(self) -> int:
+        return self._queued.held.total()
+
+    def is_free_for(self, account: str) -> bool:
+        """Returns whether the account would get a slot without waiting."""
+        return self._running.has_one_for(account)
+
+    @asynccontextmanager
+    async def slot(self, account: str) -> AsyncIterator[None]:
+        """Waits for a slot, and holds it. Raises Unavailable if the queue is full, or at the deadline.
+
+        Don't ask for a second slot of the same limit while you hold one: all holders could wait for each other."""
+        if self.is_free_for(account):
+            self._running.add(account, 1)
+        else:
+            await self._wait(account)
+        try:
+            yield
+        finally:
+            self._release(account)
+
+    async def _wait(self, account: str) -> None:
+        if not self._queued.has_one_for(account):
+            raise self._refusal(account, "the queue is full")
+        granted = asyncio.Event()
+        self._waiting.setdefault(account, deque()).append(granted)
+        self._queued.add(account, 1)
+        try:
+            async with asyncio.timeout(self._deadline_seconds):
+                await granted.wait()
+        except (TimeoutError, asyncio.CancelledError) as error:
+            # The slot may arrive between a cancellation and the moment when the task notices it.
+            if granted.is_set():
+                self._release(account)
+            else:
+                self._dequeue(account, granted)
+            if isinstance(error, TimeoutError):
+                raise self._refusal(account, f"no slot came free in {self._deadline_seconds:g} s") from None
+            raise
+
+    def _release(self, account: str) -> None:
+        self._running.add(account, -1)
+        while self._waiting and self.is_free_for(following := min(self._waiting, key=self._running.held.__getitem__)):
+            # Moves the account to the end, because `min` takes the first of equals.
+            queue = self._waiting[following] = self._waiting.pop(following)
+            self._running.add(following, 1)
+            queue[0].set()
+            self._dequeue(following, queue[0])
+
+    def _dequeue(self, account: str, granted: asyncio.Event) -> None:
+        self._queued.add(account, -1)
+        self._waiting[account].remove(granted)
+        if not self._waiting[account]:
+            del self._waiting[account]
+
+    def _refusal(self, account: str, why: str) -> Unavailable:
+        self._on_refusal()
+        own = self._running.held[account] + self._queued.held[account]
+        busiest = "".join(f"; {name} has {count} of {self._size} slots" for name, count in self._running.held.most_common(1))
+        advice = f"Too many {self._what} are under way, {own} of them yours; try again soon."
+        return Unavailable("gateway", f"too many {self._what}: {why}{busiest}", advice)
+
+
+class Limits:
+    """All limits of one process."""
+
+    def __init__(self, settings: Settings) -> None:
+        uploads = settings.max_concurrent_uploads
+        # The client decides how long these take. A waiting upload has up to 0.8 MB of its body in buffers.
+        self.uploads = Limit("uploads", uploads, 2 * uploads, on_refusal=UPLOADS_SHED.inc)
+        self.downloads = Limit("downloads", MAX_DOWNLOADS, 2 * MAX_DOWNLOADS)
+        self.waits = Limit("waits", settings.max_concurrent_waits, 0)
+        self.streams = Limit("event streams", MAX_STREAMS, 0)
+        # These use threads and connections, whose own queues would put a newcomer behind another account's whole burst.
+        self.parsing = Limit("checks of uploads", 3, LONG_QUEUE)
+        self.transfers = Limit("calls to the object store", 32, LONG_QUEUE)
+        self.reads = Limit("reads", 16, LONG_QUEUE)
+        self.changes = Limit("changes", 6, 2000)
+        self.searches = Limit("searches", 4, 1000)
+        self.scrapes = Limit("requests for metrics", 1, 100)
