@@ -1,5 +1,7 @@
 """Settings for where pictures are stored, and for how long."""
 
+import os
+import re
 from pathlib import Path
 from typing import Literal
 
@@ -7,20 +9,36 @@ from pydantic import BaseModel, Field, SecretStr, field_validator
 
 from common.config.spelling import YEAR_SECONDS
 
+DEVELOPMENT_KEY = "minioadmin"
+DEFAULT_REGION = "us-east-1"
+RAW, PROCESSED = "raw-images", "processed-images"
+_AWS = re.compile(r"(?:https?://)?(?:[\w.-]+\.)?s3[\w.-]*\.amazonaws\.com(?:\.cn)?(?::443)?/?")
+_AWS_REGION = re.compile(r"[.-]([a-z]{2}(?:-[a-z]+)+-[0-9])\.(?:vpce\.)?amazonaws")
+_BUCKET = re.compile(r"(?!.*(?:\.\.|\.-|-\.))(?![0-9]+(?:\.[0-9]+){3}$)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
+
 
 class StorageSettings(BaseModel, title="Storage", defer_build=True):
     storage_type: Literal["s3", "local"] = Field(
-        "s3", description="where pictures are stored: in MinIO (s3) or in a folder (local)"
+        "s3", description="where pictures are stored: in MinIO or another S3 store (s3), or in a folder (local)"
     )
     storage_path: Path = Field(Path("data/blobs"), description="folder of the local storage")
-    minio_endpoint: str = Field("localhost:9000", description="HOST:PORT, or https://HOST:PORT for TLS")
+    minio_endpoint: str = Field(
+        "localhost:9000", description="HOST:PORT, or https://HOST:PORT for TLS; for AWS, s3.REGION.amazonaws.com"
+    )
     minio_public_endpoint: str | None = Field(
         None,
         description="a proxy that passes only GET and HEAD to MinIO, for download links without a token; default: no such links",
     )
-    minio_access_key: SecretStr = Field(SecretStr("minioadmin"), description="MinIO access key")
-    minio_secret_key: SecretStr = Field(SecretStr("minioadmin"), description="MinIO secret key")
-    minio_region: str = Field("us-east-1", description="MinIO's region")
+    minio_access_key: SecretStr = Field(SecretStr(DEVELOPMENT_KEY), description="MinIO access key")
+    minio_secret_key: SecretStr = Field(SecretStr(DEVELOPMENT_KEY), description="MinIO secret key")
+    minio_region: str = Field(DEFAULT_REGION, description="the buckets' region; on AWS, the endpoint or AWS_REGION can name it")
+    s3_credentials: Literal["auto", "keys", "aws"] = Field(
+        "auto", description="the two MinIO keys, or AWS's chain of credentials; auto: the chain for an AWS endpoint without keys"
+    )
+    s3_bucket_name: str | None = Field(None, description="one bucket for originals and results; default: two buckets")
+    s3_raw_bucket: str | None = Field(None, description="bucket of the originals; default: S3_BUCKET_NAME, or raw-images")
+    s3_processed_bucket: str | None = Field(None, description="bucket of the results; default: S3_BUCKET_NAME, or processed-images")
+    s3_prefix: str | None = Field(None, description="folder in the buckets that holds all of this installation; default: none")
     sweep_interval_seconds: float = Field(
         3600, gt=0, le=YEAR_SECONDS, description="how often one of the workers looks for stored objects that belong to no image"
     )
@@ -36,4 +54,49 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
     def _endpoint(cls, value: str | None) -> str | None:
         if value and "://" in value and not value.startswith(("http://", "https://")):
             raise ValueError("must be HOST:PORT, http://HOST:PORT or https://HOST:PORT")
+        if value and "://" not in value and _AWS.fullmatch(value):
+            value = f"https://{value}"
         return value.rstrip("/") if value else None
+
+    @field_validator("s3_bucket_name", "s3_raw_bucket", "s3_processed_bucket")
+    @classmethod
+    def _bucket(cls, value: str | None) -> str | None:
+        name = (value or "").removeprefix("s3://").removeprefix("arn:aws:s3:::").rstrip("/")
+        if value and not _BUCKET.fullmatch(name):
+            raise ValueError(
+                "must be 3 to 63 small letters, digits, dots and hyphens, as in my-pictures; a folder goes in S3_PREFIX"
+            )
+        return name or None
+
+    @field_validator("s3_prefix")
+    @classmethod
+    def _prefix(cls, value: str | None) -> str | None:
+        folders = [folder for folder in (value or "").split("/") if folder]
+        if any(folder in (".", "..") or not folder.isprintable() for folder in folders):
+            raise ValueError("must be names of folders, as in shop/production")
+        return "".join(f"{folder}/" for folder in folders) or None
+
+    @property
+    def s3_locations(self) -> dict[str, tuple[str, str]]:
+        """Returns the bucket and the prefix of the originals and of the results.
+
+        A bucket that somebody has named may hold other data, with keys that look like this service's. The sweep would remove it.
+        So in such a bucket the service keeps to a folder."""
+        named = {RAW: self.s3_raw_bucket, PROCESSED: self.s3_processed_bucket}
+        buckets = {role: name or self.s3_bucket_name or role for role, name in named.items()}
+        is_one, prefix = buckets[RAW] == buckets[PROCESSED], self.s3_prefix or ""
+        return {role: (name, f"{prefix}{role}/" if is_one or name != role else prefix) for role, name in buckets.items()}
+
+    @property
+    def uses_minio_keys(self) -> bool:
+        if self.storage_type != "s3" or self.s3_credentials == "aws":
+            return False
+        has_keys = self.minio_access_key.get_secret_value() != DEVELOPMENT_KEY
+        return self.s3_credentials == "keys" or has_keys or not _AWS.fullmatch(self.minio_endpoint)
+
+    @property
+    def s3_region(self) -> str:
+        if "minio_region" in self.model_fields_set or (self.uses_minio_keys and not _AWS.fullmatch(self.minio_endpoint)):
+            return self.minio_region
+        in_endpoint = _AWS_REGION.search(self.minio_endpoint)
+        return in_endpoint[1] if in_endpoint else os.getenv("AWS_REGION") or os.getenv("AWS_DEFAULT_REGION") or DEFAULT_REGION

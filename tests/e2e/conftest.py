@@ -18,6 +18,7 @@ from common.adapters.sql.migrate import upgrade
 from common.config.settings import Settings
 from tests.conftest import require_services
 from tests.support.nginx import nginx_before
+from tests.support.pgbouncer import through_pgbouncer
 from tests.support.redis_servers import own_database
 from tests.support.stack import Stack
 
@@ -101,8 +102,12 @@ def services_stack(
     migrated_environment: dict[str, str], settings: Settings, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Stack]:
     folder = tmp_path_factory.mktemp("stack-services")
-    with _running(Stack(folder, migrated_environment, settings.issuer), workers=2) as stack:
-        yield stack
+    environment = dict(migrated_environment)
+    with ExitStack() as running:
+        if os.environ.get("THROUGH_PGBOUNCER"):
+            pooler = through_pgbouncer(environment["POSTGRES_URL"], tmp_path_factory.mktemp("pgbouncer"))
+            environment["POSTGRES_URL"] = running.enter_context(pooler)
+        yield running.enter_context(_running(Stack(folder, environment, settings.issuer), workers=2))
 
 
 @pytest.fixture(scope="session")
