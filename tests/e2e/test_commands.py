@@ -52,7 +52,7 @@ def test_a_picture_that_does_not_go_through_is_named_and_the_others_do(tmp_path:
     )
 
     assert ended.returncode == 1
-    assert "bad.jpg: The file" in ended.stderr
+    assert "bad.jpg: 415: The file" in ended.stderr
     assert "missing.jpg: " in ended.stderr
     assert "Traceback" not in ended.stderr
     assert (tmp_path / "processed/good.jpg").exists()

@@ -1,0 +1,139 @@
+"""Adds each operation's errors and headers to /openapi.json, so that generated clients know them.
+
+Most follow from what FastAPI says of the operation: that it needs a token, has a body, or answers with a range. `OWN` has the rest.
+"""
+
+from collections.abc import Iterator
+from typing import Any, Literal
+
+from fastapi import FastAPI
+from pydantic import BaseModel
+
+from gateway.problems import ERRORS, MEDIA_TYPE, STATUSES
+
+Json = dict[str, Any]
+
+KINDS = {kind.slug: kind for kind in (*ERRORS.values(), *STATUSES.values())}
+_UNMADE = "not-ready processing-failed"
+_ONE_MORE = "invalid-processing too-many-renditions quota-exceeded"
+# The problems that only some operations have, by the beginning of their id, which is the name of the route's function.
+OWN = {
+    "upload_": "bad-multipart invalid-processing idempotency-mismatch quota-exceeded",
+    "read_image_": _UNMADE,
+    "read_content_": _UNMADE,
+    "read_rendition_": _UNMADE,
+    "make_rendition_": _ONE_MORE,
+    "make_link_": "invalid-processing",
+    "check_processing_": "invalid-processing",
+    "show_picture_": f"invalid-link link-expired processing-failed unavailable {_ONE_MORE}",
+    "read_events_": "events-expired",
+    "create_api_v1_webhooks": "quota-exceeded",
+}
+WITH_LOCATION = ("upload_", "create_api_v1_webhooks")
+WAITING = ("read_image_", "read_status_", "read_rendition_", "make_rendition_")
+
+HEADERS = {
+    "Accept-Ranges": "`bytes`, if the answer is a picture",
+    "Cache-Control": "Who may keep the answer, and for how long",
+    "Content-Disposition": "The file's name, if the answer is a picture",
+    "Content-Range": "Which bytes these are, and how many there are in all",
+    "ETag": "For If-None-Match and If-Range",
+    "Location": "The address of what was created",
+    "Preference-Applied": "The wait that was granted, if Prefer asked for one",
+    "RateLimit-Limit": "Requests that are allowed in a window",
+    "RateLimit-Policy": "The limit and the window's seconds, as in `100;w=60`",
+    "RateLimit-Remaining": "Requests that are left in this window",
+    "RateLimit-Reset": "Seconds until requests are allowed again",
+    "Retry-After": "Seconds after which to ask again, if that can help",
+    "Vary": "The request's headers on which the answer depends",
+    "WWW-Authenticate": "What is wrong with the token (RFC 6750)",
+}
+OF_STATUS = {
+    "206": ["Content-Range"],
+    "401": ["WWW-Authenticate"],
+    "403": ["WWW-Authenticate"],
+    "409": ["Retry-After"],
+    "416": ["Content-Range"],
+    "429": ["Retry-After", *(name for name in HEADERS if name.startswith("RateLimit"))],
+    "503": ["Retry-After"],
+}
+
+
+class Health(BaseModel):
+    status: Literal["ok"]
+
+
+class ReadinessReport(BaseModel):
+    status: Literal["ok", "degraded", "unavailable"]
+    checks: dict[str, str]
+
+
+class DescribedApi(FastAPI):
+    def openapi(self) -> Json:
+        document = super().openapi()
+        paths, schemas = document["paths"], document["components"]["schemas"]
+        for path, operations in paths.items():
+            for method, operation in operations.items():
+                _complete(method, path, operation)
+        for path, status, model, meaning in (
+            ("/health", "200", Health, "The process lives"),
+            ("/health/ready", "200", ReadinessReport, "Ready"),
+            ("/health/ready", "503", ReadinessReport, "Not ready"),
+        ):
+            schemas[model.__name__] = model.model_json_schema()
+            paths[path]["get"]["responses"][status] = _answer(meaning, "application/json", model.__name__)
+        return document
+
+
+def _complete(method: str, path: str, operation: Json) -> None:
+    answers = operation["responses"]
+    kinds = [KINDS[slug] for slug in sorted(set(_problems(method, path, operation)))]
+    for status in sorted({kind.status for kind in kinds}):
+        slugs = ", ".join(f"`{kind.slug}`" for kind in kinds if kind.status == status)
+        answers[str(status)] = _answer(slugs, MEDIA_TYPE, "Problem")
+    for status, answer in answers.items():
+        for name in _headers(method, operation, status):
+            answer.setdefault("headers", {})[name] = {"description": HEADERS[name], "schema": {"type": "string"}}
+    asked = ["If-None-Match", "Range", "If-Range"] if "206" in answers else []
+    for name in asked + (["Prefer"] if operation["operationId"].startswith(WAITING) else []):
+        if all(each["name"] != name for each in operation["parameters"]):
+            operation["parameters"].append({"name": name, "in": "header", "schema": {"type": "string"}})
+
+
+def _problems(method: str, path: str, operation: Json) -> Iterator[str]:
+    answers = operation["responses"]
+    yield from ("headers-too-large", "internal")
+    if "security" in operation:
+        yield from ("unauthorized", "forbidden", "validation", "rate-limited", "unavailable")
+        if method == "get" and "application/json" in answers.get("200", {}).get("content", ()):
+            yield "not-acceptable"
+    if "{" in path:
+        yield "not-found"
+    if "requestBody" in operation:
+        yield from ("bad-request", "too-large", "unsupported-media-type")
+    if "206" in answers:
+        yield "range-not-satisfiable"
+    for beginning, slugs in OWN.items():
+        if operation["operationId"].startswith(beginning):
+            yield from slugs.split()
+
+
+def _headers(method: str, operation: Json, status: str) -> Iterator[str]:
+    answers, name = operation["responses"], operation["operationId"]
+    yield from OF_STATUS.get(status, ())
+    if status[0] not in "23":
+        return
+    if method == "get" and ("security" in operation or "206" in answers):
+        yield from ("Cache-Control", "Vary")
+    if "304" in answers:
+        yield "ETag"
+    if "206" in answers and status != "304":
+        yield from ("Accept-Ranges", "Content-Disposition")
+    if name.startswith(WAITING):
+        yield from ("Preference-Applied", "Retry-After")
+    if name.startswith(WITH_LOCATION):
+        yield "Location"
+
+
+def _answer(meaning: str, media_type: str, schema: str) -> Json:
+    return {"description": meaning, "content": {media_type: {"schema": {"$ref": f"#/components/schemas/{schema}"}}}}
