@@ -1,0 +1,75 @@
+"""The page, /docs and the commands at a gateway with OIDC_ISSUER."""
+
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.browser.test_page import file, send
+from tests.conftest import require_services
+from tests.e2e.conftest import migrate, own_services
+from tests.support.oidc_issuer import API, running_issuer
+from tests.support.stack import PROGRAM, Stack
+
+
+@pytest.fixture(scope="module")
+def issuer():
+    with running_issuer() as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def gateway(settings, issuer, tmp_path_factory):
+    require_services(settings)
+    login = {"OIDC_ISSUER": issuer.url, "OIDC_AUDIENCE": API, "OIDC_CLIENT_ID": "page", "OIDC_BACKEND_SCOPES": "images/use"}
+    with ThreadPoolExecutor(1) as thread:
+        # Playwright's event loop runs in this thread, and these need one of their own.
+        services = own_services(settings)
+        environment = thread.submit(services.__enter__).result()
+        stack = Stack(tmp_path_factory.mktemp("other-issuer"), environment | login, issuer.url)
+        try:
+            thread.submit(migrate, environment).result()
+            stack.start_gateway()
+            yield stack
+        finally:
+            stack.close()
+            thread.submit(services.__exit__, None, None, None).result()
+
+
+def test_the_page_shows_a_refusal_then_logs_in_uploads_and_logs_out(page, gateway, issuer):
+    issuer.refusal = "No such <i>API</i>"
+    page.goto(gateway.url)
+    page.get_by_role("button", name="Log in").click()
+    expect(page.get_by_text("The login failed: No such <i>API</i>")).to_be_visible()
+
+    issuer.refusal = None
+    page.get_by_role("button", name="Log in").click()
+    expect(page.locator("#user")).to_contain_text("<b>Zoë</b>")
+    with page.expect_response(lambda answer: answer.request.method == "POST" and "/api/" in answer.url) as upload:
+        send(page, file("cat.jpg"))
+    assert upload.value.status == 202
+
+    page.get_by_role("button", name="Log out").click()
+    expect(page.get_by_role("button", name="Log in")).to_be_visible()
+    assert "id_token_hint" in issuer.asked["/leave"]
+
+
+def test_authorize_in_the_docs_gets_a_token_that_the_gateway_takes(page, gateway, issuer):
+    page.goto(f"{gateway.url}/docs")
+    page.get_by_role("button", name="Authorize", exact=True).click()
+    with page.expect_response(lambda answer: answer.url.endswith("/token") and answer.request.method == "POST") as granted:
+        page.locator(".auth-container .auth-btn-wrapper .authorize").first.click()
+
+    token = granted.value.json()["access_token"]
+    assert issuer.asked["/authorize"]["scope"] == "openid profile"
+    assert gateway.http.get("/api/v1/images", headers={"Authorization": f"Bearer {token}"}).status_code == 200
+
+
+def test_a_backend_needs_only_the_gateways_address_and_its_secret(gateway, issuer):
+    command = [PROGRAM, "token", "--url", gateway.url, "--client-id", "shop", "--client-secret", "s3cret"]
+
+    token = subprocess.check_output(command, text=True).strip()
+
+    assert issuer.asked["/token"]["scope"] == "images/use"
+    assert gateway.http.get("/api/v1/images", headers={"Authorization": f"Bearer {token}"}).status_code == 200
