@@ -4,6 +4,7 @@ A secret can also be in a file: `NAME_FILE=/run/secrets/name`. A wrong value rai
 never shows the value. With `ENVIRONMENT=production`, development passwords are refused.
 """
 
+import re
 from datetime import datetime
 from pathlib import Path
 from typing import Any, Self, get_args
@@ -20,7 +21,7 @@ from common.config.general import GeneralSettings
 from common.config.links import DEVELOPMENT_LINK_KEY, LinkSettings
 from common.config.login import LoginSettings
 from common.config.pictures import PictureSettings
-from common.config.sources import check_authority, config_file, encoding_of, secret_files, warn_of_misspellings
+from common.config.sources import check_authority, config_file, encoding_of, secret_files, warn_of_misspellings, warn_once
 from common.config.spelling import SECONDS, understood
 from common.config.storage import StorageSettings
 from common.config.worker import WorkerSettings
@@ -106,6 +107,22 @@ class Settings(
                     continue
                 if any(default in getattr(self, name).get_secret_value() for default in DEVELOPMENT_PASSWORDS):
                     raise WrongConfiguration(name.upper(), "production refuses the development password; set another")
+        return self
+
+    @model_validator(mode="after")
+    def _warn_of_unused(self) -> Self:
+        """Names the settings that were changed, and that another setting turns off."""
+        is_embedded = self.mode == "embedded"
+        for names, is_unused, when in (
+            ("oidc_.*", is_embedded, "in the embedded mode"),
+            ("oidc_(?!roles_claim).*", not is_embedded and not self.oidc_issuer, "without OIDC_ISSUER"),
+            ("keycloak_client_id", bool(self.oidc_issuer), "with OIDC_ISSUER"),
+            ("storage_path", not is_embedded and self.storage_type != "local", "without STORAGE_TYPE=local"),
+            ("s3_.*", self.storage_type != "s3", "with local storage"),
+        ):
+            for name in sorted(self.model_fields_set):
+                if is_unused and re.fullmatch(names, name) and getattr(self, name) != Settings.model_fields[name].default:
+                    warn_once(f"{name.upper()} has no effect {when}.")
         return self
 
     def link(self, image_id: UUID, processing: str, expires_at: datetime | None = None) -> str:

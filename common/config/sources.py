@@ -78,13 +78,19 @@ def warn_of_misspellings(
     for source, place, likeness in ((environment, "the environment", 0.9), (dotenv, ".env", 0.75)):
         for name in source.env_vars if isinstance(source, EnvSettingsSource) else ():
             if not {name, name.removesuffix("_file")} & known and not _OF_OTHERS.fullmatch(name):
-                _warn_once(name, known, place, likeness)
+                _name_nearest(name, known, place, likeness)
 
 
 @cache
-def _warn_once(name: str, known: frozenset[str], place: str, likeness: float) -> None:
+def _name_nearest(name: str, known: frozenset[str], place: str, likeness: float) -> None:
     for nearest in get_close_matches(name, known, 1, likeness):
-        logger.warning(f"{name.upper()} in {place} is not a setting and has no effect. Did you mean {nearest.upper()}?")
+        warn_once(f"{name.upper()} in {place} is not a setting and has no effect. Did you mean {nearest.upper()}?")
+
+
+@cache
+def warn_once(message: str) -> None:
+    """A command may load its settings several times."""
+    logger.warning(message)
 
 
 class _TextLoader(yaml.SafeLoader):
@@ -103,7 +109,7 @@ def config_file(settings_cls: type[BaseSettings], dotenv: PydanticBaseSettingsSo
     if named and not found:
         raise WrongConfiguration("CONFIG_FILE", f"there is no file {named}")
     if len(found) > 1:
-        logger.warning("config.yml is not read, because there is a config.yaml. Keep one of them.")
+        warn_once("config.yml is not read, because there is a config.yaml. Keep one of them.")
     values: dict[str, object] = {}
     for key, value in (_read_yaml(found[0]) if found else {}).items():
         name = str(key).lower().replace("-", "_")

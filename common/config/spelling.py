@@ -45,6 +45,8 @@ def understood(name: str, annotation: object, value: object) -> object:
     if container is Literal:
         choices = {str(choice).lower(): choice for choice in get_args(kind)}
         return choices.get(text.lower(), _SYNONYMS.get(text.lower(), text))
+    if kind is int and re.fullmatch(r"[0-9]{1,3}\.000", text):
+        raise ValueError("the dot could mark decimals or thousands; write the number without it")
     return _number(name, text.lower()) if kind in (int, float) else text
 
 

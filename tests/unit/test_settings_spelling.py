@@ -8,6 +8,7 @@ import pytest
 from pydantic import SecretStr
 
 from common.config.settings import Settings, load
+from common.config.sources import warn_once
 from common.config.spelling import understood
 from common.errors import WrongConfiguration
 from tests.unit.test_settings import ROOT, empty_folder  # noqa: F401 - a fixture
@@ -40,6 +41,14 @@ SPELLINGS = [
 ]
 
 
+@pytest.fixture
+def warned(monkeypatch):
+    lines = []
+    monkeypatch.setattr("common.config.sources.logger.warning", lines.append)
+    warn_once.cache_clear()
+    return lines
+
+
 @pytest.mark.parametrize("source", ["environment", ".env", "config.yml"])
 @pytest.mark.parametrize(("name", "texts", "value"), SPELLINGS)
 def test_a_value_means_the_same_in_every_source(name, texts, value, source, monkeypatch):
@@ -70,15 +79,15 @@ def test_what_has_two_meanings_is_refused(name, text):
         load(**{name: text})
 
 
-def test_a_misspelt_variable_is_named_once_with_the_nearest_and_without_its_value(caplog):
+def test_a_misspelt_variable_is_named_once_with_the_nearest_and_without_its_value(warned):
     Path(".env").write_text("MINIO_SECRETKEY=hunter2\nSTRIPE_TOKEN=x\n")
 
     load(), load()
 
-    assert caplog.messages == ["MINIO_SECRETKEY in .env is not a setting and has no effect. Did you mean MINIO_SECRET_KEY?"]
+    assert warned == ["MINIO_SECRETKEY in .env is not a setting and has no effect. Did you mean MINIO_SECRET_KEY?"]
 
 
-def test_the_variables_of_compose_are_no_misspellings(caplog):
+def test_the_variables_of_compose_are_no_misspellings(warned):
     names = {name for file in ROOT.glob("docker-compose*.yml") for name in re.findall(r"\$\{([A-Z0-9_]+)", file.read_text())}
     others = [name for name in names if not {name.lower(), name.lower().removesuffix("_file")} & set(Settings.model_fields)]
     Path(".env").write_text("".join(f"{name}=1\n" for name in others))
@@ -86,13 +95,13 @@ def test_the_variables_of_compose_are_no_misspellings(caplog):
     load()
 
     assert "WORKER_MEMORY" in others
-    assert caplog.messages == []
+    assert warned == []
 
 
-def test_a_setting_that_another_one_turns_off_is_named(caplog):
+def test_a_setting_that_another_one_turns_off_is_named(warned):
     load(oidc_client_id="page", oidc_scopes="openid,profile")
 
-    assert caplog.messages == ["OIDC_CLIENT_ID has no effect without OIDC_ISSUER."]
+    assert warned == ["OIDC_CLIENT_ID has no effect without OIDC_ISSUER."]
 
 
 def test_sizes_and_times_are_read_back_as_they_were_written():
