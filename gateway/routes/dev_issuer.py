@@ -1,20 +1,22 @@
 """The embedded mode's token issuer at Keycloak's addresses: discovery, keys, tokens, and a login page for /docs.
 
-It answers like Keycloak to the grants that this service's clients use: password, refresh_token, and authorization_code with PKCE.
+It answers like Keycloak to the grants password, client_credentials, refresh_token, and authorization_code with PKCE.
 """
 
+import base64
 import re
 from typing import Any
-from urllib.parse import parse_qsl, urlencode
+from urllib.parse import parse_qsl, unquote_plus, urlencode
 
 from fastapi import APIRouter, Request, Response
 from fastapi.responses import HTMLResponse, JSONResponse, RedirectResponse
 
-from common.adapters.dev_issuer import DevIssuer
+from common.adapters.dev_issuer import BACKEND, BACKEND_SECRET, DevIssuer
 from common.errors import TooLarge
 from gateway.http.loopback import LOOPBACK_ORIGIN
 
 MAX_FORM_BYTES = 16 * 1024
+GRANTS = ("authorization_code", "client_credentials", "password", "refresh_token")
 NO_STORE = {"Cache-Control": "no-store"}
 OWN_PAGE = re.compile(rf"{LOOPBACK_ORIGIN}/[!-~]*")
 # The form is sent to the page's own address, which contains the client's request.
@@ -41,7 +43,7 @@ def router(issuer: DevIssuer) -> APIRouter:
             "authorization_endpoint": f"{issuer.url}{endpoints}/auth",
             "token_endpoint": f"{issuer.url}{endpoints}/token",
             "jwks_uri": f"{issuer.url}{endpoints}/certs",
-            "grant_types_supported": ["authorization_code", "password", "refresh_token"],
+            "grant_types_supported": GRANTS,
             "response_types_supported": ["code"],
             "subject_types_supported": ["public"],
             "id_token_signing_alg_values_supported": ["RS256"],
@@ -56,30 +58,20 @@ def router(issuer: DevIssuer) -> APIRouter:
     @routes.post(f"{endpoints}/token")
     async def token(request: Request) -> Response:
         form = await _form(request)
-        answer: dict[str, Any] | None
-        match form.get("grant_type"):
-            case "password":
-                if not issuer.authenticate(form.get("username", ""), form.get("password", "")):
-                    return _refusal("invalid_grant", "Invalid user credentials", 401)
-                answer = issuer.issue(form["username"])
-            case "refresh_token":
-                answer = issuer.refresh(form.get("refresh_token", ""))
-            case "authorization_code":
-                answer = issuer.redeem(form.get("code", ""), form.get("redirect_uri", ""), form.get("code_verifier", ""))
-            case _:
-                return _refusal("unsupported_grant_type", "Use the grant type password, refresh_token or authorization_code")
-        if answer is None:
-            return _refusal("invalid_grant", "The code or token is not valid")
-        return JSONResponse(answer, headers=NO_STORE)
+        return _grant(issuer, form, *_client(request, form))
 
     @routes.get(f"{endpoints}/auth")
-    async def login() -> Response:
+    async def login(request: Request) -> Response:
+        if request.query_params.get("client_id") != issuer.client_id:
+            return _unknown_client(issuer, 400)
         return HTMLResponse(LOGIN, headers=NO_STORE)
 
     @routes.post(f"{endpoints}/auth")
     async def authorize(request: Request) -> Response:
         """RFC 6749, section 4.1.2. Codes are sent to pages on this machine only."""
         asked, form = request.query_params, await _form(request)
+        if asked.get("client_id") != issuer.client_id:
+            return _unknown_client(issuer, 400)
         page = asked.get("redirect_uri", "")
         if not OWN_PAGE.fullmatch(page):
             return _refusal("invalid_request", "The redirect_uri must be on this machine")
@@ -89,6 +81,49 @@ def router(issuer: DevIssuer) -> APIRouter:
         return RedirectResponse(f"{page}?{urlencode({'code': code, 'state': asked.get('state', '')})}", 302, headers=NO_STORE)
 
     return routes
+
+
+def _grant(issuer: DevIssuer, form: dict[str, str], client_id: str, secret: str) -> Response:
+    grant = form.get("grant_type")
+    if grant not in GRANTS:
+        return _refusal("unsupported_grant_type", f"Use one of the grant types {', '.join(GRANTS)}")
+    if not issuer.knows_client(client_id, secret):
+        return _unknown_client(issuer, 401)
+    allowed = BACKEND if grant == "client_credentials" else issuer.client_id
+    if client_id != allowed:
+        return _refusal("unauthorized_client", f"Only the client {allowed} may use the grant type {grant}")
+    answer: dict[str, Any] | None
+    match grant:
+        case "password":
+            if not issuer.authenticate(form.get("username", ""), form.get("password", "")):
+                return _refusal("invalid_grant", "Invalid user credentials", 401)
+            answer = issuer.issue(form["username"])
+        case "client_credentials":
+            answer = issuer.issue_for_backend()
+        case "refresh_token":
+            answer = issuer.refresh(form.get("refresh_token", ""))
+        case _:
+            answer = issuer.redeem(form.get("code", ""), form.get("redirect_uri", ""), form.get("code_verifier", ""))
+    if answer is None:
+        return _refusal("invalid_grant", "The code or token is not valid")
+    return JSONResponse(answer, headers=NO_STORE)
+
+
+def _client(request: Request, form: dict[str, str]) -> tuple[str, str]:
+    """Returns the client's id and secret, from the header or else from the form (RFC 6749, section 2.3.1)."""
+    scheme, _, encoded = request.headers.get("Authorization", "").partition(" ")
+    if scheme.lower() != "basic":
+        return form.get("client_id", ""), form.get("client_secret", "")
+    try:
+        client_id, _, secret = base64.b64decode(encoded).decode().partition(":")
+    except ValueError:
+        return "", ""
+    return unquote_plus(client_id), unquote_plus(secret)
+
+
+def _unknown_client(issuer: DevIssuer, status: int) -> Response:
+    known = f"users send client_id={issuer.client_id}, backends client_id={BACKEND} and client_secret={BACKEND_SECRET}"
+    return _refusal("invalid_client", f"Invalid client or secret. In the embedded mode, {known}", status)
 
 
 async def _form(request: Request) -> dict[str, str]:

@@ -1,21 +1,23 @@
-"""/docs: a page with the API's description. Its button *Authorize* logs in at the realm.
+"""/docs: a page with the API's description. Its button *Authorize* logs in at the issuer of tokens.
 
 The page works without the internet, because its script and style sheet come from the package fastapi-offline.
 """
 
 import json
-from functools import cache
+from functools import lru_cache
 from importlib.resources import files
 from pathlib import Path
+from typing import Any
 
-from fastapi import FastAPI, Response
+from fastapi import FastAPI, Request, Response
 from fastapi.openapi.docs import get_swagger_ui_html, get_swagger_ui_oauth2_redirect_html
-from fastapi.openapi.models import OAuthFlowAuthorizationCode, OAuthFlowPassword, OAuthFlows
+from fastapi.openapi.models import OAuthFlows
 from fastapi.security import HTTPBearer, OAuth2
 
 from common.config.settings import Settings
+from common.ports.issuer_discovery import Endpoints
 from gateway.answers.reading import add_read
-from gateway.routes.page import KnownFiles
+from gateway.routes.page import KnownFiles, endpoints_of
 
 DOCS = "/docs"
 OPENAPI = "/openapi.json"
@@ -25,25 +27,43 @@ ASSETS = f"{DOCS}/assets"
 
 def security_schemes(settings: Settings) -> list[OAuth2 | HTTPBearer]:
     """For the description only. `dependencies.caller_of` checks the tokens."""
-    endpoints = f"{settings.issuer}/protocol/openid-connect"
-    flows = OAuthFlows(
-        authorizationCode=OAuthFlowAuthorizationCode(authorizationUrl=f"{endpoints}/auth", tokenUrl=f"{endpoints}/token"),
-        password=OAuthFlowPassword(tokenUrl=f"{endpoints}/token"),
-    )
+    flows = OAuthFlows.model_validate(_flows(settings, Endpoints.of_realm(settings.issuer)))
     return [
-        OAuth2(flows=flows, scheme_name="realm", description="A user of the realm", auto_error=False),
+        OAuth2(flows=flows, scheme_name="realm", description="A user or a backend", auto_error=False),
         HTTPBearer(bearerFormat="JWT", scheme_name="token", description="An access token you have", auto_error=False),
     ]
 
 
-def add_docs(app: FastAPI, settings: Settings) -> None:
-    @cache
-    def encoded() -> bytes:
-        """FastAPI's own route would take milliseconds for this in each request."""
-        return json.dumps(app.openapi()).encode()
+def _flows(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
+    """Says how to get a token. The Python client reads this too. Auth0 gives a JWT only to those who name the audience."""
+    if not endpoints.token:
+        return {}
+    person: dict[str, Any] = {"tokenUrl": endpoints.token, "scopes": {}}
+    backend = dict(person)
+    if settings.oidc_issuer:
+        for flow, scopes in ((person, settings.oidc_scopes), (backend, settings.oidc_backend_scopes)):
+            flow.update({"scopes": dict.fromkeys(scopes, ""), "x-audience": settings.oidc_audience[0]})
+    by_page = {"authorizationCode": person | {"authorizationUrl": endpoints.authorization}} if endpoints.authorization else {}
+    return by_page | {"password": person, "clientCredentials": backend}
 
-    async def description() -> Response:
-        return Response(encoded(), media_type="application/json")
+
+def _authorize_button(settings: Settings) -> dict[str, Any]:
+    options: dict[str, Any] = {"clientId": settings.login_client_id, "usePkceWithAuthorizationCodeGrant": True}
+    if settings.oidc_issuer:
+        options |= {"scopes": settings.oidc_scopes, "additionalQueryStringParams": {"audience": settings.oidc_audience[0]}}
+    return options
+
+
+def add_docs(app: FastAPI, settings: Settings) -> None:
+    @lru_cache(maxsize=1)
+    def encoded(endpoints: Endpoints) -> bytes:
+        """FastAPI's own route would take milliseconds for this in each request."""
+        described = app.openapi()
+        described["components"]["securitySchemes"]["realm"]["flows"] = _flows(settings, endpoints)
+        return json.dumps(described).encode()
+
+    async def description(request: Request) -> Response:
+        return Response(encoded(await endpoints_of(request, settings)), media_type="application/json")
 
     async def docs() -> Response:
         return get_swagger_ui_html(
@@ -53,7 +73,7 @@ def add_docs(app: FastAPI, settings: Settings) -> None:
             swagger_css_url=f"{ASSETS}/swagger-ui.css",
             swagger_favicon_url="data:,",
             oauth2_redirect_url=REDIRECT,
-            init_oauth={"clientId": settings.keycloak_client_id, "usePkceWithAuthorizationCodeGrant": True},
+            init_oauth=_authorize_button(settings),
         )
 
     async def redirect() -> Response:

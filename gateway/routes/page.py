@@ -8,12 +8,13 @@ from string import Template
 from typing import Any
 from urllib.parse import urlsplit
 
-from fastapi import FastAPI, Response
+from fastapi import FastAPI, Request, Response
 from starlette.exceptions import HTTPException
 from starlette.staticfiles import StaticFiles
 from starlette.types import Scope
 
 from common.config.settings import Settings
+from common.ports.issuer_discovery import Endpoints, IssuerDiscovery
 from gateway.answers.reading import add_read
 
 STATIC = "/static"
@@ -23,30 +24,43 @@ NOT_REUSED = {"Cache-Control": "no-cache"}
 
 
 def add_page(app: FastAPI, settings: Settings) -> None:
-    text = Template((FILES / "index.html").read_text()).substitute(settings=html.escape(json.dumps(_known_before_login(settings))))
-    headers = NOT_REUSED | {"Content-Security-Policy": _security_policy(settings)}
+    template = Template((FILES / "index.html").read_text())
 
-    async def page() -> Response:
+    async def page(request: Request) -> Response:
+        endpoints = await endpoints_of(request, settings)
+        text = template.substitute(settings=html.escape(json.dumps(_known_before_login(settings, endpoints))))
+        headers = NOT_REUSED | {"Content-Security-Policy": _security_policy(endpoints)}
         return Response(text, headers=headers, media_type="text/html")
 
     add_read(app.router, "/", page, include_in_schema=False)
     app.mount(STATIC, KnownFiles(FILES, NOT_REUSED))
 
 
-def _known_before_login(settings: Settings) -> dict[str, Any]:
+async def endpoints_of(request: Request, settings: Settings) -> Endpoints:
+    """Returns where clients log in. Raises Unavailable if OIDC_ISSUER has never answered."""
+    discovery: IssuerDiscovery | None = request.app.state.gateway.ports.discovery
+    return await discovery.endpoints() if discovery else Endpoints.of_realm(settings.issuer)
+
+
+def _known_before_login(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
     """Anybody can read this. The embedded mode's issuer is at the page's own address, by whichever name the browser knows it."""
     is_embedded = settings.mode == "embedded"
-    return {
+    known: dict[str, Any] = {
         "embedded": is_embedded,
         "issuer": urlsplit(settings.issuer).path if is_embedded else settings.issuer,
-        "client_id": settings.keycloak_client_id,
+        "client_id": settings.login_client_id,
+        "roles_claim": settings.oidc_roles_claim,
         "max_upload_bytes": settings.max_upload_bytes,
     }
+    if settings.oidc_issuer:
+        known["endpoints"] = {"auth": endpoints.authorization, "token": endpoints.token, "logout": endpoints.logout}
+        known["wanted"] = {"scope": " ".join(settings.oidc_scopes), "audience": settings.oidc_audience[0]}
+    return known
 
 
-def _security_policy(settings: Settings) -> str:
-    """Allows nothing but the gateway itself and, for tokens, Keycloak. The page shows pictures that were just chosen as `blob:`."""
-    issuer = urlsplit(settings.issuer)
+def _security_policy(endpoints: Endpoints) -> str:
+    """Allows nothing but the gateway and the issuer of tokens. The page shows pictures that were just chosen as `blob:`."""
+    issuer = urlsplit(endpoints.token or endpoints.issuer)
     rules = {
         "default-src": "'self'",
         "connect-src": f"'self' {issuer.scheme}://{issuer.netloc}",

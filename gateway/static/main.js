@@ -14,18 +14,24 @@ const CONNECTION = {
 }
 
 // Whose pictures the page shows.
-let name = null
+let owner = null
 
 function watchLogin() {
   find("log-in").onclick = find("log-in-again").onclick = logIn
   find("log-in").disabled = !isSecureContext
   find("insecure").hidden = isSecureContext
   login.addEventListener("needed", () => {
-    find(name ? "session-over" : "welcome").hidden = false
+    find(owner ? "session-over" : "welcome").hidden = false
+  })
+  const refusal = make("p", { role: "alert" })
+  login.addEventListener("refused", ({ detail }) => {
+    refusal.textContent = `The login failed: ${detail}`
+    find(owner ? "session-over" : "welcome").append(refusal)
   })
   login.addEventListener("done", (event) => {
+    refusal.remove()
     find("session-over").hidden = find("welcome").hidden = true
-    if (!name || name === user().name) return
+    if (!owner || owner === user().id) return
     // Nobody else may get these pictures.
     event.stopImmediatePropagation()
     onbeforeunload = null
@@ -34,7 +40,8 @@ function watchLogin() {
 }
 
 function showUser() {
-  name = user().name
+  const { id, name } = user()
+  owner = id
   if (settings.embedded) {
     const names = DEMO_USERS.map((each) => make("option", { selected: each === name }, each))
     find("user").append(make("select", { "aria-label": "Demo user", onchange: ({ target }) => become(target.value) }, ...names))

@@ -1,14 +1,17 @@
-// Who is logged in. Tokens come from the realm by code and PKCE (RFC 7636); in the embedded mode, the demo user needs no login page.
+// Who is logged in. Tokens come from the issuer by code and PKCE (RFC 7636); in the embedded mode, the demo user needs no login page.
 // A request that needs a token waits in `token()` until somebody has logged in, so nothing is lost when a session ends.
 
 // The gateway writes these into the page.
 export const settings = JSON.parse(document.querySelector("meta[name=settings]").content)
 export const DEMO_USERS = ["user", "other", "admin-user"]
 
-// Tells "needed" when somebody has to log in, and "done" when that has happened.
+// Tells "needed" when somebody has to log in, "done" when that has happened, and "refused" with the issuer's reason.
 export const login = new EventTarget()
 
-const endpoint = (name) => `${settings.issuer}/protocol/openid-connect/${name}`
+// `settings.endpoints` is there if the issuer isn't Keycloak.
+const endpoint = (name) => (settings.endpoints ? settings.endpoints[name] : `${settings.issuer}/protocol/openid-connect/${name}`)
+const addressOf = (name, query) => endpoint(name) + (endpoint(name).includes("?") ? "&" : "?") + new URLSearchParams(query)
+const refuse = (detail) => login.dispatchEvent(new CustomEvent("refused", { detail }))
 const ownAddress = () => location.origin + location.pathname
 // What this page wanted from the login page.
 const asked = () => JSON.parse(sessionStorage.getItem("login"))
@@ -26,13 +29,28 @@ export async function token(refused = false) {
 
 // What the token says of the user. The service checks it; the page only shows it.
 export function user() {
-  const part = tokens.access.split(".")[1].replaceAll("-", "+").replaceAll("_", "/")
-  const claims = JSON.parse(new TextDecoder().decode(Uint8Array.from(atob(part), (char) => char.charCodeAt(0))))
-  return { name: claims.preferred_username, isAdmin: Boolean(claims.realm_access?.roles.includes("admin")) }
+  const claims = claimsOf(tokens.access)
+  const person = { ...claimsOf(tokens.id), ...claims }
+  const roles = claims[settings.roles_claim] ?? settings.roles_claim.split(".").reduce((within, part) => within?.[part], claims)
+  return {
+    id: claims.sub,
+    name: person.preferred_username ?? person.name ?? person.email ?? person.username ?? claims.sub,
+    isAdmin: (["scope", "scp"].includes(settings.roles_claim) ? String(roles).split(/[ ,]/) : [roles].flat()).includes("admin"),
+  }
+}
+
+// Returns null for a token that isn't a JWT.
+function claimsOf(token) {
+  try {
+    const part = token.split(".")[1].replaceAll("-", "+").replaceAll("_", "/")
+    return JSON.parse(new TextDecoder().decode(Uint8Array.from(atob(part), (char) => char.charCodeAt(0))))
+  } catch {
+    return null
+  }
 }
 
 async function renew() {
-  const grants = tokens ? [{ grant_type: "refresh_token", refresh_token: tokens.refresh }] : []
+  const grants = tokens?.refresh ? [{ grant_type: "refresh_token", refresh_token: tokens.refresh }] : []
   if (settings.embedded) {
     grants.push({ grant_type: "password", username: sessionStorage.getItem("user") ?? DEMO_USERS[0], password: "password" })
   }
@@ -45,21 +63,28 @@ async function renew() {
   return tokens.access
 }
 
-// Returns whether the realm gave tokens. Throws a TypeError if it can't be reached.
+// Returns whether the issuer gave tokens. Throws a TypeError if it can't be reached.
 async function ask(grant) {
   const sent = Date.now()
   const answer = await fetch(endpoint("token"), { method: "POST", body: new URLSearchParams({ client_id: settings.client_id, ...grant }) })
   if (answer.status >= 500) throw new TypeError("The login service has a problem.")
-  if (!answer.ok) return false
-  const given = await answer.json()
+  const given = await answer.json().catch(() => ({}))
+  if (!answer.ok || !claimsOf(given.access_token)) {
+    if (grant.code) refuse(given.error_description ?? given.error ?? "The issuer gave no JWT. Ask the operator to check OIDC_AUDIENCE.")
+    return false
+  }
+  // A renewal need not repeat the other tokens.
+  const kept = grant.refresh_token ? tokens : {}
   // A little early, because requests take time.
-  tokens = { access: given.access_token, refresh: given.refresh_token, until: sent + given.expires_in * 900 }
+  const until = sent + (given.expires_in ?? 300) * 900
+  tokens = { access: given.access_token, refresh: given.refresh_token ?? kept.refresh, id: given.id_token ?? kept.id, until }
   sessionStorage.setItem("tokens", JSON.stringify(tokens))
   return true
 }
 
 // Goes to the login page and comes back to the same picture. If the page was in use, another window does that, and this one stays.
 export async function logIn() {
+  if (!endpoint("auth")) return refuse("The issuer has no login page.")
   const random = () => encoded(crypto.getRandomValues(new Uint8Array(32)))
   const verifier = random()
   const other = tokens && open("", "_blank", "popup,width=480,height=640")
@@ -70,12 +95,14 @@ export async function logIn() {
     client_id: settings.client_id,
     response_type: "code",
     scope: "openid",
+    ...settings.wanted,
+    ...(sessionStorage.getItem("left") && { prompt: "login" }),
     redirect_uri: ownAddress(),
     state,
     code_challenge: encoded(new Uint8Array(challenge)),
     code_challenge_method: "S256",
   })
-  ;(other || window).location.assign(`${endpoint("auth")}?${query}`)
+  ;(other || window).location.assign(addressOf("auth", query))
 }
 
 const encoded = (bytes) => btoa(String.fromCharCode(...bytes)).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")
@@ -94,8 +121,9 @@ export async function returned() {
   return true
 }
 
-async function redeem({ code, state }) {
-  if (!code || asked()?.state !== state) return
+async function redeem({ code, state, error, error_description }) {
+  if (asked()?.state !== state) return
+  if (!code) return refuse(error_description ?? error)
   const grant = { grant_type: "authorization_code", code, redirect_uri: ownAddress(), code_verifier: asked().verifier }
   sessionStorage.removeItem("login")
   if (await ask(grant)) login.dispatchEvent(new Event("done"))
@@ -104,9 +132,20 @@ async function redeem({ code, state }) {
 returns.onmessage = ({ data }) => redeem(data)
 
 export async function logOut() {
+  if (settings.endpoints) return leaveIssuer()
   const session = new URLSearchParams({ client_id: settings.client_id, refresh_token: tokens.refresh })
   await fetch(endpoint("logout"), { method: "POST", body: session }).catch(() => {})
   sessionStorage.clear()
+  location.assign(location.pathname)
+}
+
+// OpenID Connect RP-Initiated Logout. Cognito takes the way back as `logout_uri`.
+function leaveIssuer() {
+  const query = { client_id: settings.client_id, post_logout_redirect_uri: ownAddress(), logout_uri: ownAddress() }
+  sessionStorage.clear()
+  if (endpoint("logout")) return location.assign(addressOf("logout", { ...query, ...(tokens.id && { id_token_hint: tokens.id }) }))
+  // The session at the issuer goes on, so the next login has to ask who is there.
+  sessionStorage.setItem("left", "yes")
   location.assign(location.pathname)
 }
 

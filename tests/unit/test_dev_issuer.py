@@ -147,11 +147,16 @@ async def test_no_other_token_passes_for_a_refresh_token(client: httpx.AsyncClie
     ("form", "status", "error"),
     [
         ({}, 400, "unsupported_grant_type"),
-        (password_form(grant_type="client_credentials"), 400, "unsupported_grant_type"),
+        (password_form(grant_type="implicit"), 400, "unsupported_grant_type"),
+        (password_form(grant_type="client_credentials"), 400, "unauthorized_client"),
+        (password_form(client_id="my-backend", client_secret="secret"), 400, "unauthorized_client"),
+        (password_form(client_id="another"), 401, "invalid_client"),
+        (password_form(client_id=""), 401, "invalid_client"),
+        ({"grant_type": "client_credentials", "client_id": "my-backend", "client_secret": "wrong"}, 401, "invalid_client"),
         (password_form(username="nobody"), 401, "invalid_grant"),
         (password_form(password="Password"), 401, "invalid_grant"),
-        ({"grant_type": "password"}, 401, "invalid_grant"),
-        ({"grant_type": "refresh_token", "refresh_token": "a.b.c"}, 400, "invalid_grant"),
+        ({"grant_type": "password", "client_id": CLIENT}, 401, "invalid_grant"),
+        ({"grant_type": "refresh_token", "client_id": CLIENT, "refresh_token": "a.b.c"}, 400, "invalid_grant"),
         (code_form("guess"), 400, "invalid_grant"),
     ],
 )
@@ -228,3 +233,25 @@ async def test_a_code_works_once(client: httpx.AsyncClient) -> None:
     answers = [(await client.post(TOKEN, data=form)).status_code for _ in range(2)]
 
     assert answers == [200, 400]
+
+
+async def test_a_backend_is_a_user_of_its_own_with_its_secret_in_the_form_or_the_header(client, verifier):
+    grant = {"grant_type": "client_credentials"}
+    answers = [
+        await client.post(TOKEN, data=grant, auth=("my-backend", "secret")),
+        await client.post(TOKEN, data=grant | {"client_id": "my-backend", "client_secret": "secret"}),
+        await client.post(TOKEN, data=password_form()),
+    ]
+
+    by_header, by_form, user = [await verifier.verify(answer.json()["access_token"]) for answer in answers]
+
+    assert by_header.subject == by_form.subject != user.subject
+    assert not by_form.is_admin
+    assert "refresh_token" not in answers[0].json()
+
+
+@pytest.mark.parametrize("method", ["GET", "POST"])
+async def test_an_unknown_client_gets_no_login_page_and_no_code(client, method):
+    answer = await client.request(method, AUTH, params={"client_id": "another", "redirect_uri": CALLBACK}, data=password_form())
+
+    assert (answer.status_code, answer.json()["error"]) == (400, "invalid_client")
