@@ -23,7 +23,7 @@ from bench.results import show, write_results
 from bench.running import Running, rss_bytes, running
 from common.adapters.redis.notifier import CHANNEL
 from common.adapters.sql import SqlImageStore
-from common.domain.image import Image
+from common.domain.job import Job
 from common.domain.rendition import Result
 from common.runtime.loopback import DIRECT
 from common.runtime.serving import allow_open_files
@@ -139,7 +139,7 @@ async def _token(system: Running, http: httpx.AsyncClient, user: str) -> str:
     return str(answer.raise_for_status().json()["access_token"])
 
 
-async def _claimed(store: SqlImageStore, owner: str) -> Image:
+async def _claimed(store: SqlImageStore, owner: str) -> Job:
     held = await store.claim((await store.add(image(owner=owner), HOUR)).id, HOUR)
     if held is None:
         raise RuntimeError("a new image could not be claimed")

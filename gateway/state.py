@@ -1,7 +1,6 @@
 """What all requests of one gateway share. Routes get it as the dependency `InGateway`."""
 
 import asyncio
-from dataclasses import replace
 from datetime import timedelta
 from typing import Annotated
 from uuid import UUID
@@ -9,10 +8,10 @@ from uuid import UUID
 from fastapi import Depends, Request
 
 from common.config.settings import Settings
-from common.domain.image import Image, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
 from common.ports import Ports
 from common.usecases.add_rendition import RenditionPolicy
-from common.usecases.fetch_content import first_of
 from common.usecases.get_image import get_image
 from common.usecases.read_events import ToldEvent, read_events
 from gateway.answers.events import EventFeed
@@ -39,11 +38,9 @@ class Gateway:
     async def image(self, caller: Principal, image_id: UUID) -> Image:
         """Returns the image. Raises ImageNotFound, also if the caller may not see it.
 
-        If it has many renditions, `rows` has only the first. All can take half a megabyte, and thousands of requests may wait."""
+        If it has many renditions, it is abridged, because thousands of requests may wait."""
         image = await self.whole_image(caller, image_id)
-        if image.rendition_count <= KEPT_RENDITIONS:
-            return image
-        return replace(image, names={}, rows=(replace(first_of(image), names={}),))
+        return image if image.rendition_count <= KEPT_RENDITIONS else image.abridged()
 
     async def whole_image(self, caller: Principal, image_id: UUID) -> Image:
         """The same, with all renditions."""

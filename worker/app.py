@@ -9,7 +9,7 @@ from datetime import timedelta
 from functools import partial
 
 from common.config.settings import Settings
-from common.domain.image import RetryPolicy
+from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
 from common.observability.telemetry import log
 from common.ports import Ports

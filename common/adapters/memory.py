@@ -10,6 +10,7 @@ from uuid import UUID
 
 from common.adapters.priorities import PriorityBuffer
 from common.domain.image import Image, Priority
+from common.domain.job import Job
 from common.domain.message import JobMessage, dead_letter_headers, encode
 from common.ports.broker import Delivery
 from common.ports.status_cache import CACHED_SECONDS
@@ -90,9 +91,9 @@ class MemoryQueue:
             )
         )
 
-    async def publish_dead(self, image: Image) -> None:
-        job = JobMessage(image_id=image.id, request_id=image.request_id)
-        self.dead_letters.append(DeadMessage(body=encode(job), request_id=job.request_id, headers=dead_letter_headers(image)))
+    async def publish_dead(self, failed: Job) -> None:
+        job = JobMessage(image_id=failed.id, request_id=failed.request_id)
+        self.dead_letters.append(DeadMessage(body=encode(job), request_id=job.request_id, headers=dead_letter_headers(failed)))
 
     async def depths(self) -> dict[str, int]:
         return self._waiting.lengths() | {"dead": len(self.dead_letters)}

@@ -1,28 +1,15 @@
-"""The domain: images, their statuses, who may see them, and when they are tried again. No I/O and no clock."""
+"""An image is an upload together with its renditions, as clients see it. No I/O and no clock."""
 
-import random
-from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, fields, replace
+from datetime import datetime
 from enum import StrEnum
+from typing import Self
 from uuid import UUID
 
-from common.domain.event import Event as Event
-from common.domain.event import EventType as EventType
-from common.domain.principal import Principal as Principal
-from common.domain.rendition import FINAL as FINAL
-from common.domain.rendition import AskedBy as AskedBy
-from common.domain.rendition import Failure as Failure
-from common.domain.rendition import FailureCode as FailureCode
-from common.domain.rendition import ImageStatus as ImageStatus
-from common.domain.rendition import Rendered as Rendered
-from common.domain.rendition import Result as Result
+from common.domain.ids import uuid7
+from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Result
 
-# After this many deaths of workers in a row, an image is processed alone. One death proves nothing: workers die for many reasons.
-DEATHS_BEFORE_ALONE = 2
-# From this fence on, an owner can retry a rendition only once a minute: deleting it has to remove what each attempt left behind.
-MANY_ATTEMPTS = 50
-LEASE_ENDED = "The worker died or lost its connection while it processed the image."
 # The name of a rendition that was asked for without one.
 DEFAULT_NAME = "default"
 
@@ -34,32 +21,13 @@ class Priority(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AttemptError:
-    """Why an attempt failed, for operators, and when it ended (UTC)."""
+class Upload:
+    """What a client has sent: a file, and what the client says about it. Processing changes none of this.
 
-    detail: str
-    at: datetime
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Image:
-    """One row: an upload, and a picture that is made from it, called a rendition.
-
-    Each further rendition of the upload is a row of its own, which repeats what the upload's row says of the file. Its `upload_id`
-    is the id of that row. The upload's row has none, but `has_more` if there are further renditions. Its `names` say which name
-    means which processing, in the order in which they were given. Without any, `default` means its own.
-    `rows`: for readers, all rows that they can see, the upload's first (see `as_whole`).
-
-    `width` and `height` are those of the upright picture, in pixels. `frames`: how many the file has; 0 if that isn't known. Times
-    are UTC.
-    `expected_bytes`: how large the result may become.
-    `fence` grows with each claim and never goes back. A worker's writes carry the fence of its claim, so they fail once another
-    worker has claimed the image.
-    `attempts` counts how often the image was tried since its upload, or since an operator last retried it. `outages` of them ended
-    without being the picture's fault: a service was away, the program had an error, or the worker died. `first_error` and
-    `last_error` say how attempts ended. `deaths` counts the workers in a row that died while they processed it.
+    `width` and `height` are those of the upright picture, in pixels. `frames`: how many the file has; 0 if that isn't known.
     `traceparent` identifies the trace of the upload (W3C Trace Context).
-    `version` grows with each change that readers can see. Readers don't find an image that is `deleted`."""
+    `names` say which name means which processing, in the order in which they were given. Without any, `default` means the first
+    rendition."""
 
     id: UUID
     owner: str
@@ -69,94 +37,109 @@ class Image:
     sha256: str
     width: int
     height: int
-    processing: str
-    priority: Priority
-    created_at: datetime
-    updated_at: datetime
     request_id: str
-    traceparent: str | None = None
-    status: ImageStatus = ImageStatus.UPLOADED
-    fence: int = 0
-    attempts: int = 0
-    outages: int = 0
-    deaths: int = 0
-    first_error: AttemptError | None = None
-    last_error: AttemptError | None = None
-    version: int = 1
-    failure: Failure | None = None
-    result: Result | None = None
-    completed_at: datetime | None = None
-    deleted: bool = False
     frames: int = 1
-    expected_bytes: int = 0
-    upload_id: UUID | None = None
-    has_more: bool = False
-    asked_by: AskedBy = AskedBy.UPLOAD
+    traceparent: str | None = None
     names: dict[str, str] = field(default_factory=dict, hash=False)
-    rows: tuple["Image", ...] = ()
-
-    @property
-    def image_id(self) -> UUID:
-        """The id by which clients know the upload."""
-        return self.upload_id or self.id
-
-    def as_whole(self, further: Sequence["Image"]) -> "Image":
-        """Returns the upload's row as readers see it, together with its further renditions.
-
-        Status, failure and time of completion are those of all renditions that the upload asked for. Attempts and result stay those
-        of the first."""
-        asked = [self, *(each for each in further if each.asked_by is AskedBy.UPLOAD)]
-        status = ImageStatus.of_all(each.status for each in asked)
-        failures = [each.failure for each in asked if each.failure] if status is ImageStatus.FAILED else []
-        return replace(
-            self,
-            status=status,
-            failure=failures[0] if failures else None,
-            completed_at=max(each.updated_at for each in asked) if status is ImageStatus.COMPLETED else None,
-            updated_at=max(each.updated_at for each in (self, *further)),
-            version=self.version + sum(each.version for each in further),
-            rows=(self, *further),
-        )
-
-    def named(self) -> dict[str, "Image"]:
-        """Returns the renditions by their names."""
-        made = {each.processing: each for each in self.rows or (self,)}
-        names = self.names or {DEFAULT_NAME: self.processing}
-        return {name: made[processing] for name, processing in names.items() if processing in made}
-
-    def may_be_retried(self, now: datetime) -> bool:
-        return self.status is ImageStatus.FAILED and (self.fence < MANY_ATTEMPTS or now - self.updated_at > timedelta(minutes=1))
-
-    @property
-    def is_tried_alone(self) -> bool:
-        """Whether a worker processes nothing else meanwhile, because this image may be what kills workers."""
-        return self.deaths >= DEATHS_BEFORE_ALONE
-
-    @property
-    def message_group(self) -> tuple[UUID, bool]:
-        """The renditions of one group need only one message. Those that links asked for are a group of their own, because a
-        stranger can keep their message waiting."""
-        return self.image_id, self.asked_by is AskedBy.LINK
 
     @property
     def raw_key(self) -> str:
-        """The upload's key in the raw bucket."""
-        return str(self.image_id)
+        """The file's key in the raw bucket."""
+        return str(self.id)
+
+
+UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Image(Upload):
+    """An upload, and what has become of it. Times are UTC.
+
+    `renditions` begin with the first one, and leave out those that only links have asked for.
+    `status`, `failure` and `completed_at` are those of all renditions that the upload asked for, taken together.
+    `version` grows with each change that readers can see. Readers don't find an image that is `deleted`."""
+
+    priority: Priority
+    created_at: datetime
+    updated_at: datetime
+    renditions: tuple[Rendition, ...]
+    status: ImageStatus
+    failure: Failure | None
+    completed_at: datetime | None
+    version: int
+    deleted: bool
+    is_abridged: bool = False
+
+    @classmethod
+    def new(cls, upload: Upload, expected_bytes: Mapping[str, int], priority: Priority, now: datetime) -> Self:
+        """Returns an image that isn't stored yet. `expected_bytes`: of each rendition to make, by its canonical processing."""
+        renditions = [
+            Rendition(
+                id=uuid7() if number else upload.id,
+                image_id=upload.id,
+                owner=upload.owner,
+                filename=upload.filename,
+                processing=processing,
+                expected_bytes=size,
+                updated_at=now,
+            )
+            for number, (processing, size) in enumerate(expected_bytes.items())
+        ]
+        return cls.of(upload, renditions, priority, now)
+
+    @classmethod
+    def of(
+        cls, upload: Upload, renditions: Sequence[Rendition], priority: Priority, created_at: datetime, *, deleted: bool = False
+    ) -> Self:
+        """Returns the image in the state that follows from these renditions. There must be at least one."""
+        asked = [each for each in renditions if each.asked_by is AskedBy.UPLOAD]
+        status = ImageStatus.of_all(each.status for each in asked)
+        failures = (each.failure for each in asked if each.failure)
+        completions = (each.completed_at for each in asked if each.completed_at)
+        return cls(
+            **{name: getattr(upload, name) for name in UPLOAD_FIELDS},
+            priority=priority,
+            created_at=created_at,
+            updated_at=max(each.updated_at for each in renditions),
+            renditions=tuple(renditions),
+            status=status,
+            failure=next(failures, None) if status is ImageStatus.FAILED else None,
+            completed_at=max(completions, default=None) if status is ImageStatus.COMPLETED else None,
+            version=sum(each.version for each in renditions),
+            deleted=deleted,
+        )
 
     @property
-    def result_key(self) -> str:
-        """The key of this attempt's result. It contains the fence, so a late worker can't overwrite another one's result."""
-        return f"{self.id}/{self.fence}"
+    def first(self) -> Rendition | None:
+        """The first rendition that the upload asked for, if any. The image's `processing`, `attempts` and `result` are its."""
+        return self.renditions[0] if self.renditions and self.renditions[0].is_first else None
+
+    @property
+    def processing(self) -> str:
+        return self.first.processing if self.first else ""
+
+    @property
+    def attempts(self) -> int:
+        return self.first.attempts if self.first else 0
+
+    @property
+    def result(self) -> Result | None:
+        return self.first.result if self.first else None
+
+    def abridged(self) -> Self:
+        """Returns the image in the same state, without names and further renditions, which can take half a megabyte."""
+        return replace(self, names={}, renditions=self.renditions[:1], is_abridged=True)
+
+    def named(self) -> dict[str, Rendition]:
+        """Returns the renditions by their names."""
+        made = {each.processing: each for each in self.renditions}
+        names = self.names or {DEFAULT_NAME: self.processing}
+        return {name: made[processing] for name, processing in names.items() if processing in made}
 
     @property
     def rendition_count(self) -> int:
-        """Two names for the same processing share a row, and count as two."""
-        return max(1, len(self.rows), len(self.names))
-
-    @property
-    def result_keys(self) -> list[str]:
-        """Every key under which an attempt may have stored a result."""
-        return [f"{self.id}/{fence}" for fence in range(1, self.fence + 1)]
+        """Two names for the same processing share a rendition, and count as two."""
+        return max(len(self.renditions), len(self.names))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -182,32 +165,3 @@ class Usage:
     def of(cls, *, images: int, renditions: int, picture_bytes: int) -> "Usage":
         """Very many tiny or failed renditions count for their rows instead, so that a quota also protects the database."""
         return cls(images=images, stored_bytes=max(picture_bytes, RENDITION_BYTES * (renditions - FREE_RENDITIONS)))
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RetryPolicy:
-    """How often an image is tried, and how long it waits in between.
-
-    An image fails after `max_attempts` attempts of its own, after `max_outages` that weren't its fault, or after `max_deaths`
-    workers in a row have died while they processed it, nearly always alone."""
-
-    max_attempts: int = 5
-    max_outages: int = 2000
-    max_deaths: int = 20
-    first_delay: timedelta = timedelta(seconds=1)
-    longest_delay: timedelta = timedelta(minutes=5)
-
-    def gives_up(self, image: Image, *, outage: bool) -> bool:
-        """Whether the attempt that has just ended was the last one. `outage`: that attempt wasn't the picture's fault."""
-        outages = image.outages + outage
-        own = image.attempts - outages
-        return own >= self.max_attempts or outages >= self.max_outages or image.deaths >= self.max_deaths
-
-    def delay(self, image: Image) -> timedelta:
-        """How long to wait before the next attempt.
-
-        Exponential backoff with full jitter: uniform between 0 and min(longest, first · 2ⁿ⁻¹).
-        Source: M. Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015."""
-        factor: int = 2 ** min(max(image.attempts - 1, 0), 30)
-        ceiling = min(self.longest_delay, self.first_delay * factor)
-        return ceiling * random.random()  # noqa: S311 - spreads load, guards nothing

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
-from common.domain.image import Image, Priority
+from common.domain.image import Priority
+from common.domain.job import Job
 from common.errors import UnreadableMessage
 
 TRACEPARENT = "traceparent"
@@ -18,7 +19,8 @@ TRACEPARENT = "traceparent"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobMessage:
-    """`request_id` is the message's correlation id, so that the logs tell a picture's whole life. `traceparent` is the sender's
+    """`image_id` is the id of a job, which for a first rendition is also the image's.
+    `request_id` is the message's correlation id, so that the logs tell a picture's whole life. `traceparent` is the sender's
     span. `queue` is the queue that the message came from. `alone`: the worker processes nothing else meanwhile."""
 
     image_id: UUID
@@ -28,12 +30,9 @@ class JobMessage:
     alone: bool = False
 
 
-Job = JobMessage
-
-
-def encode(job: JobMessage) -> bytes:
+def encode(message: JobMessage) -> bytes:
     # Programs of earlier versions reject a message without `v`.
-    return json.dumps({"v": 1, "image_id": str(job.image_id)} | ({"alone": True} if job.alone else {})).encode()
+    return json.dumps({"v": 1, "image_id": str(message.image_id)} | ({"alone": True} if message.alone else {})).encode()
 
 
 def decode(body: bytes, request_id: str | None, queue: Priority | None = None) -> JobMessage:
@@ -46,17 +45,17 @@ def decode(body: bytes, request_id: str | None, queue: Priority | None = None) -
     return JobMessage(image_id=image_id, request_id=request_id or "", queue=queue, alone=content.get("alone") is True)
 
 
-def dead_letter_headers(image: Image) -> dict[str, str | int]:
+def dead_letter_headers(job: Job) -> dict[str, str | int]:
     """Why an image failed, for people who look at `images.dead` in RabbitMQ's console. Times are in RFC 3339."""
-    if image.failure is None:
+    if job.failure is None:
         raise ValueError("not a failed image")
     headers: dict[str, str | int] = {
-        "x-failure-code": image.failure.code,
-        "x-failure-detail": image.failure.detail,
-        "x-attempts": image.attempts,
-        "x-failed-at": image.updated_at.isoformat(),
+        "x-failure-code": job.failure.code,
+        "x-failure-detail": job.failure.detail,
+        "x-attempts": job.attempts,
+        "x-failed-at": job.updated_at.isoformat(),
     }
-    for name, error in (("first", image.first_error), ("last", image.last_error)):
+    for name, error in (("first", job.first_error), ("last", job.last_error)):
         if error is not None:
             headers |= {f"x-{name}-error": error.detail, f"x-{name}-error-at": error.at.isoformat()}
     return headers

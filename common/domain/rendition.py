@@ -2,7 +2,9 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from datetime import datetime
 from enum import StrEnum
+from uuid import UUID
 
 
 class ImageStatus(StrEnum):
@@ -80,3 +82,33 @@ class Result(Rendered):
     """A processed picture that is stored: `key` in the processed bucket."""
 
     key: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rendition:
+    """One picture of an image, with all that it takes to describe or send it. `owner` and `filename` are the image's.
+
+    `processing` is a canonical text, and an image has at most one rendition of each.
+    `attempts` counts how often it was tried since it was asked for, or last retried.
+    `expected_bytes`: how large the result of a new rendition may become. A store counts that for the quota, and needn't return it.
+    `version` grows with each change that readers can see. Times are UTC."""
+
+    id: UUID
+    image_id: UUID
+    owner: str
+    filename: str
+    processing: str
+    updated_at: datetime
+    asked_by: AskedBy = AskedBy.UPLOAD
+    status: ImageStatus = ImageStatus.UPLOADED
+    attempts: int = 0
+    expected_bytes: int = 0
+    version: int = 1
+    failure: Failure | None = None
+    result: Result | None = None
+    completed_at: datetime | None = None
+
+    @property
+    def is_first(self) -> bool:
+        """The first rendition that an upload asks for shares the image's row, and so its id."""
+        return self.id == self.image_id

@@ -8,20 +8,20 @@ from uuid import UUID
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
 from common.domain.image import Image, Priority
-from common.domain.rendition import FailureCode, ImageStatus
+from common.domain.rendition import FailureCode, ImageStatus, Rendition
 
 IMAGES = "/api/v1/images"
 
 
 class Addresses(NamedTuple):
-    """Where a row's result can be fetched without a token: `presigned` for a while, or None if the store can't make such a URL, and
-    `link` for ever."""
+    """Where a rendition's result can be fetched without a token: `presigned` for a while, or None if the store can't make such a
+    URL, and `link` for ever."""
 
     presigned: str | None
     link: str
 
 
-AddressesOf = Callable[[Image], Addresses]
+AddressesOf = Callable[[Rendition], Addresses]
 
 
 class ImageFailure(BaseModel):
@@ -60,11 +60,11 @@ class RenditionResource(BaseModel):
     links: RenditionLinks = Field(default_factory=lambda: RenditionLinks(self_=""))
 
     @classmethod
-    def of(cls, row: Image, name: str, addresses_of: AddressesOf) -> Self:
-        resource = cls.model_validate(row, from_attributes=True)
-        resource.links.self_ = f"{IMAGES}/{row.image_id}/renditions/{name}"
+    def of(cls, rendition: Rendition, name: str, addresses_of: AddressesOf) -> Self:
+        resource = cls.model_validate(rendition, from_attributes=True)
+        resource.links.self_ = f"{IMAGES}/{rendition.image_id}/renditions/{name}"
         if resource.result:
-            resource.result.add(addresses_of(row), resource.links.self_)
+            resource.result.add(addresses_of(rendition), resource.links.self_)
         return resource
 
 
@@ -124,11 +124,12 @@ class ImageResource(ImageState):
 
     @classmethod
     def of(cls, image: Image, addresses_of: AddressesOf) -> Self:
-        resource = cls.model_validate(image, from_attributes=True)
-        resource.renditions = {name: RenditionResource.of(row, name, addresses_of) for name, row in image.named().items()}
-        resource.rendition = next(iter(resource.renditions))
-        if image.result and resource.result:
-            resource.result.add(addresses_of(image), resource.links.content)
+        renditions = {name: RenditionResource.of(each, name, addresses_of) for name, each in image.named().items()}
+        values = {name: getattr(image, name) for name in _FROM_IMAGE}
+        values |= {"renditions": renditions, "rendition": next(iter(renditions))}
+        resource = cls.model_validate(values, from_attributes=True)
+        if image.first and image.result and resource.result:
+            resource.result.add(addresses_of(image.first), resource.links.content)
             if image.result.color and image.result.thumbhash:
                 resource.placeholder = Placeholder(color=image.result.color, thumbhash=image.result.thumbhash)
         return resource
@@ -138,3 +139,6 @@ class ImageResource(ImageState):
         """Whether it contains addresses that work for a while only."""
         results = [rendition.result for rendition in self.renditions.values()]
         return any(result is not None and "://" in result.download_url for result in results)
+
+
+_FROM_IMAGE = ["failure", *(name for name in ImageResource.model_fields if hasattr(Image, name))]

@@ -7,7 +7,8 @@ from typing import Protocol
 from uuid import UUID
 
 from common.domain.image import IdempotencyKey, Image, Priority, Usage
-from common.domain.rendition import Failure, ImageStatus, Result
+from common.domain.job import Job
+from common.domain.rendition import Failure, ImageStatus, Rendition, Result
 
 # See `ImageStore.page`.
 PAGE_ROWS = 500
@@ -18,15 +19,15 @@ class ImageStore(Protocol):
     and `resolve_add`.
 
     Times are given as durations from now and measured by the store's clock, because the clocks of workers differ.
-    Every unfinished image has a time at which it is *due*: from then on, somebody should put it on the queue (again).
-    A write that takes a `fence` succeeds only while the image has that fence and isn't final. Otherwise it changes nothing and
+    Every unfinished job has a time at which it is *due*: from then on, somebody should put it on the queue (again).
+    A write that takes a `fence` succeeds only while the job has that fence and isn't final. Otherwise it changes nothing and
     returns None (or False). Each change that readers can see adds 1 to the version.
-    Only `take_due` and `remove` find images that are marked as deleted."""
+    Only `take_due` and `remove` find jobs that are marked as deleted."""
 
     async def add(
         self, image: Image, due_in: timedelta, key: IdempotencyKey | None = None, max_stored_bytes: int | None = None
     ) -> Image:
-        """Stores a new image as `uploaded`, with its further `renditions`, and returns it. Once this returns, the rows survive any
+        """Stores a new image as `uploaded`, with a job for each rendition, and returns it. Once this returns, the rows survive any
         crash.
 
         If the owner has used `key` in the last 24 hours, and that image isn't deleted, this stores nothing and returns that image.
@@ -36,25 +37,25 @@ class ImageStore(Protocol):
         a rendition is final, its result counts as its `expected_bytes`."""
 
     async def add_rendition(
-        self, wanted: Image, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
-    ) -> Image | None:
-        """Stores a further rendition of an upload, and gives it the name, if any. Returns its row.
+        self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
+    ) -> Job | None:
+        """Stores a further rendition of an upload, and gives it the name, if any. Returns its job.
 
         If the upload has a rendition with the same processing already, this returns that one. If it is asked for by name and
         `may_be_retried`, it is first queued as by `retry_failed`. Returns None if the upload is gone.
         Raises TooManyRenditions if the upload would have more than `most`, and QuotaExceeded as `add` does, also for a retry."""
 
     async def get(self, image_id: UUID) -> Image | None:
-        """Returns an upload as readers see it, with all renditions that have a name (see `Image.as_whole`)."""
+        """Returns an image as readers see it."""
 
-    async def row(self, row_id: UUID) -> Image | None:
-        """Returns the row of one rendition, which may be the upload's own."""
+    async def job(self, job_id: UUID) -> Job | None:
+        """Returns one job, without reading the image's others. An image's id finds its first job."""
 
     async def owners(self, image_ids: Collection[UUID]) -> dict[UUID, str]:
         """Returns the owners of those of the images that exist."""
 
-    async def rendition(self, image_id: UUID, processing: str) -> Image | None:
-        """Returns the row of an upload's rendition with this canonical processing."""
+    async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
+        """Returns an image's rendition with this canonical processing."""
 
     async def page(
         self, *, owner: str | None, status: ImageStatus | None, before: UUID | None, limit: int, name: str | None = None
@@ -64,65 +65,65 @@ class ImageStore(Protocol):
         renditions together or more, it may return fewer. One that is deleted meanwhile may be there with `deleted` set, and
         without its further renditions."""
 
-    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Image]:
-        """Returns up to `limit` rows of failed renditions before that row, newest first."""
+    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
+        """Returns up to `limit` failed jobs before that one, newest first."""
 
     async def usage(self, owner: str) -> Usage: ...
 
-    async def mark_queued(self, image_id: UUID, fence: int, due_in: timedelta) -> Image | None:
-        """Records that the broker has the image's message, and sets the status to `queued`. The image is due again after
+    async def mark_queued(self, job_id: UUID, fence: int, due_in: timedelta) -> Job | None:
+        """Records that the broker has the job's message, and sets the status to `queued`. The job is due again after
         `due_in`. The same applies to the waiting renditions of its `message_group`: whoever receives the message takes them, too.
         `claim_next` leaves those out until then, because one message must not lead two workers to the same image."""
 
-    async def claim(self, image_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Image | None:
-        """Claims an image for a worker: sets the status to `processing`, and the next fence. The image is due when the lease ends.
+    async def claim(self, job_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Job | None:
+        """Claims a job for a worker: sets the status to `processing`, and the next fence. The job is due when the lease ends.
 
-        Returns None if the image is gone or final, if its lease still runs, or if it waits for its next attempt. Of concurrent
+        Returns None if the job is gone or final, if its lease still runs, or if it waits for its next attempt. Of concurrent
         calls, at most one succeeds.
 
-        With `queued_within`, a queued image is claimed only if its own message was recorded within that time. Otherwise
+        With `queued_within`, a queued job is claimed only if its own message was recorded within that time. Otherwise
         `claim_next` finds it from now on, because the caller has a message for it. If that time is zero, nothing is claimed, and
-        an image that is still `uploaded` becomes `queued`."""
+        a job that is still `uploaded` becomes `queued`."""
 
-    async def claim_others(self, image: Image, lease: timedelta) -> list[Image]:
-        """Claims the upload's other renditions that wait, for the worker that has claimed `image`. Leaves out those that must be
+    async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
+        """Claims the upload's other renditions that wait, for the worker that has claimed `job`. Leaves out those that must be
         processed alone."""
 
     async def next_owners(self, after: Mapping[Priority, str]) -> dict[Priority, str]:
-        """Returns an owner for each queue in which images wait: the first one after the given owner by name, or else the first.
+        """Returns an owner for each queue in which jobs wait: the first one after the given owner by name, or else the first.
 
-        An image waits while its message is in the queue and nobody has claimed it. Images that must be processed alone are left
+        A job waits while its message is in the queue and nobody has claimed it. Jobs that must be processed alone are left
         out."""
 
-    async def claim_next(self, queue: Priority, owner: str, lease: timedelta) -> Image | None:
-        """Claims the owner's oldest waiting image. Returns None if none waits. Concurrent calls get different images."""
+    async def claim_next(self, queue: Priority, owner: str, lease: timedelta) -> Job | None:
+        """Claims the owner's oldest waiting job. Returns None if none waits. Concurrent calls get different jobs."""
 
-    async def claim_urgent(self, owner: str, lease: timedelta, *, newest_link: bool) -> Image | None:
+    async def claim_urgent(self, owner: str, lease: timedelta, *, newest_link: bool) -> Job | None:
         """Like `claim_next` for high priority, but what links asked for comes last. Of that, it takes the oldest or newest."""
 
-    async def renew(self, image_id: UUID, fence: int, lease: timedelta) -> bool:
+    async def renew(self, job_id: UUID, fence: int, lease: timedelta) -> bool:
         """Extends the lease to `lease` from now."""
 
-    async def complete(self, image_id: UUID, fence: int, result: Result) -> Image | None:
-        """Stores the result, and sets the status to `completed`. The image is never due again."""
+    async def complete(self, job_id: UUID, fence: int, result: Result) -> Job | None:
+        """Stores the result, and sets the status to `completed`. The job is never due again."""
 
-    async def give_back(self, claimed: Collection[Image]) -> list[Image]:
+    async def give_back(self, claimed: Collection[Job]) -> list[Job]:
         """Undoes claims whose worker hasn't begun: the attempts don't count. Sets the status to `queued`, due now. Returns the rows
         that it changed."""
 
-    async def requeue(self, image_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Image | None:
-        """Ends an attempt that had no result: stores the error, and sets the status to `queued`. The image is due after `due_in`.
+    async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Job | None:
+        """Ends an attempt that had no result: stores the error, and sets the status to `queued`. The job is due after `due_in`.
         With `outage`, the attempt doesn't count against the picture."""
 
-    async def fail(self, image_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None) -> Image | None:
-        """Sets the status to `failed`. `error`: how the last attempt ended, if there was one. The image stays due until `finish`,
+    async def fail(self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None) -> Job | None:
+        """Sets the status to `failed`. `error`: how the last attempt ended, if there was one. The job stays due until `finish`,
         so that its message reaches the dead-letter queue."""
 
-    async def finish(self, image_id: UUID, fence: int) -> None:
-        """Ends the care for a final image: it is never due again. Does nothing if the image was retried meanwhile."""
+    async def finish(self, job_id: UUID, fence: int) -> None:
+        """Ends the care for a final job: it is never due again. Does nothing if the job was retried meanwhile."""
 
-    async def retry_failed(self, image_id: UUID) -> Image | None:
-        """Sets a failed image back to `queued`, due now, with 0 attempts and the next fence. Returns None if the image hasn't
+    async def retry_failed(self, job_id: UUID) -> Job | None:
+        """Sets a failed job back to `queued`, due now, with 0 attempts and the next fence. Returns None if the job hasn't
         failed."""
 
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
@@ -131,31 +132,31 @@ class ImageStore(Protocol):
         If not, this stores a row with the same id that is marked as deleted, and due after `due_in`. So that `add` can't store the
         image any more, even if the database is still executing it."""
 
-    async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> Image | None:
-        """Hides an upload with its renditions from readers and workers, and frees its idempotency key. Returns all of their rows as
-        `get` does. Each stays due until `remove`.
+    async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> list[Job]:
+        """Hides an upload with its renditions from readers and workers, and frees its idempotency key. Returns all of its jobs,
+        beginning with the first. Each stays due until `remove`.
 
-        Returns None if there is no such image, or if it has another owner (None: any owner will do). Of concurrent calls, one
+        Returns [] if there is no such image, or if it has another owner (None: any owner will do). Of concurrent calls, one
         succeeds."""
 
-    async def remove(self, image_id: UUID) -> None:
+    async def remove(self, job_id: UUID) -> None:
         """Deletes a row that is marked as deleted."""
 
-    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Image]:
-        """Returns the images that have been due for longest, up to `limit`, and makes them due again after `hold`. With `deleted`,
-        returns only images that are marked as deleted, else only the others. Concurrent calls get different images.
-        With `after_owner`, they are all of one owner: the first after it, by name, who has due images.
+    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Job]:
+        """Returns the jobs that have been due for longest, up to `limit`, and makes them due again after `hold`. With `deleted`,
+        returns only jobs that are marked as deleted, else only the others. Concurrent calls get different jobs.
+        With `after_owner`, they are all of one owner: the first after it, by name, who has due jobs.
 
-        An image in `processing` is due because its worker died. It becomes `queued`, and its attempt counts as an outage.
-        `claim` can claim the images from now on, because a worker may receive the message before `mark_queued`. `claim_next`
+        A job in `processing` is due because its worker died. It becomes `queued`, and its attempt counts as an outage.
+        `claim` can claim the jobs from now on, because a worker may receive the message before `mark_queued`. `claim_next`
         leaves out those without a message."""
 
     async def make_waiting_due(self, waited: timedelta, due_in: timedelta, limit: int) -> None:
-        """Makes up to `limit` images due in `due_in` that have waited for longer than `waited` (see `next_owners`), unless they
+        """Makes up to `limit` jobs due in `due_in` that have waited for longer than `waited` (see `next_owners`), unless they
         are due sooner."""
 
     async def make_all_due(self) -> int:
-        """Makes every unfinished image due now, as if none had a message, and returns how many there are. For a process that is
+        """Makes every unfinished job due now, as if none had a message, and returns how many there are. For a process that is
         alone and starts with an empty queue."""
 
     async def check(self) -> None: ...
@@ -176,8 +177,8 @@ class Backlog:
 class Upkeep(Protocol):
     """Cleans up the rows and measures them. Each method is one transaction, except `resolve_add`."""
 
-    async def scan(self, after: UUID | None, limit: int) -> Sequence[Image]:
-        """Returns up to `limit` images in the order of their ids, the oldest first, including those that are marked as deleted."""
+    async def scan(self, after: UUID | None, limit: int) -> Sequence[Job]:
+        """Returns up to `limit` jobs in the order of their ids, the oldest first, including those that are marked as deleted."""
 
     async def forget_expired_keys(self, limit: int) -> int:
         """Deletes up to `limit` expired idempotency keys, and returns how many."""

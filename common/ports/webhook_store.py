@@ -5,7 +5,7 @@ from datetime import timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.image import Event, EventType
+from common.domain.event import Event, EventType
 from common.domain.webhook import Delivery, Webhook
 
 

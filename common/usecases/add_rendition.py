@@ -5,9 +5,10 @@ from datetime import UTC, datetime, timedelta
 
 from common.domain.cost import check_cost, result_bytes
 from common.domain.ids import uuid7
-from common.domain.image import Image, Priority
+from common.domain.image import Priority, Upload
+from common.domain.job import Job, new_job
 from common.domain.processing import Processing
-from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.rendition import AskedBy, ImageStatus, Rendition
 from common.errors import ImageNotFound
 from common.formats import Format, Limits
 from common.ports import Ports
@@ -36,51 +37,42 @@ def expected_bytes(steps: Processing, kind: Format, size: tuple[int, int], frame
     return min(result_bytes(steps, kind, size, frames), policy.limits.result_bytes)
 
 
-def further_rendition(upload: Image, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy) -> Image:
-    """Returns the new row of a further rendition. Raises InvalidProcessing."""
+def further_rendition(upload: Upload, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy) -> Job:
+    """Returns the new job of a further rendition. Raises InvalidProcessing."""
     now = datetime.now(UTC)
     size = upload.width, upload.height
-    return Image(
+    rendition = Rendition(
         id=uuid7(),
-        upload_id=upload.image_id,
-        asked_by=asked_by,
-        processing=steps.canonical,
-        priority=priority,
-        created_at=now,
-        updated_at=now,
-        expected_bytes=expected_bytes(steps, Format(upload.content_type), size, upload.frames, policy),
+        image_id=upload.id,
         owner=upload.owner,
         filename=upload.filename,
-        content_type=upload.content_type,
-        size_bytes=upload.size_bytes,
-        sha256=upload.sha256,
-        width=upload.width,
-        height=upload.height,
-        frames=upload.frames,
-        request_id=upload.request_id,
-        traceparent=upload.traceparent,
+        asked_by=asked_by,
+        processing=steps.canonical,
+        updated_at=now,
+        expected_bytes=expected_bytes(steps, Format(upload.content_type), size, upload.frames, policy),
     )
+    return new_job(upload, rendition, priority, now)
 
 
-async def add_rendition(ports: Ports, wanted: Image, name: str | None, policy: RenditionPolicy) -> Image:
-    """Makes a further rendition of a stored upload, and returns its row. `name`: from now on, it means this rendition.
+async def add_rendition(ports: Ports, wanted: Job, name: str | None, policy: RenditionPolicy) -> Rendition:
+    """Makes a further rendition of a stored upload, and returns it. `name`: from now on, it means this rendition.
 
     Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has failed, and is
     asked for by name, it is tried again.
     Raises ImageNotFound if the upload is gone, TooManyRenditions, QuotaExceeded, and Unavailable if the database is away."""
     before = None if name is None else await ports.images.rendition(wanted.image_id, wanted.processing)
-    row = await ports.images.add_rendition(wanted, name, FIRST_DISPATCH, policy.most, policy.max_stored_bytes)
-    if row is None:
+    job = await ports.images.add_rendition(wanted, name, FIRST_DISPATCH, policy.most, policy.max_stored_bytes)
+    if job is None:
         raise ImageNotFound
     # Until the dispatcher sends a retry's message, the retry could use up one that another image needs (see claim_image.py).
-    is_retried = before is not None and row.status is ImageStatus.QUEUED and row.fence > before.fence
-    is_taken_over = name is not None and row.asked_by is AskedBy.LINK
+    is_retried = before is not None and before.status is ImageStatus.FAILED and job.status is ImageStatus.QUEUED
+    is_taken_over = name is not None and job.asked_by is AskedBy.LINK
     if is_taken_over:
-        row = replace(row, asked_by=AskedBy.NAME)
+        job = replace(job, asked_by=AskedBy.NAME)
     # A link's picture may have shared the message of other links.
-    if row.id == wanted.id or is_retried or (is_taken_over and not row.attempts):
-        await publish(ports, row, policy.stale_after)
+    if job.id == wanted.id or is_retried or (is_taken_over and not job.attempts):
+        await publish(ports, job, policy.stale_after)
     if name is not None:
-        # The first time, the upload's row doesn't know yet that it has more.
-        await announce(ports, replace(row, has_more=True))
-    return row
+        # The job doesn't know the new name, so the image has to be read again.
+        await announce(ports, replace(job, has_others=True))
+    return job.rendition

@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from common.domain.image import Image, Priority
+from common.domain.image import Priority
+from common.domain.job import Job
 from common.domain.processing import Processing
 from common.domain.rendition import AskedBy
 from common.errors import ImageNotFound, InvalidProcessing, QuotaExceeded, TooManyRenditions
@@ -41,13 +42,13 @@ async def add_to_all(
     counts = {"added": 0, "had it": 0, "refused": 0}
     at_once = asyncio.Semaphore(AT_ONCE)
 
-    async def add(image: Image) -> str:
-        if image.names.get(name) == steps.canonical:
+    async def add(job: Job) -> str:
+        if job.upload.names.get(name) == steps.canonical:
             return "had it"
-        with about(image):
+        with about(job):
             try:
                 async with at_once:
-                    wanted = further_rendition(image, steps, policy, Priority.LOW, AskedBy.NAME)
+                    wanted = further_rendition(job.upload, steps, policy, Priority.LOW, AskedBy.NAME)
                     await add_rendition(ports, wanted, name, policy)
             except ImageNotFound:
                 return "had it"  # it was deleted just now
@@ -57,8 +58,8 @@ async def add_to_all(
         return "added"
 
     while rows := await ports.upkeep.scan(after, PAGE):
-        uploads = [row for row in rows if row.upload_id is None and not row.deleted and owner in (None, row.owner)]
-        for outcome in await asyncio.gather(*(add(image) for image in uploads)):
+        uploads = [row for row in rows if row.is_first and not row.deleted and owner in (None, row.owner)]
+        for outcome in await asyncio.gather(*(add(job) for job in uploads)):
             counts[outcome] += 1
         after = rows[-1].id
         yield Progress(reached=rows[-1].created_at, added=counts["added"], had_it=counts["had it"], refused=counts["refused"])

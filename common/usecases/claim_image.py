@@ -28,7 +28,8 @@ from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 
-from common.domain.image import Image, Priority
+from common.domain.image import Priority
+from common.domain.job import Job
 from common.domain.message import JobMessage
 from common.domain.rendition import AskedBy
 from common.observability.tracing import span
@@ -79,11 +80,11 @@ class FairClaims:
         # How many images are being claimed or processed.
         self._at_work = 0
         self._changed = asyncio.Event()
-        self._claimed: list[Image] = []
+        self._claimed: list[Job] = []
         self._next_look = -math.inf
         self._look_seconds = LOOK_SECONDS
         self._clock = clock
-        self._rendering: list[Image] = []
+        self._rendering: list[Job] = []
         self._counted_at = clock()
         # How long the latest pictures took.
         self._last_seconds = 0.0
@@ -100,13 +101,13 @@ class FairClaims:
         self._found = dict.fromkeys(Priority, "")
 
     @asynccontextmanager
-    async def claimed(self, images: ImageStore, job: JobMessage, lease: timedelta) -> AsyncIterator[Image | None]:
+    async def claimed(self, images: ImageStore, message: JobMessage, lease: timedelta) -> AsyncIterator[Job | None]:
         """Does what `claim` does, and yields the image while it is processed. Until the worker has room, this claims only for the
         spare process. Yields None for a surplus message."""
-        image, is_dropped = None, False
+        job, is_dropped = None, False
         async with self._entrance:
-            while not self._has_room() and (image := await self._claim_for_spare(images, job, lease)) is None:
-                if is_dropped := await self._drop_if_surplus(images, job, lease):
+            while not self._has_room() and (job := await self._claim_for_spare(images, message, lease)) is None:
+                if is_dropped := await self._drop_if_surplus(images, message, lease):
                     break
                 if not self._has_room():
                     left = self._next_look - self._clock()
@@ -116,20 +117,20 @@ class FairClaims:
             return
         self._at_work += 1
         try:
-            if image is None:
+            if job is None:
                 with span("claim"):
-                    image = await self.claim(images, job, lease)
-            if image is not None:
+                    job = await self.claim(images, message, lease)
+            if job is not None:
                 self._count_time()
-                self._claimed.append(image)
+                self._claimed.append(job)
                 self._notify()
-            yield image
+            yield job
         finally:
             self._count_time()
             self._at_work -= 1
-            if image is not None and not self._waiting:
+            if job is not None and not self._waiting:
                 self._raise_level()
-            self._claimed = [each for each in self._claimed if each is not image]
+            self._claimed = [each for each in self._claimed if each is not job]
             self._notify()
 
     def _has_room(self) -> bool:
@@ -145,27 +146,27 @@ class FairClaims:
         # The next message may arrive during the search.
         return bool(self._waiting) and is_unused() and await self._find_owners(images) and is_unused()
 
-    async def _drop_if_surplus(self, images: ImageStore, job: JobMessage, lease: timedelta) -> bool:
-        if self.surplus_messages <= ALLOWED_SURPLUS or job.alone:
+    async def _drop_if_surplus(self, images: ImageStore, message: JobMessage, lease: timedelta) -> bool:
+        if self.surplus_messages <= ALLOWED_SURPLUS or message.alone:
             return False
         self.surplus_messages -= 1
         # As in `claim`, this claims nothing, and makes sure that another message leads to the named image.
-        await images.claim(job.image_id, lease, timedelta(0))
+        await images.claim(message.image_id, lease, timedelta(0))
         return True
 
-    async def _claim_for_spare(self, images: ImageStore, job: JobMessage, lease: timedelta) -> Image | None:
+    async def _claim_for_spare(self, images: ImageStore, message: JobMessage, lease: timedelta) -> Job | None:
         """Claims an image of an owner who has none here, if the spare process could begin with it at once."""
         owners = {each.owner for each in self._claimed}
         is_free = self._at_work == len(self._claimed) and (self._at_work <= self._processes or len(owners) == 1)
-        if job.alone or not is_free or self._clock() < self._next_look:
+        if message.alone or not is_free or self._clock() < self._next_look:
             return None
         # As in `claim`, this claims nothing, and makes sure that the named image is found.
-        await images.claim(job.image_id, lease, timedelta(0))
+        await images.claim(message.image_id, lease, timedelta(0))
         self._count_time()
         # One search may find the owner who has the other processes.
-        if await self._find_owners(images, searches=2) and (image := await self._claim_next(images, lease, but=owners)):
+        if await self._find_owners(images, searches=2) and (job := await self._claim_next(images, lease, but=owners)):
             self._look_seconds = FIRST_LOOK_SECONDS
-            return image
+            return job
         self._look_seconds = min(1.25 * self._look_seconds, LOOK_SECONDS)
         self._next_look = self._clock() + self._look_seconds
         return None
@@ -183,7 +184,7 @@ class FairClaims:
             async with asyncio.timeout(seconds):
                 await self._changed.wait()
 
-    async def may_go_on(self, images: ImageStore, claimed: Image) -> bool:
+    async def may_go_on(self, images: ImageStore, claimed: Job) -> bool:
         """Returns whether this further rendition of an image may be made: if nothing waits, or if its owner has had less time than
         the other owners who wait. To give it back would cost the owner that time. One for a link also gives way to the owner's
         other images."""
@@ -204,24 +205,24 @@ class FairClaims:
         """The waiting owner with the lowest is next."""
         return self._seconds[owner] - max(HEAD_START[queue] for queue in self._waiting[owner])
 
-    async def claim(self, images: ImageStore, job: JobMessage, lease: timedelta) -> Image | None:
-        """Claims an image for the job. Returns None if another worker has the named image, or it is gone or final, and no other
+    async def claim(self, images: ImageStore, message: JobMessage, lease: timedelta) -> Job | None:
+        """Claims a job for the message. Returns None if another worker has the named image, or it is gone or final, and no other
         image waits."""
-        if job.queue is None or job.alone:
-            return await images.claim(job.image_id, lease)
+        if message.queue is None or message.alone:
+            return await images.claim(message.image_id, lease)
         self._count_time()
         # In a backlog, this claims nothing. It makes sure that `next_owners` finds the image, as this may be its only message.
         is_backlog = bool(self._waiting) and self._in_order < MESSAGES_IN_ORDER
         within = timedelta(0) if is_backlog else BACKLOG_AFTER
-        if (image := await images.claim(job.image_id, lease, within)) is not None:
+        if (job := await images.claim(message.image_id, lease, within)) is not None:
             self._waiting.clear()
             self._in_order = 0
-            self._begin(image.owner)
-            return image
+            self._begin(job.owner)
+            return job
         while await self._find_owners(images):
-            if (image := await self._claim_next(images, lease)) is not None:
-                self._in_order = self._in_order + 1 if image.id == job.image_id and not self._is_anybody_ahead() else 0
-                return image
+            if (job := await self._claim_next(images, lease)) is not None:
+                self._in_order = self._in_order + 1 if job.id == message.image_id and not self._is_anybody_ahead() else 0
+                return job
             # Another worker is claiming what was found.
             await asyncio.sleep(CLAIMED_SECONDS)
         return None
@@ -248,18 +249,18 @@ class FairClaims:
             seen.update(found.items())
         return True
 
-    async def _claim_next(self, images: ImageStore, lease: timedelta, but: Collection[str] = ()) -> Image | None:
+    async def _claim_next(self, images: ImageStore, lease: timedelta, but: Collection[str] = ()) -> Job | None:
         while (owner := min((each for each in self._waiting if each not in but), key=self._rank, default=None)) is not None:
             queues = self._waiting[owner]
             queue = min(Priority, key=lambda queue: queues.get(queue, math.inf))
             if queue is Priority.HIGH:
                 self._oldest_is_next = {each for each in self._oldest_is_next ^ {owner} if each in self._waiting}
-                image = await images.claim_urgent(owner, lease, newest_link=owner in self._oldest_is_next)
+                job = await images.claim_urgent(owner, lease, newest_link=owner in self._oldest_is_next)
             else:
-                image = await images.claim_next(queue, owner, lease)
-            if image is not None:
+                job = await images.claim_next(queue, owner, lease)
+            if job is not None:
                 self._begin(owner)
-                return image
+                return job
             queues.pop(queue, None)
             if not queues:
                 self._waiting.pop(owner, None)
@@ -272,38 +273,38 @@ class FairClaims:
         if len(self._seconds) > MOST_OWNERS + len(self._waiting):
             self._seconds = {each: self._seconds[each] for each in self._waiting}
 
-    def count(self, image: Image, *, renditions: int = 0, moved_bytes: int = 0) -> None:
+    def count(self, job: Job, *, renditions: int = 0, moved_bytes: int = 0) -> None:
         """Counts work for the image's owner that isn't rendering: further `renditions` that were claimed, even if they are given
         back, and bytes that are fetched or stored."""
         seconds = renditions * OTHER_SECONDS + moved_bytes / MOVED_BYTES_PER_SECOND
-        self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + seconds
+        self._seconds[job.owner] = self._seconds.get(job.owner, self._level) + seconds
 
     @asynccontextmanager
-    async def rendering(self, image: Image) -> AsyncIterator[None]:
+    async def rendering(self, job: Job) -> AsyncIterator[None]:
         """Waits for a render process, and counts the time inside the block as time of the image's owner. Only an owner who has no
         other process gets the spare one."""
-        while len(self._rendering) >= self._processes + all(each.owner != image.owner for each in self._rendering):
+        while len(self._rendering) >= self._processes + all(each.owner != job.owner for each in self._rendering):
             await self._next_change()
         self._count_time()
         began = self._counted_at
-        self._rendering.append(image)
+        self._rendering.append(job)
         try:
             yield
         finally:
             self._count_time()
-            self._rendering.remove(image)
+            self._rendering.remove(job)
             self._last_seconds = max(self._counted_at - began, self._last_seconds / 2)
             self._notify()
 
     def _count_time(self) -> None:
         now = self._clock()
         elapsed, self._counted_at = now - self._counted_at, now
-        rendered = {image.image_id for image in self._rendering}
-        idle = [image for image in self._claimed if image.image_id not in rendered]
-        for image in idle[: max(0, self._processes - len(self._rendering))]:
-            self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + min(elapsed, LONGEST_IDLE_SECONDS)
-        for image in self._rendering:
-            self._seconds[image.owner] = self._seconds.get(image.owner, self._level) + elapsed
-            queues = self._waiting.get(image.owner, {})
-            if image.priority in queues:
-                queues[image.priority] += elapsed / SHARES[image.priority]
+        rendered = {job.image_id for job in self._rendering}
+        idle = [job for job in self._claimed if job.image_id not in rendered]
+        for job in idle[: max(0, self._processes - len(self._rendering))]:
+            self._seconds[job.owner] = self._seconds.get(job.owner, self._level) + min(elapsed, LONGEST_IDLE_SECONDS)
+        for job in self._rendering:
+            self._seconds[job.owner] = self._seconds.get(job.owner, self._level) + elapsed
+            queues = self._waiting.get(job.owner, {})
+            if job.priority in queues:
+                queues[job.priority] += elapsed / SHARES[job.priority]

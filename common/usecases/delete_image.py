@@ -13,7 +13,7 @@ import asyncio
 from datetime import timedelta
 from uuid import UUID
 
-from common.domain.image import Image
+from common.domain.job import Job, image_of
 from common.domain.principal import Principal
 from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import DELETED, about, log
@@ -33,11 +33,11 @@ async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> No
     """Deletes an image. If only the object store is away, the image is hidden all the same, and a worker removes its objects later.
 
     Raises ImageNotFound if the caller can't see the image, and Unavailable if the database or the object store is away."""
-    image = await ports.images.mark_deleted(image_id, None if principal.is_admin else principal.subject, GRACE)
-    if image is None:
+    jobs = await ports.images.mark_deleted(image_id, None if principal.is_admin else principal.subject, GRACE)
+    if not jobs:
         raise ImageNotFound
-    log.info("image deleted", image_id=str(image.id), status=image.status)
-    await _finish(ports, image)
+    log.info("image deleted", image_id=str(image_id), status=image_of(jobs).status)
+    await _finish(ports, jobs)
 
 
 async def finish_due_deletions(ports: Ports) -> None:
@@ -49,37 +49,37 @@ async def finish_due_deletions(ports: Ports) -> None:
             log.warning("deletions postponed", service=error.service, reason=error.reason)
             return
         async with asyncio.TaskGroup() as group:
-            finishing = [group.create_task(_finish_later(ports, image)) for image in due]
+            finishing = [group.create_task(_finish_later(ports, job)) for job in due]
         if len(due) < BATCH or not all(task.result() for task in finishing):
             return
 
 
-async def _finish_later(ports: Ports, image: Image) -> bool:
-    with about(image):
+async def _finish_later(ports: Ports, job: Job) -> bool:
+    with about(job):
         try:
-            await _finish(ports, image)
+            await _finish(ports, [job])
             return True
         except Unavailable as error:
             log.warning("deletion postponed", service=error.service, reason=error.reason)
             return False
 
 
-async def _finish(ports: Ports, image: Image) -> None:
+async def _finish(ports: Ports, jobs: list[Job]) -> None:
     """Removes the objects first, and the rows last. Raises Unavailable; then the rows that are left are still due."""
-    is_upload = image.upload_id is None
+    is_upload = jobs[0].is_first
     if is_upload:
-        await announce(ports, image)
-    for row in reversed(image.rows or (image,)):
-        for key in await _result_keys(ports, row):
+        await announce(ports, *jobs)
+    for job in reversed(jobs):
+        for key in await _result_keys(ports, job):
             await ports.blobs.delete(Bucket.PROCESSED, key)
-        if row.upload_id is None:
-            await ports.blobs.delete(Bucket.RAW, row.raw_key)
-        await ports.images.remove(row.id)
+        if job.is_first:
+            await ports.blobs.delete(Bucket.RAW, job.upload.raw_key)
+        await ports.images.remove(job.id)
     if is_upload:
         DELETED.inc()
 
 
-async def _result_keys(ports: Ports, row: Image) -> list[str]:
-    if row.fence <= FEW_ATTEMPTS:
-        return row.result_keys
-    return [key async for key in ports.blobs.keys(Bucket.PROCESSED, str(row.id))]
+async def _result_keys(ports: Ports, job: Job) -> list[str]:
+    if job.fence <= FEW_ATTEMPTS:
+        return job.result_keys
+    return [key async for key in ports.blobs.keys(Bucket.PROCESSED, str(job.id))]

@@ -14,7 +14,7 @@ from weakref import WeakValueDictionary
 
 from standardwebhooks import Webhook as Signer
 
-from common.domain.image import Image
+from common.domain.rendition import Rendition
 from common.domain.webhook import ANSWER_SECONDS, PATIENCE, Delivery, Webhook, pause_after
 from common.errors import AddressRefused, NoAnswer, Unavailable
 from common.observability.telemetry import WEBHOOK_DELIVERIES, log
@@ -42,7 +42,7 @@ class DeliveryPolicy:
     delivery is sent again because its worker has died."""
 
     look_every: float
-    link_of: Callable[[Image], str]
+    link_of: Callable[[Rendition], str]
     hold: timedelta = timedelta(seconds=4 * ANSWER_SECONDS)
 
 

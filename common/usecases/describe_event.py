@@ -8,7 +8,7 @@ from uuid import UUID
 from pydantic import BaseModel
 
 from common.domain.event import Event, EventType
-from common.domain.image import Image
+from common.domain.rendition import Rendition
 from common.domain.resources import Addresses, ImageResource, RenditionResource
 from common.ports import Ports
 
@@ -23,15 +23,15 @@ class EventResource(BaseModel):
     data: dict[str, Any]
 
 
-async def describe_event(ports: Ports, event: Event, link_of: Callable[[Image], str]) -> str:
+async def describe_event(ports: Ports, event: Event, link_of: Callable[[Rendition], str]) -> str:
     """Returns the event as JSON. What it says about the image is as it is now, so nothing is left of a deleted one but its id.
 
-    `link_of`: returns the link by which anybody can see a row's result."""
-    data = await _data(ports, event, lambda row: Addresses(None, link_of(row)))
+    `link_of`: returns the link by which anybody can see a rendition's result."""
+    data = await _data(ports, event, lambda rendition: Addresses(None, link_of(rendition)))
     return EventResource(id=event.id, type=event.type, timestamp=event.created_at, data=data).model_dump_json()
 
 
-async def _data(ports: Ports, event: Event, addresses_of: Callable[[Image], Addresses]) -> dict[str, Any]:
+async def _data(ports: Ports, event: Event, addresses_of: Callable[[Rendition], Addresses]) -> dict[str, Any]:
     if event.type is EventType.TEST:
         return {}
     if event.type in (EventType.RENDITION_COMPLETED, EventType.RENDITION_FAILED):
@@ -43,13 +43,13 @@ async def _data(ports: Ports, event: Event, addresses_of: Callable[[Image], Addr
     return resource.model_dump(mode="json", by_alias=True, exclude={**_TEMPORARY, "renditions": {"__all__": _TEMPORARY}})
 
 
-async def _rendition(ports: Ports, event: Event, addresses_of: Callable[[Image], Addresses]) -> dict[str, Any]:
+async def _rendition(ports: Ports, event: Event, addresses_of: Callable[[Rendition], Addresses]) -> dict[str, Any]:
     """Reads two rows instead of the whole image, which may have a hundred renditions, each with events of its own."""
-    upload, row = await ports.images.row(event.image_id), await ports.images.row(event.row_id)
-    if upload is None or row is None:
+    first, job = await ports.images.job(event.image_id), await ports.images.job(event.row_id)
+    if first is None or job is None:
         return {}
-    name = next((name for name, processing in upload.names.items() if processing == row.processing), None)
+    name = next((name for name, processing in first.upload.names.items() if processing == job.processing), None)
     if name is None:
         return {}
-    rendition = RenditionResource.of(row, name, addresses_of)
+    rendition = RenditionResource.of(job, name, addresses_of)
     return {"name": name, **rendition.model_dump(mode="json", by_alias=True, exclude=_TEMPORARY)}

@@ -12,7 +12,8 @@ from collections.abc import AsyncIterator, Hashable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from common.domain.image import Image, Priority, RetryPolicy
+from common.domain.image import Priority
+from common.domain.job import Job, RetryPolicy
 from common.domain.rendition import Failure, FailureCode
 from common.errors import Unavailable
 from common.observability.telemetry import DISPATCHED, about, log
@@ -62,7 +63,7 @@ async def notice_lost_messages(ports: Ports) -> None:
         log.warning("search for lost messages postponed", service=error.service, reason=error.reason)
 
 
-async def _due_batches(ports: Ports) -> AsyncIterator[list[Image]]:
+async def _due_batches(ports: Ports) -> AsyncIterator[list[Job]]:
     """Yields the images that have been due for longest. If they fill a batch, each owner gets a batch before the next of them."""
     while oldest := await ports.images.take_due(BATCH, HOLD):
         yield oldest
@@ -74,18 +75,18 @@ async def _due_batches(ports: Ports) -> AsyncIterator[list[Image]]:
             owner = of_owner[0].owner
 
 
-async def _dispatch_all(ports: Ports, policy: DispatchPolicy, images: list[Image], now: datetime) -> bool:
+async def _dispatch_all(ports: Ports, policy: DispatchPolicy, jobs: list[Job], now: datetime) -> bool:
     """Returns whether all queues took their messages. One that is full or too slow doesn't delay the others."""
     closed: set[str] = set()
     sent: set[Hashable] = set()
     # Images that may kill workers come last, after those that were processed together with them.
-    for image in sorted(images, key=lambda image: image.deaths):
-        queue = "dead" if image.status.is_final else image.priority
+    for job in sorted(jobs, key=lambda job: job.deaths):
+        queue = "dead" if job.status.is_final else job.priority
         if queue in closed:
             continue
-        with about(image), span("dispatch", parent=image.traceparent):
+        with about(job), span("dispatch", parent=job.upload.traceparent):
             try:
-                await _dispatch(ports, policy, image, now, sent)
+                await _dispatch(ports, policy, job, now, sent)
             except Unavailable as error:
                 DISPATCHED.labels("unavailable").inc()
                 log.warning("image not dispatched", service=error.service, reason=error.reason, queue=queue)
@@ -93,28 +94,28 @@ async def _dispatch_all(ports: Ports, policy: DispatchPolicy, images: list[Image
     return not closed
 
 
-async def _dispatch(ports: Ports, policy: DispatchPolicy, image: Image, now: datetime, sent: set[Hashable]) -> None:
+async def _dispatch(ports: Ports, policy: DispatchPolicy, job: Job, now: datetime, sent: set[Hashable]) -> None:
     """`sent`: the message groups that have got one. It counts for all of their renditions, except those to be tried alone."""
-    if image.status.is_final:
-        if image.failure is not None:
-            await send_dead_letter(ports, image)
+    if job.status.is_final:
+        if job.failure is not None:
+            await send_dead_letter(ports, job)
         DISPATCHED.labels("dead-letter").inc()
         return
-    if policy.retry.gives_up(image, outage=False):
-        detail = f"Processing was tried {image.attempts} times. The last {image.deaths} times, the worker died. Tell the operator."
-        await fail_image(ports, image, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail))
+    if policy.retry.gives_up(job, outage=False):
+        detail = f"Processing was tried {job.attempts} times. The last {job.deaths} times, the worker died. Tell the operator."
+        await fail_image(ports, job, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail))
         DISPATCHED.labels("given-up").inc()
         return
-    if image.deaths:
-        log.warning("a worker died while it processed the image", deaths=image.deaths, alone_next=image.is_tried_alone)
-    if image.message_group in sent and not image.is_tried_alone:
+    if job.deaths:
+        log.warning("a worker died while it processed the image", deaths=job.deaths, alone_next=job.is_tried_alone)
+    if job.message_group in sent and not job.is_tried_alone:
         return
-    await send_job(ports, image)
-    if not image.is_tried_alone:
-        sent.add(image.message_group)
-    due_in = min(max(policy.stale_after, now - image.updated_at), policy.stale_after * SEND_AGAIN)
-    queued = await ports.images.mark_queued(image.id, image.fence, due_in)
+    await send_job(ports, job)
+    if not job.is_tried_alone:
+        sent.add(job.message_group)
+    due_in = min(max(policy.stale_after, now - job.updated_at), policy.stale_after * SEND_AGAIN)
+    queued = await ports.images.mark_queued(job.id, job.fence, due_in)
     if queued is not None:
         await announce(ports, queued)
     DISPATCHED.labels("published").inc()
-    log.info("image dispatched", attempts=image.attempts)
+    log.info("image dispatched", attempts=job.attempts)

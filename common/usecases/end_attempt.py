@@ -6,7 +6,7 @@ Another worker may have claimed the image meanwhile. Then the fence refuses all 
 import asyncio
 from datetime import timedelta
 
-from common.domain.image import Image, RetryPolicy
+from common.domain.job import Job, RetryPolicy
 from common.domain.rendition import Failure
 from common.errors import Unavailable
 from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log
@@ -20,65 +20,65 @@ DEAD_LETTER_GRACE = timedelta(seconds=10)
 STORE_AGAIN_SECONDS = 1.0
 
 
-async def fail_image(ports: Ports, image: Image, failure: Failure, error: str | None = None) -> None:
+async def fail_image(ports: Ports, job: Job, failure: Failure, error: str | None = None) -> None:
     """Marks the image as failed, and sends its job to the dead letters. The row stays due until the broker has confirmed that.
     `error`: how the last attempt ended, if there was one."""
-    failed = await ports.images.fail(image.id, image.fence, failure, DEAD_LETTER_GRACE, error)
+    failed = await ports.images.fail(job.id, job.fence, failure, DEAD_LETTER_GRACE, error)
     if failed is None:
         PROCESSED.labels("fenced").inc()
-        await _drop_result_of_deleted(ports, image)
+        await _drop_result_of_deleted(ports, job)
         return
     PROCESSED.labels(failure.code).inc()
     record_final(failed)
     await announce(ports, failed)
-    log.warning("image failed", code=failure.code, detail=failure.detail, attempt=image.attempts)
+    log.warning("image failed", code=failure.code, detail=failure.detail, attempt=job.attempts)
     try:
         await send_dead_letter(ports, failed)
     except Unavailable as error:
         log.warning("dead letter left to the dispatcher", service=error.service, reason=error.reason)
 
 
-def record_final(image: Image) -> None:
-    ATTEMPTS.labels(image.status).observe(image.attempts)
+def record_final(job: Job) -> None:
+    ATTEMPTS.labels(job.status).observe(job.attempts)
     # An image that an operator has retried was counted when it failed first. Its fence is ahead of its attempts.
-    if image.fence == image.attempts:
-        TURNAROUND_SECONDS.labels(image.status).observe(age_seconds(image))
+    if job.fence == job.attempts:
+        TURNAROUND_SECONDS.labels(job.status).observe(age_seconds(job))
 
 
-def age_seconds(image: Image) -> float:
+def age_seconds(job: Job) -> float:
     """From the upload to the last change. The first is by the gateway's clock, the second by the database's."""
-    return max(0.0, (image.updated_at - image.created_at).total_seconds())
+    return max(0.0, (job.updated_at - job.created_at).total_seconds())
 
 
-async def send_dead_letter(ports: Ports, image: Image) -> None:
+async def send_dead_letter(ports: Ports, job: Job) -> None:
     """For a failed image. Raises Unavailable if the queue or the database is away; then the image stays due."""
     if ports.dead_letters is not None:
-        await ports.dead_letters.publish_dead(image)
-    await ports.images.finish(image.id, image.fence)
-    if image.failure is not None:
-        DEAD_LETTERS.labels(image.failure.code).inc()
+        await ports.dead_letters.publish_dead(job)
+    await ports.images.finish(job.id, job.fence)
+    if job.failure is not None:
+        DEAD_LETTERS.labels(job.failure.code).inc()
 
 
 async def retry_or_fail(
-    ports: Ports, image: Image, retry: RetryPolicy, failure: Failure, error: str, reason: str, *, outage: bool
+    ports: Ports, job: Job, retry: RetryPolicy, failure: Failure, error: str, reason: str, *, outage: bool
 ) -> None:
     """`error`: how this attempt ended, and `reason`: the same in a word. `failure`: why the image failed, if that was its last."""
-    if retry.gives_up(image, outage=outage):
-        await fail_image(ports, image, failure, error)
+    if retry.gives_up(job, outage=outage):
+        await fail_image(ports, job, failure, error)
         return
-    delay = retry.delay(image)
-    queued = await ports.images.requeue(image.id, image.fence, delay, error, outage=outage)
+    delay = retry.delay(job)
+    queued = await ports.images.requeue(job.id, job.fence, delay, error, outage=outage)
     PROCESSED.labels("retried" if queued else "fenced").inc()
     if queued is None:
-        await _drop_result_of_deleted(ports, image)
+        await _drop_result_of_deleted(ports, job)
         return
     RETRIES.labels(reason).inc()
     await announce(ports, queued)
-    log.warning("image will be retried", after_seconds=round(delay.total_seconds(), 3), detail=error, attempt=image.attempts)
+    log.warning("image will be retried", after_seconds=round(delay.total_seconds(), 3), detail=error, attempt=job.attempts)
 
 
 async def retry_after_outage(
-    ports: Ports, image: Image, retry: RetryPolicy, patience: timedelta, failure: Failure, error: str, reason: str
+    ports: Ports, job: Job, retry: RetryPolicy, patience: timedelta, failure: Failure, error: str, reason: str
 ) -> None:
     """Doesn't use up the picture's own attempts: this goes on for hours, until the outage is over or the program is corrected.
     `patience`: how long to wait for a database that is away.
@@ -88,33 +88,33 @@ async def retry_after_outage(
     give_up_at = now() + patience.total_seconds()
     while True:
         try:
-            return await retry_or_fail(ports, image, retry, failure, error, reason, outage=True)
+            return await retry_or_fail(ports, job, retry, failure, error, reason, outage=True)
         except Unavailable:
             if now() + STORE_AGAIN_SECONDS > give_up_at:
                 raise
         await asyncio.sleep(STORE_AGAIN_SECONDS)
 
 
-async def requeue_at_once(ports: Ports, image: Image) -> None:
+async def requeue_at_once(ports: Ports, job: Job) -> None:
     """For a worker that is stopping. The next one may claim the image at once."""
     try:
         error = "The worker was stopped while it processed the image."
-        queued = await ports.images.requeue(image.id, image.fence, timedelta(0), error, outage=True)
+        queued = await ports.images.requeue(job.id, job.fence, timedelta(0), error, outage=True)
         if queued is None:
-            await _drop_result_of_deleted(ports, image)
+            await _drop_result_of_deleted(ports, job)
         else:
             await announce(ports, queued)
     except Unavailable as away:
         log.warning("lease left to end by itself", service=away.service, reason=away.reason)
 
 
-async def _drop_result_of_deleted(ports: Ports, image: Image) -> None:
+async def _drop_result_of_deleted(ports: Ports, job: Job) -> None:
     """Removes the result of an attempt that ended before the row named it, if the image is deleted.
 
     If the row is still there, it may name the result after all, because only the answer to `complete` was lost. Deleting the image
     removes the results of all attempts."""
     try:
-        if await ports.images.row(image.id) is None:
-            await ports.blobs.delete(Bucket.PROCESSED, image.result_key)
+        if await ports.images.job(job.id) is None:
+            await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
     except Unavailable as error:
         log.warning("result left for the sweeper", service=error.service, reason=error.reason)

@@ -6,7 +6,7 @@ This marks them as deleted, and the loop of deletions removes their objects. An 
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
-from common.domain.image import Image
+from common.domain.job import Job, image_of
 from common.observability.telemetry import EXPIRED, about, log
 from common.ports import Ports
 from common.usecases.announce import announce
@@ -21,23 +21,23 @@ async def expire_images(ports: Ports, age: timedelta) -> int:
     uploaded_before = min(await ports.upkeep.now(), datetime.now(UTC)) - age
     count = 0
     after: UUID | None = None
-    while images := [image for image in await ports.upkeep.scan(after, BATCH) if image.created_at < uploaded_before]:
-        for image in images:
-            if not await _is_final(ports, image):
+    while jobs := [job for job in await ports.upkeep.scan(after, BATCH) if job.created_at < uploaded_before]:
+        for job in jobs:
+            if not await _is_final(ports, job):
                 continue
-            if expired := await ports.images.mark_deleted(image.id, None, timedelta(0)):
-                with about(expired):
-                    await announce(ports, expired)
+            if expired := await ports.images.mark_deleted(job.id, None, timedelta(0)):
+                with about(job):
+                    await announce(ports, *expired)
                     log.info("image expired")
                 EXPIRED.inc()
                 count += 1
-        after = images[-1].id
+        after = jobs[-1].id
     return count
 
 
-async def _is_final(ports: Ports, row: Image) -> bool:
-    """Whether a row is that of an upload all of whose renditions are final."""
-    if row.upload_id is not None or row.deleted:
+async def _is_final(ports: Ports, job: Job) -> bool:
+    """Whether a job is the first of an image all of whose renditions are final."""
+    if not job.is_first or job.deleted:
         return False
-    image = await ports.images.get(row.id) if row.has_more else row
-    return image is not None and all(each.status.is_final for each in image.rows or (image,))
+    image = await ports.images.get(job.id) if job.has_others else image_of([job])
+    return image is not None and all(each.status.is_final for each in image.renditions)

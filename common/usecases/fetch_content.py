@@ -7,6 +7,7 @@ from uuid import UUID
 
 from common.domain.image import Image
 from common.domain.principal import Principal
+from common.domain.rendition import Rendition
 from common.errors import BlobNotFound, ImageNotFound, ProcessingFailed, ResultNotReady
 from common.ports import Ports
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
@@ -32,38 +33,40 @@ class Content:
 async def find_content(ports: Ports, principal: Principal, image_id: UUID) -> Content:
     """Finds the processed picture. Raises ImageNotFound, ResultNotReady or ProcessingFailed."""
     # Somebody who has just seen that it is completed must get it.
-    return content_of(await get_image(ports, principal, image_id, lambda image: first_of(image).status.is_final))
+    image = await get_image(ports, principal, image_id, lambda image: first_of(image).status.is_final)
+    return content_of(first_of(image))
 
 
-async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, name: str) -> Image:
-    """Returns the row of the rendition with this name. Raises ImageNotFound."""
+async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, name: str) -> Rendition:
+    """Returns the rendition with this name. Raises ImageNotFound."""
 
     def is_final(image: Image) -> bool:
-        row = image.named().get(name)
-        return row is not None and row.status.is_final
+        rendition = image.named().get(name)
+        return rendition is not None and rendition.status.is_final
 
-    row = (await get_image(ports, principal, image_id, is_final)).named().get(name)
-    if row is None:
+    rendition = (await get_image(ports, principal, image_id, is_final)).named().get(name)
+    if rendition is None:
         raise ImageNotFound("The image has no rendition with this name. Choose one of its `renditions`, or make it with PUT.")
-    return row
+    return rendition
 
 
-def first_of(image: Image) -> Image:
-    """Returns the row of the first rendition that the upload asked for."""
-    return image.rows[0] if image.rows else image
+def first_of(image: Image) -> Rendition:
+    """Returns the first rendition that the upload asked for. Raises ImageNotFound if there is none."""
+    if image.first is None:
+        raise ImageNotFound("The upload asked for no rendition. Fetch its original, or make a rendition with PUT.")
+    return image.first
 
 
-def content_of(image: Image) -> Content:
-    """Finds the processed picture of an image, or of one of its renditions. Raises ResultNotReady or ProcessingFailed."""
-    row = first_of(image)
-    if row.failure is not None:
-        raise ProcessingFailed(f"Processing failed ({row.failure.code}): {row.failure.detail}")
-    result = row.result
+def content_of(rendition: Rendition) -> Content:
+    """Finds the picture of a rendition. Raises ResultNotReady or ProcessingFailed."""
+    if rendition.failure is not None:
+        raise ProcessingFailed(f"Processing failed ({rendition.failure.code}): {rendition.failure.detail}")
+    result = rendition.result
     if result is None:
-        raise ResultNotReady(f"The image is {row.status}; ask again in a second.")
+        raise ResultNotReady(f"The image is {rendition.status}; ask again in a second.")
     return Content(
-        owner=image.owner,
-        filename=image.filename,
+        owner=rendition.owner,
+        filename=rendition.filename,
         content_type=result.content_type,
         size_bytes=result.size_bytes,
         sha256=result.sha256,

@@ -1,4 +1,4 @@
-"""Carry out one job: claim what waits of an image, fetch its file, and for each rendition render the picture, store the result and
+"""Act on a message: claim what waits of an image, fetch its file, and for each rendition render the picture, store the result and
 complete the row.
 
 When this returns, each row has its next status, or another worker has claimed it. If this raises an error, the lease ends by itself
@@ -18,7 +18,7 @@ from typing import Self
 from uuid import UUID
 
 from common.domain import processing
-from common.domain.image import Image, RetryPolicy
+from common.domain.job import Job, RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.processing import Processing
 from common.domain.rendition import AskedBy, Failure, FailureCode, Result
@@ -62,40 +62,40 @@ class ProcessPolicy:
     patience: timedelta = timedelta(0)
 
 
-async def process_image(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: JobMessage, claims: FairClaims) -> None:
-    """Claims an image for the job, and makes one attempt to process it.
+async def process_image(ports: Ports, renderer: Renderer, policy: ProcessPolicy, message: JobMessage, claims: FairClaims) -> None:
+    """Claims a job for the message, and makes one attempt to process it.
 
     Raises Unavailable if the database is away, so that the next status couldn't be stored."""
-    async with claims.claimed(ports.images, job, policy.lease) as image:
-        if image is None:
+    async with claims.claimed(ports.images, message, policy.lease) as job:
+        if job is None:
             PROCESSED.labels("not-claimed").inc()
             log.info("job not claimed: the image is gone, final, claimed by another worker, or has enough other messages")
-        elif image.image_id == job.image_id:
-            await _process_all(ports, renderer, policy, image, claims)
+        elif job.image_id == message.image_id:
+            await _process_all(ports, renderer, policy, job, claims)
         else:
-            names = {"image_id": str(image.image_id), "request_id": image.request_id}
-            with about(image), span("process", "consumer", image.traceparent, **names):
-                await _process_all(ports, renderer, policy, image, claims)
+            names = {"image_id": str(job.image_id), "request_id": job.request_id}
+            with about(job), span("process", "consumer", job.upload.traceparent, **names):
+                await _process_all(ports, renderer, policy, job, claims)
     with suppress(Unavailable):  # the dispatcher sends messages again, too
-        if image and job.queue and not job.alone and await claims.lacks_messages(ports.images):
-            await ports.queue.publish(job, job.queue)
+        if job and message.queue and not message.alone and await claims.lacks_messages(ports.images):
+            await ports.queue.publish(message, message.queue)
 
 
-async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, image: Image, claims: FairClaims) -> None:
+async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: Job, claims: FairClaims) -> None:
     """Processes a rendition, and then the others of the same image that wait."""
     now = asyncio.get_running_loop().time
-    others: deque[Image] = deque()
+    others: deque[Job] = deque()
     with _Folder(ports) as folder:
-        are_claimed = await _claim_others(ports, policy, image, others)
-        claims.count(image, renditions=len(others), moved_bytes=image.size_bytes)
+        are_claimed = await _claim_others(ports, policy, job, others)
+        claims.count(job, renditions=len(others), moved_bytes=job.upload.size_bytes)
         with suppress(InvalidProcessing):  # a later version's step: that rendition's own attempt reports it
-            folder.unshared = [processing.parse(each.processing) for each in (image, *others)] if others else []
+            folder.unshared = [processing.parse(each.processing) for each in (job, *others)] if others else []
         leave_at = now() + TOGETHER_SECONDS
         try:
-            await _announce_all(ports, [image, *others])
+            await _announce_all(ports, [job, *others])
             async with _leases_kept(ports, others, policy.lease):
-                await _process(ports, renderer, policy, image, claims, folder)
-                if not are_claimed and await _claim_others(ports, policy, image, others):
+                await _process(ports, renderer, policy, job, claims, folder)
+                if not are_claimed and await _claim_others(ports, policy, job, others):
                     await _announce_all(ports, others)
                 while others and (now() < max(leave_at, folder.kept_until) or await claims.may_go_on(ports.images, others[0])):
                     await _process(ports, renderer, policy, others.popleft(), claims, folder)
@@ -107,32 +107,32 @@ async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, 
         await publish(ports, first, policy.stale_after)
 
 
-async def _claim_others(ports: Ports, policy: ProcessPolicy, image: Image, others: deque[Image]) -> bool:
+async def _claim_others(ports: Ports, policy: ProcessPolicy, job: Job, others: deque[Job]) -> bool:
     """Adds the image's other renditions that wait to `others`, those for links last. Returns False if the database is away."""
-    if image.is_tried_alone or not (image.has_more or image.upload_id):
+    if job.is_tried_alone or not job.has_others:
         return True
     try:
-        others += sorted(await ports.images.claim_others(image, policy.lease), key=lambda each: each.asked_by is AskedBy.LINK)
+        others += sorted(await ports.images.claim_others(job, policy.lease), key=lambda each: each.asked_by is AskedBy.LINK)
         return True
     except Unavailable as error:
         log.warning("other renditions not claimed", service=error.service, reason=error.reason)
         return False
     except asyncio.CancelledError:
-        await asyncio.shield(_give_back(ports, [image]))
+        await asyncio.shield(_give_back(ports, [job]))
         raise
 
 
-async def _announce_all(ports: Ports, changed: Collection[Image]) -> None:
+async def _announce_all(ports: Ports, changed: Collection[Job]) -> None:
     """Announces all of them at once, because the cache holds an image as a whole."""
     seen = next((each for each in changed if each.asked_by is not AskedBy.LINK), None)
     if seen is not None:
         await announce(ports, seen)
 
 
-async def _give_back(ports: Ports, images: Collection[Image]) -> None:
+async def _give_back(ports: Ports, jobs: Collection[Job]) -> None:
     """For renditions that this worker hasn't begun. The next one may claim them at once."""
     try:
-        await _announce_all(ports, await ports.images.give_back(images))
+        await _announce_all(ports, await ports.images.give_back(jobs))
     except Unavailable as away:
         log.warning("lease left to end by itself", service=away.service, reason=away.reason)
 
@@ -155,7 +155,7 @@ class _Folder:
     def __exit__(self, *_: object) -> None:
         self._folder.close()
 
-    async def source(self, image: Image) -> Path:
+    async def source(self, job: Job) -> Path:
         """Raises BlobNotFound, Unavailable, and RenderInterrupted if the store gives back something else."""
         if self._source is None:
             self._folder.close()
@@ -163,79 +163,77 @@ class _Folder:
             name = self._folder.enter_context(tempfile.TemporaryDirectory(prefix="image-", ignore_cleanup_errors=True))
             source = Path(name, "source")
             with _stage("fetch"):
-                await self._ports.blobs.fetch(Bucket.RAW, image.raw_key, source)
-                await asyncio.to_thread(_check_intact, image, source)
+                await self._ports.blobs.fetch(Bucket.RAW, job.upload.raw_key, source)
+                await asyncio.to_thread(_check_intact, job, source)
             self._source = source
         return self._source
 
-    async def share(self, renderer: Renderer, image: Image) -> None:
+    async def share(self, renderer: Renderer, job: Job) -> None:
         """Has a still picture decoded once for all renditions, unless that was done. Raises PictureRefused."""
-        if self.unshared and image.frames == 1:
+        if self.unshared and job.upload.frames == 1:
             now = asyncio.get_running_loop().time
             began, wanted, self.unshared = now(), self.unshared, []
-            await renderer.share(await self.source(image), (image.width, image.height), wanted, image.owner)
+            await renderer.share(await self.source(job), (job.upload.width, job.upload.height), wanted, job.owner)
             self.kept_until = now() + min(DECODING_FACTOR * (now() - began), LONGEST_FACTOR * TOGETHER_SECONDS)
 
 
-async def _process(
-    ports: Ports, renderer: Renderer, policy: ProcessPolicy, image: Image, claims: FairClaims, folder: _Folder
-) -> None:
-    if image.fence == 1:
-        QUEUE_SECONDS.labels(image.priority).observe(age_seconds(image))
+async def _process(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: Job, claims: FairClaims, folder: _Folder) -> None:
+    if job.fence == 1:
+        QUEUE_SECONDS.labels(job.priority).observe(age_seconds(job))
     try:
         with IN_PROGRESS.track_inprogress():
-            async with _leases_kept(ports, [image], policy.lease):
-                await _attempt(ports, renderer, image, claims, folder)
+            async with _leases_kept(ports, [job], policy.lease):
+                await _attempt(ports, renderer, job, claims, folder)
     except PictureRefused as error:
-        await fail_image(ports, image, Failure(code=error.failure_code, detail=error.detail), error.detail)
+        await fail_image(ports, job, Failure(code=error.failure_code, detail=error.detail), error.detail)
     except BlobNotFound:
         missing = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again.")
-        await fail_image(ports, image, missing, missing.detail)
+        await fail_image(ports, job, missing, missing.detail)
     except RenderInterrupted as error:
         failure = Failure(code=error.failure_code, detail=error.detail)
-        await retry_or_fail(ports, image, policy.retry, failure, error.detail, error.failure_code, outage=False)
+        await retry_or_fail(ports, job, policy.retry, failure, error.detail, error.failure_code, outage=False)
     except Unavailable as error:
         log.warning("attempt ended by an outage", service=error.service, reason=error.reason)
         what = f"The {error.service} was {'full' if isinstance(error, Full) else 'away'}"
         failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=f"{what} each time this was tried. Try again later.")
-        await retry_after_outage(ports, image, policy.retry, policy.patience, failure, f"{what}.", error.service)
+        await retry_after_outage(ports, job, policy.retry, policy.patience, failure, f"{what}.", error.service)
     except asyncio.CancelledError:
-        await asyncio.shield(requeue_at_once(ports, image))
+        await asyncio.shield(requeue_at_once(ports, job))
         raise
     except Exception as error:  # noqa: BLE001 - any other error is a mistake in this program, and not the picture's fault
         log.error("attempt ended by an error in the program", exc_info=error)
         detail = "An error in the service keeps it from processing this picture. The picture is not to blame. Tell the operator."
         failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail)
         reason = f"An error in the program: {type(error).__name__}."
-        await retry_after_outage(ports, image, policy.retry, policy.patience, failure, reason, PROGRAM_ERROR)
+        await retry_after_outage(ports, job, policy.retry, policy.patience, failure, reason, PROGRAM_ERROR)
 
 
-async def _attempt(ports: Ports, renderer: Renderer, image: Image, claims: FairClaims, folder: _Folder) -> None:
+async def _attempt(ports: Ports, renderer: Renderer, job: Job, claims: FairClaims, folder: _Folder) -> None:
     with _full_disk_is_an_outage():
-        source = await folder.source(image)
-        target = source.with_name(str(image.id))
+        source = await folder.source(job)
+        target = source.with_name(str(job.id))
         try:
             with _stage("render"):
-                async with claims.rendering(image):
-                    await folder.share(renderer, image)
-                    rendered = await renderer.render(source, target, processing.parse(image.processing), image.owner)
-            claims.count(image, moved_bytes=rendered.size_bytes)
+                async with claims.rendering(job):
+                    await folder.share(renderer, job)
+                    rendered = await renderer.render(source, target, processing.parse(job.processing), job.owner)
+            claims.count(job, moved_bytes=rendered.size_bytes)
             with _stage("put"):
-                await ports.blobs.put(Bucket.PROCESSED, image.result_key, target, rendered.content_type)
+                await ports.blobs.put(Bucket.PROCESSED, job.result_key, target, rendered.content_type)
         finally:
             await asyncio.to_thread(target.unlink, missing_ok=True)
-    result = Result(key=image.result_key, **asdict(rendered))
+    result = Result(key=job.result_key, **asdict(rendered))
     with _stage("complete"):
-        completed = await ports.images.complete(image.id, image.fence, result)
+        completed = await ports.images.complete(job.id, job.fence, result)
     if completed is None:
         PROCESSED.labels("fenced").inc()
-        log.warning("result dropped: the image is gone or was taken over", attempt=image.attempts)
-        await ports.blobs.delete(Bucket.PROCESSED, image.result_key)
+        log.warning("result dropped: the image is gone or was taken over", attempt=job.attempts)
+        await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
         return
     PROCESSED.labels("completed").inc()
     record_final(completed)
     await announce(ports, completed)
-    log.info("image completed", attempt=image.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes)
+    log.info("image completed", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes)
 
 
 @contextmanager
@@ -254,17 +252,17 @@ def _stage(name: str) -> Iterator[None]:
         yield
 
 
-def _check_intact(image: Image, source: Path) -> None:
+def _check_intact(job: Job, source: Path) -> None:
     """Raises RenderInterrupted if the file isn't the one that was uploaded: its result would be another picture's."""
     with source.open("rb") as file:
-        if hashlib.file_digest(file, "sha256").hexdigest() != image.sha256:
+        if hashlib.file_digest(file, "sha256").hexdigest() != job.upload.sha256:
             raise RenderInterrupted(
                 FailureCode.SOURCE_MISSING, "The object store gives back other bytes than were uploaded. Upload it again."
             )
 
 
 @asynccontextmanager
-async def _leases_kept(ports: Ports, images: Collection[Image], lease: timedelta) -> AsyncIterator[None]:
+async def _leases_kept(ports: Ports, jobs: Collection[Job], lease: timedelta) -> AsyncIterator[None]:
     """Renews the leases of these images while the body runs, three times in their length. If one is lost, the body goes on, and the
     fence refuses its result."""
     lost: set[UUID] = set()
@@ -272,12 +270,12 @@ async def _leases_kept(ports: Ports, images: Collection[Image], lease: timedelta
     async def renew() -> None:
         while True:
             await asyncio.sleep(lease.total_seconds() / 3)
-            for image in [image for image in images if image.id not in lost]:
+            for job in [job for job in jobs if job.id not in lost]:
                 try:
-                    if not await ports.images.renew(image.id, image.fence, lease):
-                        lost.add(image.id)
+                    if not await ports.images.renew(job.id, job.fence, lease):
+                        lost.add(job.id)
                         LEASES_LOST.inc()
-                        log.warning("lease lost", attempt=image.attempts)
+                        log.warning("lease lost", attempt=job.attempts)
                 except Unavailable as error:
                     log.warning("lease not renewed", reason=error.reason)
 

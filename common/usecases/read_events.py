@@ -6,8 +6,8 @@ from datetime import timedelta
 from uuid import UUID
 
 from common.domain.event import EventType
-from common.domain.image import Image
 from common.domain.principal import Principal
+from common.domain.rendition import Rendition
 from common.ports import Ports
 from common.usecases.describe_event import describe_event
 
@@ -30,7 +30,7 @@ def visible_owner(principal: Principal) -> str | None:
 
 
 async def read_events(
-    ports: Ports, principal: Principal, position: UUID, keep_for: timedelta, link_of: Callable[[Image], str]
+    ports: Ports, principal: Principal, position: UUID, keep_for: timedelta, link_of: Callable[[Rendition], str]
 ) -> list[ToldEvent]:
     """Returns the caller's next events after a position, as many as fit into a page; none if there are no new ones.
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from common.domain.image import Image
+from common.domain.job import Job
 from common.observability.telemetry import about, log
 from common.ports import Ports
 from common.usecases.announce import announce
@@ -24,42 +24,47 @@ class FailedFilter:
     owner: str | None = None
     newer_than: timedelta | None = None
 
-    def matches(self, image: Image, now: datetime) -> bool:
+    def matches(self, job: Job, now: datetime) -> bool:
         return (
-            image.failure is not None
-            and (not self.codes or image.failure.code in self.codes)
-            and (self.owner is None or image.owner == self.owner)
-            and (self.newer_than is None or now - image.updated_at < self.newer_than)
+            job.failure is not None
+            and (not self.codes or job.failure.code in self.codes)
+            and (self.owner is None or job.owner == self.owner)
+            and (self.newer_than is None or now - job.updated_at < self.newer_than)
         )
 
 
-async def find_failed(ports: Ports, wanted: FailedFilter) -> AsyncGenerator[Image, None]:
-    """Yields the rows of matching renditions, the newest upload first. Raises Unavailable."""
+async def find_jobs(ports: Ports, image_id: UUID) -> list[Job]:
+    """Returns the jobs of an image's renditions. For the id of a further rendition, returns its job alone. Raises Unavailable."""
+    image = await ports.images.get(image_id)
+    ids = [each.id for each in image.renditions] if image else [image_id]
+    return [job for job_id in ids if (job := await ports.images.job(job_id))]
+
+
+async def find_failed(ports: Ports, wanted: FailedFilter) -> AsyncGenerator[Job, None]:
+    """Yields the matching jobs, the newest upload first. Raises Unavailable."""
     now = await ports.upkeep.now()
     if wanted.ids:
         for image_id in sorted(wanted.ids, reverse=True):
-            # An id of the list may be that of a further rendition.
-            found = await ports.images.get(image_id) or await ports.images.row(image_id)
-            for row in found.rows or (found,) if found else ():
-                if wanted.matches(row, now):
-                    yield row
+            for job in await find_jobs(ports, image_id):
+                if wanted.matches(job, now):
+                    yield job
         return
     before: UUID | None = None
-    while images := await ports.images.failures(owner=wanted.owner, before=before, limit=PAGE):
-        for image in images:
-            if wanted.matches(image, now):
-                yield image
-        before = images[-1].id
+    while jobs := await ports.images.failures(owner=wanted.owner, before=before, limit=PAGE):
+        for job in jobs:
+            if wanted.matches(job, now):
+                yield job
+        before = jobs[-1].id
 
 
-async def retry_failed(ports: Ports, row_id: UUID) -> bool:
+async def retry_failed(ports: Ports, job_id: UUID) -> bool:
     """Queues a failed rendition again, with all its attempts. The dispatcher of any worker publishes its message.
 
     Safe to repeat: returns False, and changes nothing, if it isn't failed any more. Raises Unavailable."""
-    image = await ports.images.retry_failed(row_id)
-    if image is None:
+    job = await ports.images.retry_failed(job_id)
+    if job is None:
         return False
-    await announce(ports, image)
-    with about(image):
+    await announce(ports, job)
+    with about(job):
         log.info("failed image queued again")
     return True

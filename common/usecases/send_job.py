@@ -1,13 +1,13 @@
 """Publish an image's message, with the trace that it belongs to."""
 
-from common.domain.image import Image
+from common.domain.job import Job
 from common.domain.message import JobMessage
 from common.observability.tracing import span, traceparent
 from common.ports import Ports
 
 
-async def send_job(ports: Ports, image: Image) -> None:
+async def send_job(ports: Ports, job: Job) -> None:
     """Publishes the message. Raises Unavailable if the broker hasn't confirmed it."""
-    with span("publish", "producer", priority=image.priority):
-        job = JobMessage(image_id=image.id, request_id=image.request_id, traceparent=traceparent(), alone=image.is_tried_alone)
-        await ports.queue.publish(job, image.priority)
+    with span("publish", "producer", priority=job.priority):
+        message = JobMessage(image_id=job.id, request_id=job.request_id, traceparent=traceparent(), alone=job.is_tried_alone)
+        await ports.queue.publish(message, job.priority)

@@ -8,6 +8,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from common.domain.image import IdempotencyKey, Image
+from common.domain.job import Job, jobs_of
 from common.errors import ImageProcessorError, Unavailable
 from common.observability.telemetry import PUBLISH_DEFERRED, REPLAYED, log
 from common.observability.tracing import span
@@ -53,7 +54,7 @@ async def submit_upload(
         REPLAYED.inc()
         await asyncio.shield(_remove_object(ports, image))
         return accepted
-    await publish(ports, image, stale_after)
+    await publish(ports, jobs_of(image)[0], stale_after)
     return image
 
 
@@ -100,12 +101,12 @@ async def _remove_object(ports: Ports, image: Image) -> None:
         log.warning("object left for the sweeper", image_id=str(image.id), service=error.service, reason=error.reason)
 
 
-async def publish(ports: Ports, image: Image, stale_after: timedelta) -> None:
-    """Sends the message of a row. Doesn't fail if the queue or the database is away, because the dispatcher finds the row a few
+async def publish(ports: Ports, job: Job, stale_after: timedelta) -> None:
+    """Sends the message of a job. Doesn't fail if the queue or the database is away, because the dispatcher finds the row a few
     seconds later."""
     try:
-        await send_job(ports, image)
-        await ports.images.mark_queued(image.id, image.fence, stale_after)
+        await send_job(ports, job)
+        await ports.images.mark_queued(job.id, job.fence, stale_after)
     except Unavailable as error:
         PUBLISH_DEFERRED.inc()
-        log.warning("publish left to the dispatcher", image_id=str(image.id), service=error.service, reason=error.reason)
+        log.warning("publish left to the dispatcher", image_id=str(job.id), service=error.service, reason=error.reason)

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from uuid import UUID
 
-from common.domain.image import Image
+from common.domain.job import Job
 from common.errors import BlobNotFound
 from common.observability.telemetry import KEYS_EXPIRED, SWEPT, about, log
 from common.ports import Ports
@@ -80,7 +80,7 @@ async def sweep(
     if (candidates or missing) and not await pause(grace.total_seconds()):
         return found
     for bucket, key in candidates:
-        if not _is_superfluous(await ports.images.row(_id_in(key)), bucket, key):
+        if not _is_superfluous(await ports.images.job(_id_in(key)), bucket, key):
             continue
         if not dry_run:
             await ports.blobs.delete(bucket, key)
@@ -88,11 +88,11 @@ async def sweep(
             log.info("superfluous object removed", bucket=bucket, key=key)
         found.superfluous.append((bucket, key))
     for image_id in missing:
-        image = await ports.images.row(image_id)
-        if image is not None and image.status.is_final and not await _is_whole(ports, image):
+        job = await ports.images.job(image_id)
+        if job is not None and job.status.is_final and not await _is_whole(ports, job):
             # If the store is the wrong one, all of them have lost theirs.
             if len(found.without_object) < FEW:
-                with about(image):
+                with about(job):
                     log.error("an object of a final image is gone")
             found.without_object.append(image_id)
     return found
@@ -147,13 +147,13 @@ def _id_in(key: str) -> UUID:
     return UUID(key[:ID_LENGTH])
 
 
-def _needs(image: Image) -> set[tuple[Bucket, str]]:
+def _needs(job: Job) -> set[tuple[Bucket, str]]:
     """Returns the bucket and key of each object that a final row should have. The upload's file belongs to the upload's row."""
-    file = {(Bucket.RAW, image.raw_key)} if image.upload_id is None else set()
-    return file | ({(Bucket.PROCESSED, image.result.key)} if image.result else set())
+    file = {(Bucket.RAW, job.upload.raw_key)} if job.is_first else set()
+    return file | ({(Bucket.PROCESSED, job.result.key)} if job.result else set())
 
 
-def _is_superfluous(row: Image | None, bucket: Bucket, key: str) -> bool:
+def _is_superfluous(row: Job | None, bucket: Bucket, key: str) -> bool:
     if row is None:
         return True
     if bucket is Bucket.RAW or row.deleted or not row.status.is_final:
@@ -161,9 +161,9 @@ def _is_superfluous(row: Image | None, bucket: Bucket, key: str) -> bool:
     return (bucket, key) not in _needs(row)
 
 
-async def _is_whole(ports: Ports, image: Image) -> bool:
+async def _is_whole(ports: Ports, job: Job) -> bool:
     try:
-        for bucket, key in _needs(image):
+        for bucket, key in _needs(job):
             async with ports.blobs.open(bucket, key):
                 pass
     except BlobNotFound:

@@ -3,20 +3,23 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from typing import TypeVar
 from uuid import UUID
 
 from common.domain.image import Image
+from common.domain.rendition import Rendition
 from common.errors import Unavailable
 from common.observability.telemetry import WAITS
 from common.ports import Ports
 
 # A notification may get lost, so a waiting reader also looks for itself after this time.
 LOOK_AGAIN_SECONDS = 2.0
+Awaited = TypeVar("Awaited", Image, Rendition)
 
 
-async def wait_until_final(ports: Ports, read: Callable[[], Awaitable[Image]], image_id: UUID, seconds: float) -> Image:
-    """Returns the image as soon as it is final, or after `seconds` as it is then. `read` returns the image as it is now, or the row
-    of one rendition, and may raise ImageNotFound."""
+async def wait_until_final(ports: Ports, read: Callable[[], Awaitable[Awaited]], image_id: UUID, seconds: float) -> Awaited:
+    """Returns the image as soon as it is final, or after `seconds` as it is then. `read` returns the image as it is now, or one
+    of its renditions, and may raise ImageNotFound."""
     now = asyncio.get_running_loop().time
     deadline = now() + seconds
     with ports.notifier.subscribe(image_id) as notified:

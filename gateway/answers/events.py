@@ -17,7 +17,7 @@ from weakref import WeakValueDictionary
 from fastapi import Response
 from starlette.types import Receive, Scope, Send
 
-from common.domain.image import Principal
+from common.domain.principal import Principal
 from common.errors import EventsExpired, Unavailable
 from common.observability.telemetry import EVENT_STREAMS, EVENTS_SENT, log
 from common.ports import Ports

@@ -12,13 +12,16 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache, partial
+from typing import cast
 from uuid import UUID
 
 from fastapi import Request
 from starlette.requests import ClientDisconnect
 
-from common.domain.image import AskedBy, Image, Priority
+from common.domain.image import Priority, Upload
+from common.domain.job import Job
 from common.domain.processing import Processing
+from common.domain.rendition import AskedBy, Rendition
 from common.errors import ImageNotFound, InvalidProcessing, QuotaExceeded, Unavailable
 from common.formats import Format
 from common.ports import Ports
@@ -55,15 +58,16 @@ class Link:
 
 @dataclass(frozen=True, slots=True)
 class Picture:
-    """What was found: a row, and its result's bytes if they are few.
+    """What was found: a rendition, and its result's bytes if they are few. A look at the upload itself also finds the `upload`.
 
     Not used any more once `changed` is set, because the row may be another or gone, or after `until`, by the event loop's clock."""
 
-    row: Image
+    rendition: Rendition
     body: bytes | None
     changed: asyncio.Event
     until: float
     forget: Callable[[], None]
+    upload: Upload | None = None
 
     @property
     def kept_bytes(self) -> int:
@@ -81,16 +85,17 @@ class LinkedPictures:
         self._clients: Counter[asyncio.Task[Picture]] = Counter()
 
     async def find(self, request: Request, link: Link) -> Picture:
-        """Returns what the link shows: a row that is final. If the picture is still to be made, this waits for it.
+        """Returns what the link shows: a rendition that is final. If the picture is still to be made, this waits for it.
 
         Raises ImageNotFound, InvalidProcessing, TooManyRenditions, QuotaExceeded, and Unavailable if it takes too long."""
         steps = link.steps
         if link.picks_format:
-            upload = self._current((link.image_id, None)) or await self._wait(request, (link.image_id, None))
-            formats = picture_formats(link.accept, steps.output_format(Format(upload.row.content_type)))
-            steps = with_format(steps, upload.row, tuple(formats), self._policy)
+            found = self._current((link.image_id, None)) or await self._wait(request, (link.image_id, None))
+            upload = cast(Upload, found.upload)
+            formats = picture_formats(link.accept, steps.output_format(Format(upload.content_type)))
+            steps = with_format(steps, upload, tuple(formats), self._policy)
         picture = self._current((link.image_id, steps))
-        if picture is None or not picture.row.status.is_final:
+        if picture is None or not picture.rendition.status.is_final:
             picture = await self._wait(request, (link.image_id, steps))
         return picture
 
@@ -117,9 +122,9 @@ class LinkedPictures:
 
         try:
             picture = self._current(key) or await result_of(self._look(key))
-            if key[1] is None or picture.row.status.is_final:
+            if key[1] is None or picture.rendition.status.is_final:
                 return picture
-            async with self._limits.waits.slot(visitors_of(picture.row.owner)):
+            async with self._limits.waits.slot(visitors_of(picture.rendition.owner)):
                 with self._watched(key) as watching:
                     return await result_of(watching)
         finally:
@@ -151,7 +156,7 @@ class LinkedPictures:
                 # Unlike `await`, this doesn't cancel the look, and gives way even if it has just ended.
                 (looked,), _ = await asyncio.wait([self._look(key)])
                 picture = looked.result()
-            if picture.row.status.is_final:
+            if picture.rendition.status.is_final:
                 return picture
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(picture.until):
@@ -191,21 +196,19 @@ class LinkedPictures:
             until = asyncio.get_running_loop().time() + CACHED_SECONDS
             if steps is None:
                 async with self._limits.reads.slot(VISITORS):
-                    row = await self._upload(image_id)
-            else:
-                row = await self._row(image_id, steps)
-            # Without the names, which can take a hundred kilobytes.
-            row = replace(row, names={})
-            return Picture(row, await self._body(key, row), changed, until, watching.pop_all().close)
+                    first = await self._first_job(image_id)
+                return Picture(first.rendition, None, changed, until, watching.pop_all().close, first.upload)
+            rendition = await self._rendition(image_id, steps)
+            return Picture(rendition, await self._body(key, rendition), changed, until, watching.pop_all().close)
 
-    async def _row(self, image_id: UUID, steps: Processing) -> Image:
-        """Returns the row of the picture, and adds it if there is none."""
+    async def _rendition(self, image_id: UUID, steps: Processing) -> Rendition:
+        """Returns the rendition, and adds it if there is none."""
         policy = self._policy
         async with self._limits.reads.slot(VISITORS):
-            row = await self._ports.images.rendition(image_id, steps.canonical)
-            if row is not None:
-                return row
-            upload = await self._upload(image_id)
+            rendition = await self._ports.images.rendition(image_id, steps.canonical)
+            if rendition is not None:
+                return rendition
+            upload = (await self._first_job(image_id)).upload
         try:
             # This can take seconds while the queue is away, and pictures that are there needn't wait for it.
             async with self._limits.changes.slot(visitors_of(upload.owner)):
@@ -215,22 +218,23 @@ class LinkedPictures:
             error.detail = "The image's owner has no room left for another picture."  # strangers needn't know how much there is
             raise
 
-    async def _upload(self, image_id: UUID) -> Image:
-        upload = await self._ports.images.row(image_id)
-        if upload is None or upload.upload_id is not None:
+    async def _first_job(self, image_id: UUID) -> Job:
+        """One row has the upload, whereas the image may have a hundred. Leaves out the names, which can take 100 kilobytes."""
+        job = await self._ports.images.job(image_id)
+        if job is None or not job.is_first:
             raise ImageNotFound
-        return replace(upload, names={})
+        return replace(job, upload=replace(job.upload, names={}))
 
-    async def _body(self, key: Key, row: Image) -> bytes | None:
+    async def _body(self, key: Key, rendition: Rendition) -> bytes | None:
         """Returns the bytes of a small picture. Raises ImageNotFound if they are gone."""
-        result, before = row.result, self._kept.get(key)
-        if key[1] is None or result is None or result.size_bytes > SMALL_BYTES:
+        result, before = rendition.result, self._kept.get(key)
+        if result is None or result.size_bytes > SMALL_BYTES:
             return None
-        if before is not None and before.row.result == result:
+        if before is not None and before.rendition.result == result:
             return before.body
         async with (
-            self._limits.transfers.slot(visitors_of(row.owner)),
-            opened(self._ports, content_of(row), None, SMALL_BYTES) as blob,
+            self._limits.transfers.slot(visitors_of(rendition.owner)),
+            opened(self._ports, content_of(rendition), None, SMALL_BYTES) as blob,
         ):
             return b"".join([chunk async for chunk in blob.chunks])
 
@@ -248,7 +252,7 @@ def picture_formats(accept: str, own: Format) -> list[Format]:
 
 
 @lru_cache(maxsize=512)
-def with_format(steps: Processing, upload: Image, formats: tuple[Format, ...], policy: RenditionPolicy) -> Processing:
+def with_format(steps: Processing, upload: Upload, formats: tuple[Format, ...], policy: RenditionPolicy) -> Processing:
     """Returns the processing with the first of the formats that this picture can have.
 
     Cached, because to check twenty steps takes milliseconds."""

@@ -12,7 +12,9 @@ from typing import Any
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel
 
-from common.domain.image import Image, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.rendition import Rendition
 from common.domain.resources import Addresses, ImageResource
 from common.ports.blob_store import Bucket
 from common.usecases.fetch_content import Content
@@ -39,11 +41,11 @@ def json_response(content: BaseModel, headers: Mapping[str, str]) -> Response:
     return Response(content.model_dump_json(by_alias=True), headers=headers, media_type="application/json")
 
 
-def addresses(gateway: Gateway, row: Image) -> Addresses:
-    result, link = row.result, gateway.settings.link(row.image_id, row.processing)
+def addresses(gateway: Gateway, rendition: Rendition) -> Addresses:
+    result, link = rendition.result, gateway.settings.link(rendition.image_id, rendition.processing)
     if result is None:
         return Addresses(None, link)
-    disposition = content_disposition(row.filename, result.content_type)
+    disposition = content_disposition(rendition.filename, result.content_type)
     return Addresses(gateway.ports.blobs.link(Bucket.PROCESSED, result.key, result.content_type, disposition), link)
 
 
@@ -52,10 +54,10 @@ async def image_resource(gateway: Gateway, image: Image) -> ImageResource:
     if len(image.names) <= FEW_RENDITIONS:
         return ImageResource.of(image, partial(addresses, gateway))
     signed = {}
-    for row in (image, *image.named().values()):
-        signed[row.id, row.result] = addresses(gateway, row)
+    for rendition in (*image.renditions[:1], *image.named().values()):
+        signed[rendition.id] = addresses(gateway, rendition)
         await asyncio.sleep(0)
-    return ImageResource.of(image, lambda row: signed[row.id, row.result])
+    return ImageResource.of(image, lambda rendition: signed[rendition.id])
 
 
 def resource_response(

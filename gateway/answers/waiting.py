@@ -13,9 +13,10 @@ from functools import partial
 from fastapi import Request
 from starlette.datastructures import Headers
 
-from common.domain.image import Image, Principal
+from common.domain.image import Image
+from common.domain.principal import Principal
 from common.observability.telemetry import WAIT_SECONDS, WAITS
-from common.usecases.wait_until_final import wait_until_final
+from common.usecases.wait_until_final import Awaited, wait_until_final
 from gateway.http.streaming import disconnected
 from gateway.state import Gateway
 
@@ -32,12 +33,11 @@ def wait_seconds(headers: Headers) -> int | None:
 
 
 async def awaited(
-    request: Request, gateway: Gateway, caller: Principal, image: Image, read: Callable[[], Awaitable[Image]] | None = None
-) -> tuple[Image, dict[str, str]]:
+    request: Request, gateway: Gateway, caller: Principal, image: Awaited, read: Callable[[], Awaitable[Awaited]]
+) -> tuple[Awaited, dict[str, str]]:
     """Waits if the request asks for it. Returns the image as it is then, and the headers to answer with. Raises ImageNotFound.
 
-    `read` returns the image as it is now; by default, as readers see it."""
-    read = read or partial(gateway.image, caller, image.id)
+    `image` may also be one rendition. `read` returns it as it is now."""
     seconds = wait_seconds(request.headers)
     if seconds is None:
         return image, {}
@@ -56,8 +56,11 @@ async def awaited(
     return image, {"Preference-Applied": f"wait={seconds}"}
 
 
-async def _wait(request: Request, gateway: Gateway, image: Image, read: Callable[[], Awaitable[Image]], seconds: int) -> Image:
-    waiting = asyncio.create_task(wait_until_final(gateway.ports, partial(_uninterrupted, read), image.image_id, seconds))
+async def _wait(
+    request: Request, gateway: Gateway, image: Awaited, read: Callable[[], Awaitable[Awaited]], seconds: int
+) -> Awaited:
+    image_id = image.id if isinstance(image, Image) else image.image_id
+    waiting = asyncio.create_task(wait_until_final(gateway.ports, partial(_uninterrupted, read), image_id, seconds))
     stopping = asyncio.create_task(gateway.stopping.wait())
     gone = asyncio.create_task(disconnected(request.receive))
     try:
@@ -72,7 +75,7 @@ async def _wait(request: Request, gateway: Gateway, image: Image, read: Callable
         await asyncio.gather(waiting, stopping, gone, return_exceptions=True)
 
 
-async def _uninterrupted(read: Callable[[], Awaitable[Image]]) -> Image:
+async def _uninterrupted(read: Callable[[], Awaitable[Awaited]]) -> Awaited:
     """Lets a running query end if the wait is cancelled. Otherwise clients could close connections to the database by leaving."""
     reading = asyncio.ensure_future(read())
     try:

@@ -5,12 +5,13 @@ from typing import Any
 
 from common.config.settings import Settings
 from common.domain import processing
-from common.domain.image import Principal, Priority
+from common.domain.image import Priority
+from common.domain.principal import Principal
 from common.domain.processing import Processing
 from common.errors import Forbidden, InvalidParameter
 
 # For the API's description. common.domain.processing has the exact rules.
-PROCESSING = r"^(@[A-Za-z0-9_-]{1,64}|[a-z]+(:[0-9a-z.+-]+)*([|][a-z]+(:[0-9a-z.+-]+)*)*)?$"
+PROCESSING = r"^[\sA-Za-z0-9@_:|.+#×-]*$"
 DESCRIBED: dict[str, Any] = {"pattern": PROCESSING, "maxLength": processing.MAX_TEXT}
 NAME = r"[a-z][a-z0-9_-]{0,31}"
 _NAME = re.compile(NAME)

@@ -7,7 +7,7 @@ A route holds a slot of `limits.uploads`, gets the file (`received_form`), check
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from typing import Annotated, TypeVar
@@ -16,12 +16,13 @@ from fastapi import Header, Request
 
 from common.config.settings import Settings
 from common.domain.ids import uuid7
-from common.domain.image import DEFAULT_NAME, AskedBy, Image, Principal, Priority
+from common.domain.image import DEFAULT_NAME, Image, Priority, Upload
+from common.domain.principal import Principal
 from common.domain.processing import Processing
 from common.errors import BadRequest, InvalidParameter, TooManyRenditions
 from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, log
 from common.observability.tracing import traceparent
-from common.usecases.add_rendition import RenditionPolicy, expected_bytes, further_rendition
+from common.usecases.add_rendition import RenditionPolicy, expected_bytes
 from common.usecases.submit_upload import submit_upload
 from gateway.http.filenames import kept_name
 from gateway.http.multipart import Form, FormFields, ReceivedFile, receive_form
@@ -83,10 +84,10 @@ async def received_form(
 def terms_of(form: Form, caller: Principal, settings: Settings) -> Terms:
     """Reads the text fields of a form. Raises what `checked_priority` and `checked_renditions` do."""
     priority = checked_priority(form.texts.get("priority", [Priority.NORMAL])[0], caller, settings.high_priority_role)
-    asked = [(DEFAULT_NAME, text) for text in form.texts.get("processing", []) if text]
+    asked = [(DEFAULT_NAME, text) for text in form.texts.get("processing", []) if text.strip()]
     for text in form.texts.get("rendition", []):
         name, has_steps, steps = text.partition("=")
-        asked.append((name, steps if has_steps else f"@{name}"))
+        asked.append((name.strip(), steps if has_steps else f"@{name.strip()}"))
     return Terms(renditions=checked_renditions(asked, settings), priority=priority)
 
 
@@ -122,10 +123,10 @@ async def accept_upload(gateway: Gateway, owner: str, file: ReceivedFile, terms:
 def _checked_image(owner: str, file: ReceivedFile, terms: Terms, policy: RenditionPolicy, request_id: str) -> Image:
     """Blocks: a hostile file can take a tenth of a second, and each rendition some milliseconds."""
     header = inspect(file.path, policy.limits)
-    size, names, now = header.upright_size, terms.renditions, datetime.now(UTC)
+    size, names = header.upright_size, terms.renditions
     # Two names for the same processing share a rendition.
-    first, *others = {steps.canonical: steps for steps in names.values()}.values()
-    image = Image(
+    expected = {steps.canonical: expected_bytes(steps, header.kind, size, header.frames, policy) for steps in names.values()}
+    upload = Upload(
         id=uuid7(),
         owner=owner,
         filename=kept_name(file.filename, header.kind),
@@ -135,18 +136,11 @@ def _checked_image(owner: str, file: ReceivedFile, terms: Terms, policy: Renditi
         width=size[0],
         height=size[1],
         frames=header.frames,
-        processing=first.canonical,
-        priority=terms.priority,
-        created_at=now,
-        updated_at=now,
         request_id=request_id,
         traceparent=traceparent(),
-        expected_bytes=expected_bytes(first, header.kind, size, header.frames, policy),
+        names={} if list(names) == [DEFAULT_NAME] else {name: steps.canonical for name, steps in names.items()},
     )
-    further = [further_rendition(image, steps, policy, terms.priority, AskedBy.UPLOAD) for steps in others]
-    if list(names) != [DEFAULT_NAME]:
-        image = replace(image, names={name: steps.canonical for name, steps in names.items()}, has_more=bool(further))
-    return image.as_whole(further) if further else image
+    return Image.new(upload, expected, terms.priority, datetime.now(UTC))
 
 
 async def _in_thread(gateway: Gateway, owner: str, work: Callable[[], T]) -> T:

@@ -1,5 +1,6 @@
 """Routes of one image: its resource, status and bytes, and its deletion."""
 
+from functools import partial
 from typing import Any
 
 from fastapi import APIRouter, Request, Response
@@ -9,7 +10,7 @@ from common.domain.image import Image
 from common.domain.resources import IMAGES, ImageResource, StatusResource
 from common.formats import Format
 from common.usecases.delete_image import delete_image
-from common.usecases.fetch_content import content_of, find_content, find_original
+from common.usecases.fetch_content import content_of, find_content, find_original, first_of
 from gateway.answers.reading import KEPT, NEGOTIATED, add_read, content_response, image_resource, json_response, resource_response
 from gateway.answers.schemas import Deleted
 from gateway.answers.waiting import awaited
@@ -56,13 +57,13 @@ async def read_image(caller: Caller, gateway: InGateway, image_id: ImageId, requ
     """The image resource as JSON, or the processed picture if `Accept` prefers `image/*` to JSON."""
     image = await gateway.image(caller, image_id)
     as_picture = wants_content(request.headers, _content_type(image))
-    image, applied = await awaited(request, gateway, caller, image)
+    image, applied = await awaited(request, gateway, caller, image, partial(gateway.image, caller, image_id))
     if as_picture:
         # A cached image that isn't final may be old.
         async with gateway.limits.reads.slot(caller.subject):
-            content = content_of(image) if image.status.is_final else await find_content(gateway.ports, caller, image_id)
+            content = content_of(first_of(image)) if image.status.is_final else await find_content(gateway.ports, caller, image_id)
         return await content_response(request, gateway, caller, content, NEGOTIATED | applied)
-    if len(image.rows) == 1:  # the others were left out; with them, it can be as large as a page of a search
+    if image.is_abridged:  # whole, it can be as large as a page of a search
         async with gateway.limits.searches.slot(caller.subject):
             image = await gateway.whole_image(caller, image_id)
             resource = await image_resource(gateway, image)
@@ -75,7 +76,7 @@ async def read_status(caller: Caller, gateway: InGateway, image_id: ImageId, req
     """The image's progress: `uploaded` → `queued` → `processing` → `completed` or `failed`."""
     image = await gateway.image(caller, image_id)
     require_json(request.headers)
-    image, applied = await awaited(request, gateway, caller, image)
+    image, applied = await awaited(request, gateway, caller, image, partial(gateway.image, caller, image_id))
     return resource_response(request, image, StatusResource.of(image), applied)
 
 

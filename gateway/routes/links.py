@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
-from common.domain.link import AUTO, PREFIX, canonical_linked, is_signed, parse_linked, without_end
+from common.domain.link import PREFIX, asks_for_auto, canonical_linked, is_signed, parse_linked, without_end
 from common.errors import InvalidLink, LinkExpired
 from common.formats import Format
 from common.usecases.add_rendition import expected_bytes
@@ -77,7 +77,7 @@ async def make_link(caller: Caller, gateway: InGateway, image_id: ImageId, reque
     image = await gateway.image(caller, image_id)
     wanted = await json_body(request, WantedLink)
     settings = gateway.settings
-    if AUTO in wanted.processing.split("|") and not settings.presets_only:
+    if asks_for_auto(wanted.processing) and not settings.presets_only:
         text = canonical_linked(wanted.processing)
     else:
         text = resolved(wanted.processing, settings).canonical
@@ -95,7 +95,7 @@ async def show_picture(gateway: InGateway, request: Request) -> Response:
     link = await _read(gateway, request)
     picture = await gateway.links.find(request, link)
     headers = _headers(gateway, link)
-    content = content_of(picture.row)
+    content = content_of(picture.rendition)
     status, headers, part = head_of(request, content, headers)
     if status == 304 or request.method == "HEAD":
         return Response(status_code=status, headers=headers)

@@ -6,7 +6,7 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import StringConstraints
 
-from common.domain.image import ImageStatus
+from common.domain.rendition import ImageStatus
 from common.domain.resources import IMAGES
 from common.usecases.get_usage import get_usage
 from common.usecases.list_images import list_images

@@ -1,13 +1,14 @@
 """Routes of one rendition: making it, its state, and its bytes."""
 
-from dataclasses import replace
 from functools import partial
 from typing import Annotated
 
 from fastapi import APIRouter, Path, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
-from common.domain.image import AskedBy, Image, Principal, Priority
+from common.domain.image import Priority
+from common.domain.principal import Principal
+from common.domain.rendition import AskedBy, Rendition
 from common.domain.resources import RenditionResource
 from common.errors import ImageNotFound
 from common.usecases.add_rendition import add_rendition, further_rendition
@@ -57,41 +58,35 @@ async def make_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, 
     priority = checked_priority(wanted.priority, caller, settings.high_priority_role)
     steps = resolved(wanted.processing, settings)
     async with gateway.limits.changes.slot(caller.subject):
-        row = await add_rendition(
+        rendition = await add_rendition(
             gateway.ports, further_rendition(image, steps, gateway.renditions, priority, AskedBy.NAME), name, gateway.renditions
         )
-    row = _without_names(row)
-    status = 200 if row.status.is_final else 202
-    row, applied = await awaited(request, gateway, caller, row, partial(_row, gateway, caller, row))
-    return _as_json(gateway, row, name, applied, status)
+    status = 200 if rendition.status.is_final else 202
+    rendition, applied = await awaited(request, gateway, caller, rendition, partial(_read_again, gateway, caller, rendition))
+    return _as_json(gateway, rendition, name, applied, status)
 
 
 async def read_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, name: Name, request: Request) -> Response:
     """The rendition's bytes, or its state as JSON if `Accept` prefers that."""
     async with gateway.limits.reads.slot(caller.subject):
-        row = _without_names(await find_rendition(gateway.ports, caller, image_id, name))
-    if prefers_json(request.headers, row.result.content_type if row.result else "image/*"):
-        row, applied = await awaited(request, gateway, caller, row, partial(_row, gateway, caller, row))
-        return _as_json(gateway, row, name, applied)
-    return await content_response(request, gateway, caller, content_of(row), NEGOTIATED)
+        rendition = await find_rendition(gateway.ports, caller, image_id, name)
+    if prefers_json(request.headers, rendition.result.content_type if rendition.result else "image/*"):
+        rendition, applied = await awaited(request, gateway, caller, rendition, partial(_read_again, gateway, caller, rendition))
+        return _as_json(gateway, rendition, name, applied)
+    return await content_response(request, gateway, caller, content_of(rendition), NEGOTIATED)
 
 
-async def _row(gateway: Gateway, caller: Principal, row: Image) -> Image:
+async def _read_again(gateway: Gateway, caller: Principal, rendition: Rendition) -> Rendition:
     async with gateway.limits.reads.slot(caller.subject):
-        found = await gateway.ports.images.row(row.id)
+        found = await gateway.ports.images.job(rendition.id)
     if found is None:
         raise ImageNotFound
-    return _without_names(found)
+    return found.rendition
 
 
-def _without_names(row: Image) -> Image:
-    """They can take a hundred kilobytes, and thousands of requests may wait."""
-    return replace(row, names={})
-
-
-def _as_json(gateway: Gateway, row: Image, name: str, headers: dict[str, str], status: int = 200) -> Response:
-    if not row.status.is_final:
+def _as_json(gateway: Gateway, rendition: Rendition, name: str, headers: dict[str, str], status: int = 200) -> Response:
+    if not rendition.status.is_final:
         headers = {**headers, "Retry-After": "1"}
-    response = json_response(RenditionResource.of(row, name, partial(addresses, gateway)), {**NEGOTIATED, **headers})
+    response = json_response(RenditionResource.of(rendition, name, partial(addresses, gateway)), {**NEGOTIATED, **headers})
     response.status_code = status
     return response

@@ -9,8 +9,9 @@ from uuid import UUID
 from fastapi import APIRouter, Path, Request, Response
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
+from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
-from common.domain.image import Event, EventType, Principal
+from common.domain.principal import Principal
 from common.domain.webhook import EVERYBODY, Delivery, DeliveryStatus, Webhook
 from common.errors import Forbidden, InvalidParameter, WebhookNotFound
 from gateway.answers.reading import add_read, json_response

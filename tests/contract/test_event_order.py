@@ -12,7 +12,7 @@ from sqlalchemy import select, update
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.rows import EVENTS, IMAGES
-from common.domain.image import Image
+from common.domain.job import Job
 from common.ports.event_log import BEGINNING
 from common.ports.image_store import ImageStore
 from tests.support.image_stores import RESULT, claimed, completed
@@ -28,7 +28,7 @@ async def test_a_reader_who_reconnects_all_the_time_misses_nothing_and_gets_noth
     held = [[await claimed(images) for _ in range(IMAGES_EACH)] for _ in range(WRITERS)]
     chance = random.Random(1)
 
-    async def write(mine: list[Image]) -> None:
+    async def write(mine: list[Job]) -> None:
         for image in mine:
             if not is_postgres:  # it has one writer at a time
                 await images.complete(image.id, image.fence, RESULT)

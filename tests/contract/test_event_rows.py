@@ -9,7 +9,7 @@ from sqlalchemy import select
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import EVENTS
 from common.domain.image import Image
-from common.domain.rendition import AskedBy
+from common.domain.rendition import AskedBy, Rendition
 from common.ports.image_store import ImageStore
 from tests.support.builders import rendition_of, several
 from tests.support.image_stores import FAILURE, HOUR, RESULT, added, claimed, completed, failed, queued
@@ -29,7 +29,7 @@ async def told(store: SqlImageStore) -> list[tuple[str, UUID]]:
     return [(row.type, row.image_id) for row in await store.execute(in_order)]
 
 
-async def end(store: SqlImageStore, row: Image, *, well: bool = True) -> None:
+async def end(store: SqlImageStore, row: Image | Rendition, *, well: bool = True) -> None:
     held = await store.claim(row.id, HOUR)
     assert held is not None
     if well:
@@ -66,7 +66,7 @@ async def test_a_deletion_gives_one_event(store: SqlImageStore) -> None:
     upload = await store.add(several("resize:1", "resize:2"), HOUR)
     for _ in range(2):
         await store.mark_deleted(upload.id, "alice", HOUR)
-    for row in upload.rows:
+    for row in upload.renditions:
         await store.remove(row.id)
     assert await told(store) == [("image.deleted", upload.id)]
 
@@ -74,18 +74,18 @@ async def test_a_deletion_gives_one_event(store: SqlImageStore) -> None:
 @pytest.mark.parametrize(("second_is_well", "event"), [(True, "image.completed"), (False, "image.failed")])
 async def test_several_renditions_give_one_event_with_the_last(store: SqlImageStore, second_is_well: bool, event: str) -> None:
     upload = await store.add(several("resize:1", "resize:2", "resize:3"), HOUR)
-    await end(store, upload.rows[2])
-    await end(store, upload.rows[0], well=second_is_well)
+    await end(store, upload.renditions[2])
+    await end(store, upload.renditions[0], well=second_is_well)
     assert await told(store) == []
 
-    await end(store, upload.rows[1])
+    await end(store, upload.renditions[1])
 
     assert await told(store) == [(event, upload.id)]
 
 
 async def test_renditions_that_end_at_the_same_moment_give_one_event(store: SqlImageStore) -> None:
     uploads = [await store.add(several("resize:1", "resize:2", "resize:3", "resize:4"), HOUR) for _ in range(10)]
-    held = [await store.claim(row.id, HOUR) for upload in uploads for row in upload.rows]
+    held = [await store.claim(row.id, HOUR) for upload in uploads for row in upload.renditions]
 
     await asyncio.gather(*(store.complete(row.id, row.fence, RESULT) for row in held if row))
 

@@ -8,7 +8,8 @@ from datetime import timedelta
 
 import pytest
 
-from common.domain.image import DEATHS_BEFORE_ALONE, Image, Priority
+from common.domain.image import Priority
+from common.domain.job import DEATHS_BEFORE_ALONE, Job, jobs_of
 from common.domain.message import JobMessage
 from common.domain.rendition import AskedBy, ImageStatus
 from common.ports.image_store import ImageStore
@@ -19,7 +20,7 @@ from tests.support.image_stores import ERROR, HOUR, PAST, RESULT, age_messages, 
 NORMAL = Priority.NORMAL
 
 
-async def sent(images: ImageStore, owner: str, queue: Priority = NORMAL, asked_by: AskedBy = AskedBy.UPLOAD) -> Image:
+async def sent(images: ImageStore, owner: str, queue: Priority = NORMAL, asked_by: AskedBy = AskedBy.UPLOAD) -> Job:
     """An image whose message waits in that queue."""
     new = await images.add(image(owner=owner, priority=queue, asked_by=asked_by), HOUR)
     queued = await images.mark_queued(new.id, 0, HOUR)
@@ -51,7 +52,7 @@ class Worker:
                     self._now += self._seconds.get(claimed.owner, 0.125)
 
 
-def messages_of(images: Iterable[Image], queue: Priority = NORMAL) -> deque[JobMessage]:
+def messages_of(images: Iterable[Job], queue: Priority = NORMAL) -> deque[JobMessage]:
     return deque(JobMessage(image_id=each.id, request_id="", queue=queue) for each in images)
 
 
@@ -126,7 +127,7 @@ async def test_many_workers_do_everything_once_with_the_messages_there_are(image
     messages += [messages[number] for number in (3, 44, 50)]
     gone = await sent(images, "bob")
     messages.appendleft(JobMessage(image_id=gone.id, request_id="", queue=NORMAL))
-    assert await images.mark_deleted(gone.id, None, HOUR) is not None
+    assert await images.mark_deleted(gone.id, None, HOUR)
     workers = [Worker(images, messages) for _ in range(8)]
     await asyncio.gather(*(worker.work() for worker in workers))
     assert sum((Counter(worker.served) for worker in workers), Counter()) == {"alice": 40, "bob": 15, "carol": 5}
@@ -222,7 +223,7 @@ async def test_an_owners_oldest_image_is_next(images: ImageStore) -> None:
         row = await images.claim_next(NORMAL, "alice", HOUR)
         assert row is not None
         assert (row.id, row.status, row.fence, row.version) == (expected.id, ImageStatus.PROCESSING, 1, 3)
-        assert await images.get(row.id) == row
+        assert await images.job(row.id) == row
     assert await images.claim_next(NORMAL, "alice", HOUR) is None
     assert await due(images) == []
 
@@ -274,7 +275,7 @@ async def test_only_what_waits_in_that_queue_is_next(images: ImageStore) -> None
 
 async def test_of_those_who_ask_at_once_no_two_get_the_same(images: ImageStore) -> None:
     waiting = [(await sent(images, "alice")).id for _ in range(20)]
-    taken: list[Image] = []
+    taken: list[Job] = []
     async with asyncio.timeout(60):
         while len(taken) < len(waiting):
             answers = await asyncio.gather(*(images.claim_next(NORMAL, "alice", HOUR) for _ in range(15)))
@@ -294,7 +295,7 @@ async def test_an_image_can_be_left_where_its_message_has_waited_for_long(images
 @pytest.mark.parametrize("given_back", [False, True])
 async def test_renditions_with_messages_of_their_own_do_not_go_before_other_owners(images: ImageStore, *, given_back: bool) -> None:
     # given renditions that were each sent, as if they were added one by one
-    rows = (await images.add(several(*(f"resize:{width}" for width in range(1, 11)), owner="alice"), HOUR)).rows
+    rows = jobs_of(await images.add(several(*(f"resize:{width}" for width in range(1, 11)), owner="alice"), HOUR))
     of_bob = await backlog(images, bob=1)
     for row in rows:
         await images.mark_queued(row.id, 0, HOUR)

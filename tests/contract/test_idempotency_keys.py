@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 
 from common.domain.image import IdempotencyKey, Image
+from common.domain.job import image_of, jobs_of
 from common.errors import IdempotencyMismatch
 from common.ports.image_store import ImageStore
 from tests.support.builders import image
@@ -27,7 +28,7 @@ async def test_a_new_key_stores_the_image(images: ImageStore) -> None:
     new = image()
     assert await images.add(new, PAST, KEY) == new
     assert await stored(images) == [new]
-    assert await images.take_due(10, HOUR) == [new]
+    assert await images.take_due(10, HOUR) == jobs_of(new)
 
 
 async def test_a_key_again_is_answered_with_the_first_ones_image_as_it_is_now(images: ImageStore) -> None:
@@ -36,10 +37,10 @@ async def test_a_key_again_is_answered_with_the_first_ones_image_as_it_is_now(im
     assert await images.add(image(), HOUR, KEY) == first
     held = await images.claim(first.id, HOUR)
     assert held is not None
-    assert await images.add(image(), HOUR, KEY) == held
+    assert await images.add(image(), HOUR, KEY) == image_of([held])
     done = await images.complete(first.id, held.fence, RESULT)
-    assert await images.add(image(), HOUR, KEY) == done
-    assert await stored(images) == [done]
+    assert await images.add(image(), HOUR, KEY) == image_of([done])
+    assert await stored(images) == [image_of([done])]
 
 
 async def test_a_key_of_another_upload_is_refused_and_nothing_is_stored(images: ImageStore) -> None:

@@ -7,6 +7,7 @@ import pytest
 
 from common.domain.ids import uuid7
 from common.domain.image import Image
+from common.domain.job import Job, image_of
 from common.domain.rendition import ImageStatus
 from common.ports.image_store import ImageStore
 from tests.support.image_stores import (
@@ -26,9 +27,8 @@ from tests.support.image_stores import (
 ROUNDS = 12
 
 
-async def marked(images: ImageStore, row: Image) -> Image:
-    deleted = await images.mark_deleted(row.id, row.owner, PAST)
-    assert deleted is not None
+async def marked(images: ImageStore, row: Job) -> Job:
+    [deleted] = await images.mark_deleted(row.id, row.owner, PAST)
     return deleted
 
 
@@ -45,7 +45,7 @@ async def test_no_reader_finds_a_deleted_image(images: ImageStore, make: Make) -
     assert (deleted.deleted, deleted.version) == (True, row.version + 1)
     assert deleted.updated_at >= row.updated_at
     assert await images.get(row.id) is None
-    assert await listed(images) == [other]
+    assert await listed(images) == [image_of([other])]
 
 
 @in_every_state
@@ -98,21 +98,21 @@ async def test_nothing_is_written_to_a_deleted_row(images: ImageStore, make: Mak
 @in_every_state
 async def test_nobody_deletes_what_is_anothers_or_unknown_or_deleted(images: ImageStore, make: Make) -> None:
     row = await make(images, owner="alice")
-    assert await images.mark_deleted(row.id, "bob", PAST) is None
-    assert await images.mark_deleted(uuid7(), "alice", PAST) is None
-    assert await images.mark_deleted(uuid7(), None, PAST) is None
-    assert await images.get(row.id) == row
+    assert await images.mark_deleted(row.id, "bob", PAST) == []
+    assert await images.mark_deleted(uuid7(), "alice", PAST) == []
+    assert await images.mark_deleted(uuid7(), None, PAST) == []
+    assert await images.job(row.id) == row
     assert await due(images, deleted=True) == []
 
     deleted = await marked(images, row)
-    assert await images.mark_deleted(row.id, "alice", HOUR) is None
-    assert await images.mark_deleted(row.id, None, HOUR) is None
+    assert await images.mark_deleted(row.id, "alice", HOUR) == []
+    assert await images.mark_deleted(row.id, None, HOUR) == []
     assert [found.id for found in await due(images, deleted=True)] == [deleted.id]
 
 
 async def test_without_an_owner_anybodys_is_deleted(images: ImageStore) -> None:
     row = await added(images, owner="alice")
-    assert await images.mark_deleted(row.id, None, PAST) is not None
+    assert await images.mark_deleted(row.id, None, PAST)
     assert await images.get(row.id) is None
 
 
@@ -121,21 +121,21 @@ async def test_only_what_is_marked_is_removed(images: ImageStore, make: Make) ->
     row, other = await make(images), await make(images)
     await images.remove(row.id)
     await images.remove(uuid7())
-    assert await images.get(row.id) == row
+    assert await images.job(row.id) == row
 
     await marked(images, row)
     await marked(images, other)
     for _ in range(2):
         await images.remove(row.id)
     assert [found.id for found in await due(images, deleted=True)] == [other.id]
-    assert await images.mark_deleted(row.id, row.owner, PAST) is None
+    assert await images.mark_deleted(row.id, row.owner, PAST) == []
 
 
 async def test_of_concurrent_deletions_one_succeeds(images: ImageStore) -> None:
     row = await added(images)
     answers = await asyncio.gather(*(images.mark_deleted(row.id, "alice", PAST) for _ in range(20)))
-    [deleted] = [answer for answer in answers if answer is not None]
-    assert await due(images, deleted=True) == [deleted]
+    [deleted] = [answer for answer in answers if answer]
+    assert await due(images, deleted=True) == deleted
 
 
 RACES: dict[str, tuple[ImageStatus, Write]] = {
@@ -151,7 +151,7 @@ async def test_a_write_that_races_a_deletion_comes_before_it_or_not_at_all(
 ) -> None:
     rows = [await EVERY_STATE[status](images) for _ in range(ROUNDS)]
 
-    async def race(row: Image, number: int) -> None:
+    async def race(row: Job, number: int) -> None:
         calls: list[Callable[[], Awaitable[object]]] = [
             lambda: write(images, row, row.fence),
             lambda: images.mark_deleted(row.id, row.owner, HOUR),
@@ -159,9 +159,9 @@ async def test_a_write_that_races_a_deletion_comes_before_it_or_not_at_all(
         order = (0, 1) if number % 2 else (1, 0)
         answers = dict(zip(order, await asyncio.gather(*(calls[place]() for place in order)), strict=True))
         deleted = answers[1]
-        assert isinstance(deleted, Image)
+        [deleted] = deleted
         assert await images.get(row.id) is None
-        if isinstance(answers[0], Image):
+        if isinstance(answers[0], Job):
             assert deleted.version == answers[0].version + 1
             assert (deleted.status, deleted.attempts) == (answers[0].status, answers[0].attempts)
         elif not answers[0]:

@@ -8,11 +8,16 @@ import pytest
 
 from common.domain.ids import uuid7
 from common.domain.image import Image
+from common.domain.job import image_of
 from common.domain.rendition import ImageStatus
 from common.ports.image_store import ImageStore
 from tests.support.image_stores import EVERY_STATE, HOUR, added
 
 OWNERS = ("alice", "bob")
+
+
+def as_images(jobs):
+    return [image_of([job]) for job in jobs]
 
 
 async def walked(images: ImageStore, limit: int, owner: str | None = None, status: ImageStatus | None = None) -> list[Image]:
@@ -40,8 +45,8 @@ async def test_a_page_is_the_newest_images_in_order(images: ImageStore) -> None:
 
 async def test_an_image_on_a_page_is_all_of_it(images: ImageStore) -> None:
     rows = [await make(images) for make in EVERY_STATE.values()]
-    assert list(reversed(await images.page(owner=None, status=None, before=None, limit=100))) == rows
-    assert [await images.get(row.id) for row in rows] == rows
+    assert list(reversed(await images.page(owner=None, status=None, before=None, limit=100))) == as_images(rows)
+    assert [await images.get(row.id) for row in rows] == as_images(rows)
 
 
 async def test_every_filter_goes_with_every_other(images: ImageStore) -> None:
@@ -55,7 +60,7 @@ async def test_every_filter_goes_with_every_other(images: ImageStore) -> None:
     rows.reverse()
     for owner, status, limit in product((None, *OWNERS, "nobody"), (None, *ImageStatus), (1, 3, 100)):
         wanted = [row for row in rows if owner in (None, row.owner) and status in (None, row.status)]
-        assert await walked(images, limit, owner, status) == wanted
+        assert await walked(images, limit, owner, status) == as_images(wanted)
 
 
 async def test_a_part_of_the_name_is_enough(images: ImageStore) -> None:
@@ -91,14 +96,14 @@ async def test_images_of_the_same_millisecond_are_each_found_once(images: ImageS
 async def test_a_page_begins_where_a_row_was_that_is_gone(images: ImageStore) -> None:
     oldest, middle, newest = [await added(images) for _ in range(3)]
     await images.mark_deleted(middle.id, None, HOUR)
-    assert await images.page(owner=None, status=None, before=middle.id, limit=3) == [oldest]
+    assert await images.page(owner=None, status=None, before=middle.id, limit=3) == as_images([oldest])
     await images.remove(middle.id)
-    assert await images.page(owner=None, status=None, before=middle.id, limit=3) == [oldest]
-    assert await images.page(owner=None, status=None, before=None, limit=3) == [newest, oldest]
+    assert await images.page(owner=None, status=None, before=middle.id, limit=3) == as_images([oldest])
+    assert await images.page(owner=None, status=None, before=None, limit=3) == as_images([newest, oldest])
 
 
 async def test_an_owner_is_matched_to_the_letter(images: ImageStore) -> None:
     odd = await added(images, owner="o'brien_% ö\\")
     for other in ("o'brien_%", "O'BRIEN_% ö\\", "alice"):
         await added(images, owner=other)
-    assert await walked(images, 2, odd.owner) == [odd]
+    assert await walked(images, 2, odd.owner) == as_images([odd])

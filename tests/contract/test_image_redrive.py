@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import LEASE_ENDED, AttemptError, Image
+from common.domain.job import LEASE_ENDED, AttemptError, Job
 from common.domain.rendition import ImageStatus
 from common.ports.image_store import ImageStore
 from tests.support.image_stores import (
@@ -31,19 +31,19 @@ AT_ONCE = 20
 ABOUT = timedelta(minutes=1)
 
 
-def errors(row: Image | None) -> tuple[str | None, str | None]:
+def errors(row: Job | None) -> tuple[str | None, str | None]:
     assert row is not None
     first, last = (error.detail if error is not None else None for error in (row.first_error, row.last_error))
     return first, last
 
 
-async def again(images: ImageStore, row: Image) -> Image:
+async def again(images: ImageStore, row: Job) -> Job:
     held = await images.claim(row.id, HOUR)
     assert held is not None
     return held
 
 
-async def failed_after_outages(images: ImageStore) -> Image:
+async def failed_after_outages(images: ImageStore) -> Job:
     """Two outages, and then a picture that cannot be read."""
     held = await claimed(images)
     for error in ("The first.", "The second."):
@@ -71,7 +71,7 @@ async def test_a_retry_remembers_the_first_error_and_the_last(images: ImageStore
     for number, error in enumerate(("The first.", "The second.", "The third."), 1):
         queued = await images.requeue(held.id, number, PAST, error, outage=outage)
         assert queued is not None
-        assert await images.get(held.id) == queued
+        assert await images.job(held.id) == queued
         assert errors(queued) == ("The first.", error)
         assert queued.last_error is not None
         seen.append(queued.last_error)
@@ -89,7 +89,7 @@ async def test_a_failure_remembers_how_its_attempt_ended(images: ImageStore) -> 
     assert errors(only) == (ERROR, ERROR)
     assert only is not None
     assert only.first_error == only.last_error
-    assert await images.get(held.id) == only
+    assert await images.job(held.id) == only
 
     held = await claimed(images)
     await images.requeue(held.id, held.fence, PAST, "The first.", outage=False)
@@ -117,7 +117,7 @@ async def test_taking_after_a_lease_remembers_that_it_ended(images: ImageStore) 
     held = await images.claim(held.id, PAST) or held
     [taken] = await images.take_due(10, PAST)
     assert errors(taken) == (ERROR, LEASE_ENDED)
-    assert await images.get(held.id) == taken
+    assert await images.job(held.id) == taken
     # once: it is queued now
     assert await images.take_due(10, PAST) == [taken]
 
@@ -127,10 +127,10 @@ async def test_what_is_refused_remembers_nothing(images: ImageStore) -> None:
     assert await images.requeue(held.id, held.fence + 1, PAST, ERROR, outage=False) is None
     assert await images.fail(held.id, held.fence - 1, FAILURE, PAST, ERROR) is None
     assert await images.claim(held.id, HOUR) is None
-    assert await images.get(held.id) == held
+    assert await images.job(held.id) == held
     done = await completed(images)
     assert await images.requeue(done.id, done.fence, PAST, ERROR, outage=False) is None
-    assert await images.get(done.id) == done
+    assert await images.job(done.id) == done
 
 
 # ---- redrive
@@ -148,7 +148,7 @@ async def test_a_failed_image_is_sent_again_as_if_it_had_not_been_tried(images: 
     # the fence goes on
     assert (sent.fence, sent.attempts, sent.outages, errors(sent)) == (4, 0, 0, (None, None))
     assert sent.updated_at >= lost.updated_at
-    assert await images.get(lost.id) == sent
+    assert await images.job(lost.id) == sent
     assert await due(images) == [sent]
     held = await again(images, sent)
     assert (held.fence, held.attempts) == (5, 1)
@@ -159,13 +159,13 @@ async def test_a_failed_image_is_sent_again_as_if_it_had_not_been_tried(images: 
 async def test_only_a_failed_image_is_sent_again(images: ImageStore, status: ImageStatus) -> None:
     row = await EVERY_STATE[status](images)
     assert await images.retry_failed(row.id) is None
-    assert await images.get(row.id) == row
+    assert await images.job(row.id) == row
 
 
 async def test_what_is_gone_or_deleted_is_not_sent_again(images: ImageStore) -> None:
     assert await images.retry_failed(uuid7()) is None
     lost = await failed(images)
-    deleted = await images.mark_deleted(lost.id, None, PAST)
+    [deleted] = await images.mark_deleted(lost.id, None, PAST)
     assert await images.retry_failed(lost.id) is None
     assert await due(images) == []
     assert await due(images, deleted=True) == [deleted]
@@ -176,14 +176,14 @@ async def test_a_worker_of_an_attempt_before_it_writes_nothing(images: ImageStor
     lost = await failed_after_outages(images)
     await images.retry_failed(lost.id)
     # at once, as it may have stood still since before the image failed
-    sent = await images.get(lost.id)
+    sent = await images.job(lost.id)
     assert sent is not None
     assert not await write(images, sent, lost.fence)
-    assert await images.get(lost.id) == sent
+    assert await images.job(lost.id) == sent
     # nor when somebody else has the image
     held = await again(images, sent)
     assert not await write(images, held, lost.fence)
-    assert await images.get(lost.id) == held
+    assert await images.job(lost.id) == held
 
 
 async def test_a_dead_letter_that_is_confirmed_late_does_not_settle_what_was_sent_again(images: ImageStore) -> None:
@@ -198,7 +198,7 @@ async def test_of_concurrent_redrives_one_succeeds(images: ImageStore) -> None:
     answers = await asyncio.gather(*(images.retry_failed(lost.id) for _ in range(AT_ONCE)))
     [sent] = [answer for answer in answers if answer is not None]
     assert sent.version == lost.version + 1
-    assert await images.get(lost.id) == sent
+    assert await images.job(lost.id) == sent
 
 
 async def test_it_may_fail_and_be_sent_again_any_number_of_times(images: ImageStore) -> None:

@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 
 from common.domain.image import IdempotencyKey, Image
+from common.domain.job import image_of
 from common.ports.image_store import ImageStore
 from tests.support.builders import image
 from tests.support.fakes import FakeImageStore
@@ -27,8 +28,8 @@ async def add_too_late(images: ImageStore, new: Image, key: IdempotencyKey | Non
 @in_every_state
 async def test_what_was_stored_is_answered_with_and_left_as_it_is(images: ImageStore, make: Make) -> None:
     row = await make(images)
-    assert await images.resolve_add(row, PAST) == row
-    assert await images.get(row.id) == row
+    assert await images.resolve_add(image_of([row]), PAST) == image_of([row])
+    assert await images.get(row.id) == image_of([row])
     assert await due(images) == []
     assert await due(images, deleted=True) == []
 
@@ -61,13 +62,13 @@ async def test_it_may_be_asked_again(images: ImageStore) -> None:
     assert [row.id for row in await due(images, deleted=True)] == [new.id]
     held = await claimed(images)
     for _ in range(3):
-        assert await images.resolve_add(held, PAST) == held
+        assert await images.resolve_add(image_of([held]), PAST) == image_of([held])
 
 
 async def test_a_deleted_image_is_answered_as_not_there(images: ImageStore) -> None:
     row = await completed(images)
-    deleted = await images.mark_deleted(row.id, None, PAST)
-    assert await images.resolve_add(row, HOUR) is None
+    [deleted] = await images.mark_deleted(row.id, None, PAST)
+    assert await images.resolve_add(image_of([row]), HOUR) is None
     assert await due(images, deleted=True) == [deleted]
 
 

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import Image, Priority
+from common.domain.image import Priority
+from common.domain.job import Job
 from common.domain.rendition import ImageStatus
 from common.ports.image_store import ImageStore
 from tests.support.builders import image
@@ -53,7 +54,7 @@ async def test_a_confirmed_upload_is_queued(images: ImageStore) -> None:
     queued = await images.mark_queued(new.id, 0, HOUR)
     assert queued is not None
     assert (queued.status, queued.version, queued.attempts) == (ImageStatus.QUEUED, 2, 0)
-    assert await images.get(new.id) == queued
+    assert await images.job(new.id) == queued
     assert await due(images) == []
 
 
@@ -70,7 +71,7 @@ async def test_queueing_is_too_late_once_a_worker_has_claimed(images: ImageStore
     assert await images.mark_queued(held.id, 0, PAST) is None
     # and even the right number cannot take the row from the worker
     assert await images.mark_queued(held.id, held.fence, PAST) is None
-    assert await images.get(held.id) == held
+    assert await images.job(held.id) == held
     assert await due(images) == []
 
 
@@ -83,14 +84,14 @@ async def test_a_claim_begins_an_attempt(images: ImageStore, *, queued: bool) ->
     assert held is not None
     assert (held.status, held.fence, held.attempts, held.version) == (ImageStatus.PROCESSING, 1, 1, 3 if queued else 2)
     assert held.updated_at >= new.updated_at
-    assert await images.get(new.id) == held
+    assert await images.job(new.id) == held
     assert await due(images) == []
 
 
 async def test_a_lease_that_runs_cannot_be_claimed(images: ImageStore) -> None:
     held = await claimed(images, HOUR)
     assert await images.claim(held.id, HOUR) is None
-    assert await images.get(held.id) == held
+    assert await images.job(held.id) == held
 
 
 @pytest.mark.parametrize("lease", [timedelta(0), PAST])
@@ -105,7 +106,7 @@ async def test_what_is_gone_or_final_cannot_be_claimed(images: ImageStore) -> No
     assert await images.claim(uuid7(), HOUR) is None
     for final in (await completed(images), await failed(images, PAST)):
         assert await images.claim(final.id, HOUR) is None
-        assert await images.get(final.id) == final
+        assert await images.job(final.id) == final
 
 
 @pytest.mark.parametrize("lease_ended", [False, True])
@@ -114,14 +115,14 @@ async def test_of_concurrent_claims_one_wins(images: ImageStore, *, lease_ended:
     answers = await asyncio.gather(*(images.claim(start.id, HOUR) for _ in range(24)))
     winners = [answer for answer in answers if answer is not None]
     assert [winner.fence for winner in winners] == [start.fence + 1]
-    assert await images.get(start.id) == winners[0]
+    assert await images.job(start.id) == winners[0]
 
 
 async def test_a_renewed_lease_ends_later_and_no_reader_sees_it(images: ImageStore) -> None:
     held = await claimed(images, PAST)
     assert await images.renew(held.id, held.fence, HOUR) is True
     assert await images.claim(held.id, HOUR) is None
-    assert await images.get(held.id) == held
+    assert await images.job(held.id) == held
 
 
 async def test_completion_is_final_and_settled(images: ImageStore) -> None:
@@ -131,7 +132,7 @@ async def test_completion_is_final_and_settled(images: ImageStore) -> None:
     assert (done.status, done.result, done.failure, done.version) == (ImageStatus.COMPLETED, RESULT, None, held.version + 1)
     assert done.completed_at is not None
     assert done.completed_at >= held.updated_at
-    assert await images.get(held.id) == done
+    assert await images.job(held.id) == done
     assert await images.make_all_due() == 0
 
 
@@ -142,7 +143,7 @@ async def test_a_retry_waits_for_its_delay(images: ImageStore, *, outage: bool) 
     assert queued is not None
     assert (queued.status, queued.attempts, queued.outages) == (ImageStatus.QUEUED, 1, int(outage))
     assert queued.version == held.version + 1
-    assert await images.get(held.id) == queued
+    assert await images.job(held.id) == queued
     assert await due(images) == []
     # a second message does not make it come earlier
     assert await images.claim(held.id, HOUR) is None
@@ -190,12 +191,12 @@ async def test_a_failure_stays_due_until_it_is_settled(images: ImageStore) -> No
     lost = await failed(images, PAST)
     assert (lost.status, lost.failure, lost.result, lost.completed_at) == (ImageStatus.FAILED, FAILURE, None, None)
     assert lost.version == 3
-    assert await images.get(lost.id) == lost
+    assert await images.job(lost.id) == lost
     assert await due(images) == [lost]
     await images.finish(lost.id, lost.fence)
     assert await due(images) == []
     assert await images.make_all_due() == 0
-    assert await images.get(lost.id) == lost
+    assert await images.job(lost.id) == lost
 
 
 async def test_a_failure_is_not_due_before_its_grace(images: ImageStore) -> None:
@@ -220,16 +221,16 @@ async def test_a_write_with_another_fence_changes_nothing(images: ImageStore) ->
     for name, write in FENCED.items():
         for off_by in (-1, 1):
             assert not await write(images, held, held.fence + off_by), name
-            assert await images.get(held.id) == held, name
+            assert await images.job(held.id) == held, name
             assert await due(images) == [], name
 
 
 @pytest.mark.parametrize("make", [completed, failed])
-async def test_a_final_row_is_not_written(images: ImageStore, make: Callable[[ImageStore], Awaitable[Image]]) -> None:
+async def test_a_final_row_is_not_written(images: ImageStore, make: Callable[[ImageStore], Awaitable[Job]]) -> None:
     final = await make(images)
     for name, write in FENCED.items():
         assert not await write(images, final, final.fence), name
-        assert await images.get(final.id) == final, name
+        assert await images.job(final.id) == final, name
         assert await due(images) == [], name
 
 
@@ -290,7 +291,7 @@ async def test_taking_makes_only_ended_leases_queued(images: ImageStore) -> None
     assert list(taken.values()) == [uploaded, queued, lost]
     assert (requeued.status, requeued.attempts, requeued.version) == (ImageStatus.QUEUED, 1, held.version + 1)
     assert requeued.updated_at >= held.updated_at
-    assert await images.get(held.id) == requeued
+    assert await images.job(held.id) == requeued
 
 
 async def test_concurrent_callers_never_take_the_same_row(images: ImageStore) -> None:
@@ -310,7 +311,7 @@ async def test_all_that_is_not_settled_can_be_made_due(images: ImageStore) -> No
     assert await due(images) == []
     assert await images.make_all_due() == 3
     assert {row.id for row in await due(images)} == {new.id, held.id, lost.id}
-    assert await images.get(done.id) == done
+    assert await images.job(done.id) == done
 
 
 async def test_every_visible_change_has_the_next_version_and_its_time(images: ImageStore) -> None:
@@ -338,7 +339,7 @@ async def test_every_visible_change_has_the_next_version_and_its_time(images: Im
 
 
 async def test_many_at_once_do_not_hinder_each_other(images: ImageStore) -> None:
-    async def life() -> Image | None:
+    async def life() -> Job | None:
         held = await claimed(images)
         await images.renew(held.id, held.fence, HOUR)
         await images.get(held.id)
@@ -355,7 +356,7 @@ async def test_a_migrated_store_is_ready(images: ImageStore) -> None:
 async def test_an_image_without_a_message_is_claimed_for_its_own_alone(images: ImageStore) -> None:
     # given: the dispatcher has taken it, and is about to send its message
     taken = await added(images, PAST, priority=Priority.LOW)
-    assert await images.take_due(1, HOUR) == [await images.get(taken.id)]
+    assert await images.take_due(1, HOUR) == [await images.job(taken.id)]
     # when
     assert await images.requeue(taken.id, 0, PAST, ERROR, outage=True) is not None
     assert len(await images.take_due(1, HOUR)) == 1

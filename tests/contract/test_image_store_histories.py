@@ -18,7 +18,8 @@ from hypothesis.stateful import Bundle, RuleBasedStateMachine, initialize, invar
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
 from common.domain.image import IdempotencyKey, Image, Priority
-from common.domain.rendition import ImageStatus
+from common.domain.job import Job
+from common.domain.rendition import ImageStatus, Rendition
 from common.errors import IdempotencyMismatch
 from common.ports.image_store import ImageStore
 from tests.support.builders import image
@@ -51,7 +52,7 @@ class Histories(RuleBasedStateMachine):
         self.loop = asyncio.Runner()
         self.fake = FakeImageStore()
         self.sql: SqlImageStore
-        self.seen: dict[UUID, Image] = {}
+        self.seen: dict[UUID, Job] = {}
         self.deleted: set[UUID] = set()
         self.retried: set[UUID] = set()
 
@@ -81,7 +82,7 @@ class Histories(RuleBasedStateMachine):
 
     def fence(self, image_id: UUID, offset: int) -> int:
         row = self.fake.rows.get(image_id)
-        return (row.image.fence if row else 0) + offset
+        return (row.job.fence if row else 0) + offset
 
     @rule(target=ids, owner=owners, due_in=durations, key=keys)
     def add(self, owner: str, due_in: timedelta, key: IdempotencyKey | None) -> Any:
@@ -157,7 +158,7 @@ class Histories(RuleBasedStateMachine):
 
     @rule(image_id=ids, owner=anybody, due_in=durations)
     def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> None:
-        if self.same(lambda store: store.mark_deleted(image_id, owner, due_in)) is not None:
+        if self.same(lambda store: store.mark_deleted(image_id, owner, due_in)):
             assert image_id not in self.deleted
             self.deleted.add(image_id)
 
@@ -182,7 +183,9 @@ class Histories(RuleBasedStateMachine):
     def every_image_goes_on_with_its_life(self) -> None:
         if not hasattr(self, "sql"):
             return
-        now = {row.id: row for row in self.same(lambda store: store.page(owner=None, status=None, before=None, limit=1000))}
+        listed = self.same(lambda store: store.page(owner=None, status=None, before=None, limit=1000))
+        now = {row.id: row for row in self.same(lambda store: store.scan(None, 1000)) if not row.deleted}
+        assert {each.id for each in listed} == now.keys()
         assert not self.deleted & now.keys()
         assert self.seen.keys() - self.deleted <= now.keys()
         for image_id, row in now.items():
@@ -198,7 +201,9 @@ class Histories(RuleBasedStateMachine):
 
 def _timeless(answer: Any) -> Any:
     if isinstance(answer, Image):
-        errors = {name: replace(error, at=EPOCH) for name in ERRORS if (error := getattr(answer, name)) is not None}
+        answer = replace(answer, renditions=tuple(map(_timeless, answer.renditions)))
+    if isinstance(answer, Image | Rendition):
+        errors = {name: replace(error, at=EPOCH) for name in ERRORS if (error := getattr(answer, name, None)) is not None}
         return replace(answer, updated_at=EPOCH, completed_at=answer.completed_at and EPOCH, **errors)
     return [_timeless(row) for row in answer] if isinstance(answer, list) else answer
 

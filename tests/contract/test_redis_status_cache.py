@@ -1,9 +1,11 @@
 """What RedisStatusCache promises beyond the port: it never slows a reader down for long, and heals by itself."""
 
 import asyncio
+import json
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from pathlib import Path
 from uuid import uuid4
 
 import pytest
@@ -53,6 +55,23 @@ every_operation = pytest.mark.parametrize(
     ],
     ids=["get", "put", "check"],
 )
+
+
+async def test_entries_are_shared_with_the_last_release_by_their_versions_alone(redis_url):
+    released = (Path(__file__).parents[1] / "data/released_cache_entry.json").read_bytes()
+    older = image(version=1)
+    newer, key = image(id=older.id, version=3), f"image:{older.id}"
+    async with opened_cache(redis_url) as cache, Redis.from_url(redis_url) as redis:
+        await redis.set(key, b"2 " + released, ex=60)
+        await cache.put(older)
+        assert (await cache.get(older.id), await cache.version(older.id)) == (None, 2)
+
+        await cache.put(newer)
+        version, _, written = (await redis.get(key)).partition(b" ")
+
+    assert version == b"3"
+    # That release requires this member. With it, it would read the entry as an image without a result.
+    assert "processing" not in json.loads(written)
 
 
 async def seconds_until_unavailable(call: Awaitable[object]) -> float:

@@ -2,13 +2,13 @@
 
 import asyncio
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
 from common.domain.ids import uuid7
 from common.domain.image import Image, Priority, Usage
-from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.job import Job, image_of, jobs_of
+from common.domain.rendition import AskedBy, ImageStatus, Rendition
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.image_store import ImageStore
 from tests.support.builders import image, rendition_of, several
@@ -17,13 +17,13 @@ from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, added, compl
 UPLOADED, QUEUED, PROCESSING, COMPLETED, FAILED = ImageStatus
 
 
-async def whole(images: ImageStore, upload: Image) -> Image:
+async def whole(images: ImageStore, upload: Image | Job) -> Image:
     found = await images.get(upload.id)
     assert found is not None
     return found
 
 
-async def claimed(images: ImageStore, row: Image) -> Image:
+async def claimed(images: ImageStore, row: Image | Rendition) -> Job:
     held = await images.claim(row.id, HOUR)
     assert held is not None
     return held
@@ -36,26 +36,26 @@ async def test_an_upload_is_read_as_it_was_stored(images: ImageStore) -> None:
 
     assert await images.get(upload.id) == upload
     assert list(upload.named()) == ["a", "b", "c"]
-    assert [row.processing for row in upload.rows] == ["resize:800", "resize:400", "resize:200"]
+    assert [row.processing for row in upload.renditions] == ["resize:800", "resize:400", "resize:200"]
     assert await images.page(owner="alice", status=None, before=None, limit=10) == [upload]
     # a rendition is no upload
-    further = upload.rows[1]
+    further = jobs_of(upload)[1]
     assert await images.get(further.id) is None
-    assert await images.row(further.id) == further
-    assert await images.rendition(upload.id, "resize:200") == upload.rows[2]
-    assert await images.rendition(upload.id, "resize:800") == upload.rows[0]
+    assert await images.job(further.id) == further
+    assert await images.rendition(upload.id, "resize:200") == upload.renditions[2]
+    assert await images.rendition(upload.id, "resize:800") == upload.renditions[0]
     assert await images.rendition(upload.id, "resize:1") is None
 
 
 async def test_whoever_claims_one_claims_all_that_wait(images: ImageStore) -> None:
     upload = await images.add(several("resize:1", "resize:2", "resize:3", "resize:4"), HOUR)
-    final = await claimed(images, upload.rows[3])
+    final = await claimed(images, upload.renditions[3])
     await images.complete(final.id, final.fence, RESULT)
     first = await claimed(images, upload)
 
     others = await images.claim_others(first, HOUR)
 
-    assert [row.id for row in others] == [upload.rows[1].id, upload.rows[2].id]
+    assert [row.id for row in others] == [upload.renditions[1].id, upload.renditions[2].id]
     assert {(row.status, row.fence, row.attempts) for row in others} == {(PROCESSING, 1, 1)}
     assert await images.claim_others(first, HOUR) == []
     assert await images.claim(others[0].id, HOUR) is None
@@ -63,30 +63,30 @@ async def test_whoever_claims_one_claims_all_that_wait(images: ImageStore) -> No
 
 async def test_the_message_of_one_counts_for_all_that_wait(images: ImageStore) -> None:
     upload = await images.add(several("resize:1", "resize:2", "resize:3"), PAST)
-    held = await claimed(images, upload.rows[2])
+    held = await claimed(images, upload.renditions[2])
     retried = await images.requeue(held.id, held.fence, HOUR, "away", outage=True)
 
     assert await images.mark_queued(upload.id, 0, HOUR) is not None
 
-    assert [row.status for row in (await whole(images, upload)).rows] == [QUEUED] * 3
+    assert [row.status for row in (await whole(images, upload)).renditions] == [QUEUED] * 3
     assert await due(images) == []
     # The third one has to wait for its next attempt.
     first = await images.claim_next(upload.priority, upload.owner, HOUR)
     assert first is not None
     assert first.id == upload.id
-    assert [row.id for row in await images.claim_others(first, HOUR)] == [upload.rows[1].id]
-    assert retried == await images.row(held.id)
+    assert [row.id for row in await images.claim_others(first, HOUR)] == [upload.renditions[1].id]
+    assert retried == await images.job(held.id)
 
 
 async def test_a_worker_that_is_faster_than_the_gateway_gets_all_as_well(images: ImageStore) -> None:
-    async def work(upload: Image) -> list[Image]:
+    async def work(upload: Image) -> list[Job]:
         return await images.claim_others(await claimed(images, upload), HOUR)
 
     # The message arrives before the gateway has noted that it was sent.
     for _ in range(50):
         upload = await images.add(several("resize:1", "resize:2", "resize:3"), HOUR)
         _, others = await asyncio.gather(images.mark_queued(upload.id, 0, HOUR), work(upload))
-        assert [row.id for row in others] == [row.id for row in upload.rows[1:]]
+        assert [row.id for row in others] == [row.id for row in upload.renditions[1:]]
 
 
 async def test_a_claim_that_was_not_used_costs_no_attempt(images: ImageStore) -> None:
@@ -103,7 +103,7 @@ async def test_a_claim_that_was_not_used_costs_no_attempt(images: ImageStore) ->
 
 async def test_others_are_claimed_by_one_worker(images: ImageStore) -> None:
     upload = await images.add(several("resize:1", "resize:2", "resize:3"), HOUR)
-    rows = [replace(row, rows=()) for row in upload.rows]
+    rows = jobs_of(upload)
 
     taken = await asyncio.gather(*(images.claim_others(row, HOUR) for row in rows))
 
@@ -128,7 +128,7 @@ async def test_the_status_is_that_of_all_together(
     images: ImageStore, first: ImageStatus, second: ImageStatus, together: ImageStatus
 ) -> None:
     upload = await images.add(several("resize:1", "resize:2"), HOUR)
-    for row, status in zip(upload.rows, (first, second), strict=True):
+    for row, status in zip(upload.renditions, (first, second), strict=True):
         if status is not UPLOADED:
             held = await claimed(images, row)
             if status is COMPLETED:
@@ -139,7 +139,7 @@ async def test_the_status_is_that_of_all_together(
     found = await whole(images, upload)
 
     assert found.status is together
-    assert [row.status for row in found.rows] == [first, second]
+    assert [row.status for row in found.renditions] == [first, second]
     assert found.failure == (FAILURE if together is FAILED else None)
     assert (found.completed_at is not None) == (together is COMPLETED)
     assert found.version > upload.version or together is UPLOADED
@@ -159,7 +159,7 @@ async def test_pages_by_status_have_no_gaps(images: ImageStore) -> None:
     while some := await images.page(owner=None, status=COMPLETED, before=found[-1].id if found else None, limit=2):
         found += some
 
-    assert found == wanted
+    assert found == [image_of([job]) for job in wanted]
 
 
 @pytest.mark.parametrize("are_alike", [False, True])
@@ -188,7 +188,7 @@ async def test_a_rendition_is_added_once(images: ImageStore) -> None:
 
     assert len({row.id for row in rows if row}) == 1
     found = await whole(images, upload)
-    assert found.named()["thumb"] == rows[0]
+    assert found.named()["thumb"] == rows[0].rendition
     assert list(found.named()) == ["default", "thumb"]
     # the upload's own status stays
     assert (found.status, found.result) == (COMPLETED, RESULT)
@@ -200,8 +200,8 @@ async def test_a_name_may_get_another_meaning_and_the_earlier_rendition_stays(im
     first = await images.add_rendition(rendition_of(upload, "resize:7", asked_by=AskedBy.NAME), "thumb", HOUR, 10)
     second = await images.add_rendition(rendition_of(upload, "resize:8", asked_by=AskedBy.NAME), "thumb", HOUR, 10)
 
-    assert (await whole(images, upload)).named()["thumb"] == second
-    assert await images.rendition(upload.id, "resize:7") == first
+    assert (await whole(images, upload)).named()["thumb"] == second.rendition
+    assert await images.rendition(upload.id, "resize:7") == first.rendition
     # The upload's own picture can have another name, too.
     own = await images.add_rendition(rendition_of(upload, upload.processing), "small", HOUR, 10)
     assert own is not None
@@ -214,7 +214,7 @@ async def test_what_a_link_asked_for_has_no_name_until_it_gets_one(images: Image
     linked = await images.add_rendition(rendition_of(upload, "resize:7", asked_by=AskedBy.LINK), None, HOUR, 10)
     assert linked is not None
 
-    assert await images.rendition(upload.id, "resize:7") == linked
+    assert await images.rendition(upload.id, "resize:7") == linked.rendition
     before = await whole(images, upload)
     assert list(before.named()) == ["default"]
 
@@ -247,8 +247,7 @@ async def test_there_are_limits(images: ImageStore) -> None:
         await images.add(image(size_bytes=1), HOUR, None, 150)
 
 
-@pytest.mark.parametrize("changes", [{}, {"upload_id": None}])
-async def test_nothing_is_added_to_what_is_gone(images: ImageStore, changes: dict[str, Any]) -> None:
+async def test_nothing_is_added_to_what_is_gone(images: ImageStore) -> None:
     upload = await images.add(several("resize:1", "resize:2"), HOUR)
     await images.mark_deleted(upload.id, "alice", HOUR)
 
@@ -257,32 +256,31 @@ async def test_nothing_is_added_to_what_is_gone(images: ImageStore, changes: dic
 
 async def test_all_is_deleted_together(images: ImageStore) -> None:
     upload = await images.add(several("resize:1", "resize:2"), HOUR)
-    held = await claimed(images, upload.rows[1])
-    assert await images.mark_deleted(upload.rows[1].id, "alice", HOUR) is None
-    assert await images.mark_deleted(upload.id, "bob", HOUR) is None
+    held = await claimed(images, upload.renditions[1])
+    assert await images.mark_deleted(upload.renditions[1].id, "alice", HOUR) == []
+    assert await images.mark_deleted(upload.id, "bob", HOUR) == []
 
     deleted = await images.mark_deleted(upload.id, "alice", PAST)
 
-    assert deleted is not None
-    assert deleted.deleted
-    assert [row.id for row in deleted.rows] == [row.id for row in upload.rows]
+    assert all(job.deleted for job in deleted)
+    assert [row.id for row in deleted] == [row.id for row in upload.renditions]
     assert await images.get(upload.id) is None
-    assert await images.row(held.id) is None
+    assert await images.job(held.id) is None
     assert await images.rendition(upload.id, "resize:2") is None
     assert await images.complete(held.id, held.fence, RESULT) is None
     assert await images.usage("alice") == Usage(images=0, stored_bytes=0)
-    assert {row.id for row in await due(images, deleted=True)} == {row.id for row in upload.rows}
+    assert {row.id for row in await due(images, deleted=True)} == {row.id for row in upload.renditions}
 
 
 async def test_a_failed_rendition_is_retried_alone(images: ImageStore) -> None:
     upload = await images.add(several("resize:1", "resize:2", priority=Priority.LOW), HOUR)
-    held = await claimed(images, upload.rows[1])
+    held = await claimed(images, upload.renditions[1])
     await images.fail(held.id, held.fence, FAILURE, HOUR)
 
     retried = await images.retry_failed(held.id)
 
     assert retried is not None
-    assert [row.status for row in (await whole(images, upload)).rows] == [UPLOADED, QUEUED]
+    assert [row.status for row in (await whole(images, upload)).renditions] == [UPLOADED, QUEUED]
 
 
 async def test_a_rendition_may_come_from_a_gateway_whose_clock_is_behind(images: ImageStore) -> None:
@@ -291,15 +289,14 @@ async def test_a_rendition_may_come_from_a_gateway_whose_clock_is_behind(images:
 
     await images.add_rendition(rendition_of(upload, "flip", id=earlier, asked_by=AskedBy.NAME), "flipped", HOUR, 10)
 
-    assert [row.id for row in (await whole(images, upload)).rows] == [upload.id, earlier]
+    assert [row.id for row in (await whole(images, upload)).renditions] == [upload.id, earlier]
     deleted = await images.mark_deleted(upload.id, None, HOUR)
-    assert deleted is not None
-    assert deleted.id == upload.id
+    assert deleted[0].id == upload.id
 
 
 async def test_failed_renditions_that_are_tried_again_at_once_do_not_get_past_a_quota(images: ImageStore) -> None:
     upload = await images.add(several("resize:1", "resize:2", "resize:3", size_bytes=100), HOUR)
-    for row in upload.rows:
+    for row in upload.renditions:
         await images.fail(row.id, (await claimed(images, row)).fence, FAILURE, HOUR)
     wanted = {name: rendition_of(upload, steps, expected_bytes=50) for name, steps in upload.names.items()}
 
@@ -308,7 +305,7 @@ async def test_failed_renditions_that_are_tried_again_at_once_do_not_get_past_a_
     )
 
     assert sum(isinstance(answer, QuotaExceeded) for answer in answers) == 2
-    assert [answer.status for answer in answers if isinstance(answer, Image)] == [QUEUED]
+    assert [answer.status for answer in answers if isinstance(answer, Job)] == [QUEUED]
     assert await images.usage("alice") == Usage(images=1, stored_bytes=150)
 
 
@@ -331,7 +328,7 @@ async def test_of_renditions_that_are_queued_at_the_same_moment_one_waits_for_it
     for _ in range(20):
         upload = await images.add(several("resize:800", "resize:400", "resize:200"), HOUR)
 
-        await asyncio.gather(*(images.mark_queued(row.id, row.fence, HOUR) for row in upload.rows))
+        await asyncio.gather(*(images.mark_queued(row.id, row.fence, HOUR) for row in jobs_of(upload)))
 
         first = await images.claim_next(Priority.NORMAL, "alice", HOUR)
         assert first is not None

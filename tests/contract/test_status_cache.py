@@ -53,7 +53,7 @@ def in_memory() -> Cache:
 
 def versions(*numbers: int) -> list[Image]:
     first = image()
-    return [replace(first, version=number, attempts=number) for number in numbers]
+    return [replace(first, version=number, width=number) for number in numbers]
 
 
 async def test_an_image_that_was_never_put_is_unknown(cache: Cache) -> None:

@@ -8,7 +8,8 @@ from uuid import UUID, uuid4
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import IdempotencyKey, Image
+from common.domain.image import IdempotencyKey
+from common.domain.job import Job
 from common.domain.rendition import ImageStatus
 from common.ports.image_store import ImageStore, Upkeep
 from tests.support.builders import image
@@ -28,7 +29,7 @@ def id_of(time: datetime) -> UUID:
     return UUID(int=int(time.timestamp() * 1000) << 80 | 7 << 76 | 2 << 62 | random)
 
 
-async def uploaded(images: ImageStore, make: Callable[..., Awaitable[Image]], age: timedelta) -> Image:
+async def uploaded(images: ImageStore, make: Callable[..., Awaitable[Job]], age: timedelta) -> Job:
     time = datetime.now(UTC) - age
     return await make(images, id=id_of(time), created_at=time, updated_at=time)
 
@@ -38,11 +39,11 @@ async def uploaded(images: ImageStore, make: Callable[..., Awaitable[Image]], ag
 
 async def test_a_scan_goes_through_every_row_in_the_order_of_ids(images: ImageStore, upkeep: Upkeep) -> None:
     rows = [await make(images) for make in EVERY_STATE.values() for _ in range(3)]
-    deleted = await images.mark_deleted(rows[4].id, None, HOUR)
+    [deleted] = await images.mark_deleted(rows[4].id, None, HOUR)
     assert deleted
     rows[4] = deleted
 
-    seen: list[Image] = []
+    seen: list[Job] = []
     while batch := await upkeep.scan(seen[-1].id if seen else None, 4):
         assert len(batch) <= 4
         seen += batch

@@ -9,8 +9,8 @@ from sqlalchemy import insert, select, update
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import DELIVERIES, EVENTS, WEBHOOKS
+from common.domain.event import EventType
 from common.domain.ids import uuid7
-from common.domain.image import EventType
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.errors import TooManyWebhooks
 from common.ports.event_log import BEGINNING

@@ -25,7 +25,7 @@ from redis.asyncio import Redis
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql.migrate import upgrade
 from common.config.settings import Settings, load
-from common.domain.image import RetryPolicy
+from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.principal import Principal
 from common.usecases.claim_image import FairClaims

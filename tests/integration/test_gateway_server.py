@@ -167,7 +167,7 @@ async def test_a_client_that_hangs_up_in_the_middle_of_a_download_ends_the_readi
 
     image_id = await uploaded(server)
     row = server.world.images.rows[image_id]
-    row.image = replace(row.image, size_bytes=100 * 65536)
+    row.job = replace(row.job, upload=replace(row.job.upload, size_bytes=100 * 65536))
     monkeypatch.setattr(server.world.blobs, "open", open_blob)
 
     # when
@@ -203,7 +203,7 @@ async def test_a_client_that_does_not_read_its_answer_is_not_waited_for(server: 
 
     image_id = await uploaded(server)
     row = server.world.images.rows[image_id]
-    row.image = replace(row.image, size_bytes=1 << 40)
+    row.job = replace(row.job, upload=replace(row.job.upload, size_bytes=1 << 40))
     monkeypatch.setattr(server.world.blobs, "open", open_blob)
     monkeypatch.setattr(protocol, "UNREAD_SECONDS", 0.2)
 

@@ -22,7 +22,7 @@ from common.domain.image import IdempotencyKey
 from common.domain.rendition import ImageStatus
 from common.errors import NotMigrated, Unavailable
 from tests.conftest import require_url
-from tests.support.builders import image
+from tests.support.builders import image, job
 from tests.support.databases import opened, postgres_database
 from tests.support.sockets import free_port
 
@@ -118,7 +118,7 @@ async def test_images_in_every_state_survive_the_revisions(url: str) -> None:
         added = await store.add(image(owner="alice", filename="added"), timedelta(0), key)
         assert (await store.add(image(owner="alice"), timedelta(0), key)).id == added.id
         for filename in ("processing", "completed"):
-            assert await store.mark_deleted(ids[filename], "alice", timedelta(0)) is not None
+            assert await store.mark_deleted(ids[filename], "alice", timedelta(0))
 
     # when it goes back, then all stay, and what was deleted is still marked
     await on(url, lambda connection: command.downgrade(config_for(connection), FIRST))
@@ -253,7 +253,7 @@ def _insert_images(connection: Connection) -> None:
     """Into the first revision: one in every state, and one that failed whose dead letter is still to be sent."""
     time = datetime(2026, 1, 2, 3, 4, 7, 123_456, tzinfo=UTC)
     for filename in (*ImageStatus, "dead letter to send"):
-        new = new_row(image(filename=str(filename), size_bytes=5_000_000_000)) | {"fence": 2, "outages": 1, "version": 7}
+        new = new_row(job(filename=str(filename), size_bytes=5_000_000_000)) | {"fence": 2, "outages": 1, "version": 7}
         row = {_RENAMED.get(name, name): value for name, value in new.items() if name not in _LATER}
         match filename:
             case ImageStatus.COMPLETED:

@@ -23,7 +23,7 @@ from common.domain.image import IdempotencyKey, Priority
 from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
 from common.domain.webhook import Webhook
 from common.ports.event_log import BEGINNING
-from tests.support.builders import image, several
+from tests.support.builders import image, job, several
 from tests.support.databases import execute, opened, postgres_database, recorded
 from tests.support.polling import eventually
 
@@ -227,7 +227,7 @@ async def test_a_page_of_one_status_never_reads_everything_to_find_a_few(
 
 OF_RENDITIONS: dict[str, Call] = {
     "rendition": lambda store: store.rendition(id_of(500), "resize:7"),
-    "claim_others": lambda store: store.claim_others(image(id=id_of(500), has_more=True), HOUR),
+    "claim_others": lambda store: store.claim_others(job(id=id_of(500), has_others=True), HOUR),
     "failures": lambda store: store.failures(owner=None, before=None, limit=21),
 }
 
@@ -336,7 +336,7 @@ async def test_an_image_is_found_without_reading_a_backlog_that_the_statistics_d
         new = await store.add(several("flip", "mirror", "grayscale", owner="alice"), HOUR)
 
     async def with_several(store: SqlImageStore) -> None:
-        await store.mark_queued(new.rows[-1].id, 0, HOUR)
+        await store.mark_queued(new.renditions[-1].id, 0, HOUR)
         await store.mark_deleted(new.id, None, HOUR)
 
     many = []
@@ -420,7 +420,7 @@ async def test_due_webhooks_are_found_without_reading_the_deliveries_of_a_delete
 async def test_an_image_is_found_that_was_queued_while_the_search_was_planned(empty: str) -> None:
     async with opened(empty, 1) as store, asyncpg.create_pool(empty, min_size=1) as pool, pool.acquire() as other:
         new = await store.add(image(owner="alice"), HOUR)
-        await store.mark_queued(new.id, new.fence, HOUR)
+        await store.mark_queued(new.id, 0, HOUR)
         # Otherwise it would wait to be prepared, and begin only after that.
         await store.next_owners(dict.fromkeys(Priority, ""))
         async with other.transaction():
@@ -437,7 +437,7 @@ async def test_owners_are_found_without_reading_renditions_that_have_no_message(
     await execute(empty, _MANY_ROWS)
     async with opened(empty, 1) as store:
         new = await store.add(several(*(f"resize:{width}" for width in range(1, 100)), owner="alice"), HOUR)
-        await store.mark_queued(new.rows[-1].id, 0, HOUR)
+        await store.mark_queued(new.renditions[-1].id, 0, HOUR)
     await execute(empty, "VACUUM ANALYZE images")
     [found] = await explained(empty, lambda store: store.next_owners(dict.fromkeys(Priority, "")))
     assert found.rows_read <= 10, found.plan

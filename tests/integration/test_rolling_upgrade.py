@@ -82,7 +82,7 @@ async def _migrate_with_images(url: str) -> None:
 
 async def test_what_the_old_programs_have_begun_is_finished(url: str) -> None:
     async with opened(url) as store:
-        retried = await store.get(IDS["retried by an operator"])
+        retried = await store.job(IDS["retried by an operator"])
         assert retried is not None
         assert (retried.fence, retried.attempts) == (7, 1)
 

@@ -23,6 +23,7 @@ from common.adapters.sql.rows import IMAGES
 from common.config.settings import Settings
 from common.domain.ids import uuid7
 from common.domain.image import Image
+from common.domain.job import Job, image_of, jobs_of
 from common.domain.principal import Principal
 from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable, WrongConfiguration
@@ -254,9 +255,9 @@ async def test_sqlite_in_a_place_that_cannot_be_is_unavailable(tmp_path: Path) -
 
 async def test_a_deletion_locks_renditions_in_the_same_order_as_workers(database: str) -> None:
     # given renditions whose order in the table and in its index is not that of their ids
-    upload, first, second = several("resize:3", "resize:2", "resize:1").rows
+    upload, first, second = jobs_of(several("resize:3", "resize:2", "resize:1"))
     async with opened(database) as store:
-        await store.add(upload, HOUR)
+        await store.add(image_of([upload]), HOUR)
         for rendition in (second, first):
             await store.add_rendition(rendition, None, HOUR, 10)
         async with transaction(database) as worker:
@@ -272,9 +273,9 @@ async def test_a_deletion_locks_renditions_in_the_same_order_as_workers(database
 
 async def test_a_picture_for_a_link_that_is_completed_while_it_gets_a_name_is_returned_as_completed(database: str) -> None:
     # given a picture that is being completed, without an event because it is only for a link
-    upload, rendition = several("flip", "mirror").rows
+    upload, rendition = jobs_of(several("flip", "mirror"))
     async with opened(database) as store:
-        await store.add(upload, HOUR)
+        await store.add(image_of([upload]), HOUR)
         await store.add_rendition(replace(rendition, asked_by=AskedBy.LINK), None, HOUR, 10)
         async with transaction(database) as worker:
             await worker.execute(COMPLETE, rendition.id)
@@ -295,8 +296,10 @@ async def test_an_image_that_is_deleted_while_it_is_listed_is_left_out_and_the_l
         older, newer = [await store.add(several("flip", "mirror"), HOUR) for _ in range(2)]
         whole = store._whole
 
-        async def after_the_deletion(connection: AsyncConnection, uploads: Sequence[Image]) -> list[Image]:
-            await connection.execute(update(IMAGES).where(IMAGES.c.id.in_([row.id for row in newer.rows])).values(deleted=True))
+        async def after_the_deletion(connection: AsyncConnection, uploads: Sequence[Job]) -> list[Image]:
+            await connection.execute(
+                update(IMAGES).where(IMAGES.c.id.in_([row.id for row in newer.renditions])).values(deleted=True)
+            )
             return await whole(connection, uploads)
 
         monkeypatch.setattr(store, "_whole", after_the_deletion)

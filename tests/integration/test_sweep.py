@@ -140,7 +140,7 @@ async def test_what_no_row_names_goes_and_everything_else_stays(installation: In
 async def test_a_final_image_whose_object_is_gone_is_told_and_stays(installation: Installation) -> None:
     done = await installation.image_in(ImageStatus.COMPLETED)
     whole = await installation.image_in(ImageStatus.COMPLETED)
-    await installation.ports.blobs.delete(Bucket.PROCESSED, done.result_key)
+    await installation.ports.blobs.delete(Bucket.PROCESSED, done.result.key)
 
     found = await installation.swept()
 

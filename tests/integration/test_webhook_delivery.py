@@ -16,7 +16,7 @@ from common.adapters.sql import SqlImageStore
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.rows import CHORES
 from common.adapters.web import HttpWebClient
-from common.domain.image import Event
+from common.domain.event import Event
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.usecases.deliver_webhooks import Deliveries, DeliveryPolicy
 from common.usecases.do_chores import UpkeepPolicy, do_chores

@@ -1,14 +1,17 @@
 """Domain values for tests, each with a sensible default for what the test does not care about."""
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from common.domain.ids import uuid7
-from common.domain.image import AttemptError, Image, Priority
+from common.domain.image import UPLOAD_FIELDS, Image, Priority, Upload
+from common.domain.job import AttemptError, Job, image_of
 from common.domain.rendition import Failure, FailureCode, ImageStatus
 
 
-def image(**changes: Any) -> Image:
+def job(**changes: Any) -> Job:
+    """`changes` may also name the fields of its upload."""
     now = datetime.now(UTC).replace(microsecond=0)
     values: dict[str, Any] = {
         "id": uuid7(),
@@ -25,22 +28,31 @@ def image(**changes: Any) -> Image:
         "updated_at": now,
         "request_id": "request-1",
     }
-    return Image(**(values | changes))
+    values |= changes
+    values.setdefault("image_id", values["id"])
+    shared = {name: values[name] for name in ("id", "owner", "filename")}
+    sent = {name: values.pop(name) for name in UPLOAD_FIELDS if name in values}
+    return Job(**values, **shared, upload=Upload(**sent | {"id": values["image_id"]}))
 
 
-def rendition_of(upload: Image, processing: str, **changes: Any) -> Image:
-    """A new row of a further rendition."""
-    return image(owner=upload.owner, upload_id=upload.id, processing=processing, **changes)
+def image(**changes: Any) -> Image:
+    """With one rendition."""
+    return image_of([job(**changes)])
+
+
+def rendition_of(upload: Image | Job, processing: str, **changes: Any) -> Job:
+    """A new job of a further rendition."""
+    return job(owner=upload.owner, image_id=upload.id, has_others=True, processing=processing, **changes)
 
 
 def several(*processings: str, **changes: Any) -> Image:
     """A new upload with a rendition of each processing; their names are `a`, `b` and so on."""
     names = dict(zip("abcdefgh", processings, strict=False))
-    upload = image(processing=processings[0], names=names, has_more=True, **changes)
-    return upload.as_whole([rendition_of(upload, processing) for processing in processings[1:]])
+    first = job(processing=processings[0], names=names, **changes)
+    return image_of([first, *(replace(first, id=uuid7(), processing=each) for each in processings[1:])])
 
 
-def failed_image(**changes: Any) -> Image:
+def failed_image(**changes: Any) -> Job:
     """After three attempts."""
     failure = Failure(code=FailureCode.MEMORY_LIMIT, detail="Too big – sorry.")
     at = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
@@ -48,4 +60,4 @@ def failed_image(**changes: Any) -> Image:
         "first_error": AttemptError(detail="The object store was away.", at=at),
         "last_error": AttemptError(detail="Too big – sorry.", at=at + timedelta(minutes=1)),
     }
-    return image(**({"status": ImageStatus.FAILED, "attempts": 3, "outages": 1, "failure": failure} | errors | changes))
+    return job(**({"status": ImageStatus.FAILED, "attempts": 3, "outages": 1, "failure": failure} | errors | changes))

@@ -11,10 +11,11 @@ from urllib.parse import urlencode
 from uuid import UUID
 
 from common.domain.event import Event
-from common.domain.image import DEFAULT_NAME, LEASE_ENDED, AttemptError, IdempotencyKey, Image, Priority, Usage
+from common.domain.image import DEFAULT_NAME, IdempotencyKey, Image, Priority, Usage
+from common.domain.job import LEASE_ENDED, AttemptError, Job, image_of, jobs_of
 from common.domain.principal import Principal
 from common.domain.processing import Processing
-from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendered, Result
+from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendered, Rendition, Result
 from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, QuotaExceeded, TooManyRenditions, Unauthorized
 from common.formats import Size
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
@@ -26,13 +27,13 @@ KEY_LIFE = timedelta(hours=24)
 
 @dataclass(slots=True)
 class Row:
-    image: Image
+    job: Job
     due: datetime | None
     queued_at: datetime | None = None
 
     def is_waiting(self, now: datetime) -> bool:
         has_message = self.queued_at is not None and self.queued_at <= now
-        return self.image.status is ImageStatus.QUEUED and has_message and not self.image.deleted
+        return self.job.status is ImageStatus.QUEUED and has_message and not self.job.deleted
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +44,9 @@ class _Key:
 
 
 def _result_bytes(row: Row) -> int:
-    if row.image.result:
-        return row.image.result.size_bytes
-    return 0 if row.image.status.is_final else row.image.expected_bytes
+    if row.job.result:
+        return row.job.result.size_bytes
+    return 0 if row.job.status.is_final else row.job.expected_bytes
 
 
 class FakeImageStore:
@@ -71,13 +72,13 @@ class FakeImageStore:
             if used is not None and self._clock() - used.at < KEY_LIFE:
                 if used.fingerprint != key.fingerprint:
                     raise IdempotencyMismatch("The Idempotency-Key was used for another upload.")
-                return self._whole(self.rows[used.image_id].image)
-        rows = image.rows or (image,)
+                return self._whole(self.rows[used.image_id].job)
+        rows = jobs_of(image)
         await self._check_quota(image.owner, image.size_bytes + sum(each.expected_bytes for each in rows), max_stored_bytes)
         if key is not None:
             self.keys[image.owner, key.text] = _Key(key.fingerprint, image.id, self._clock())
         for each in rows:
-            self.rows[each.id] = Row(replace(each, rows=()), self._clock() + due_in)
+            self.rows[each.id] = Row(each, self._clock() + due_in)
         return image
 
     async def _check_quota(self, owner: str, more_bytes: int, max_stored_bytes: int | None) -> None:
@@ -86,17 +87,17 @@ class FakeImageStore:
             raise QuotaExceeded(stored_bytes, more_bytes, max_stored_bytes)
 
     async def add_rendition(
-        self, wanted: Image, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
-    ) -> Image | None:
+        self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
+    ) -> Job | None:
         upload = self._seen(wanted.image_id)
         if upload is None:
             return None
-        names = upload.image.names or {DEFAULT_NAME: upload.image.processing}
+        names = upload.job.upload.names or {DEFAULT_NAME: upload.job.processing}
         if name is not None and name not in names and len(names) >= most:
             raise TooManyRenditions(f"An image may have {most} renditions.")
-        found = await self.rendition(upload.image.id, wanted.processing)
+        found = self._job_for(upload.job.id, wanted.processing)
         if found is None:
-            if len(self._rows_of(upload.image.id)) >= most:
+            if len(self._rows_of(upload.job.id)) >= most:
                 raise TooManyRenditions(f"An image may have {most} renditions.")
             await self._check_quota(wanted.owner, wanted.expected_bytes, max_stored_bytes)
             self.rows[wanted.id] = Row(wanted, self._clock() + due_in)
@@ -106,51 +107,57 @@ class FakeImageStore:
         if name is not None and names.get(name) != wanted.processing:
             names = names | {name: wanted.processing}
             row = self.rows[(found or wanted).id]
-            if row.image.asked_by is AskedBy.LINK:
-                row.image = replace(row.image, asked_by=AskedBy.NAME)
+            if row.job.asked_by is AskedBy.LINK:
+                row.job = replace(row.job, asked_by=AskedBy.NAME)
         else:
-            names = upload.image.names
-        changed = replace(upload.image, names=names, has_more=upload.image.has_more or found is None)
-        if changed != upload.image:
-            upload.image = replace(changed, version=changed.version + 1)
+            names = upload.job.upload.names
+        changed = replace(
+            upload.job, upload=replace(upload.job.upload, names=names), has_others=upload.job.has_others or found is None
+        )
+        if changed != upload.job:
+            upload.job = replace(changed, version=changed.version + 1)
         return found or wanted
 
     def _rows_of(self, image_id: UUID) -> list[Row]:
-        rows = [row for row in self.rows.values() if row.image.image_id == image_id and not row.image.deleted]
-        return sorted(rows, key=lambda row: (row.image.upload_id is not None, row.image.id))
+        rows = [row for row in self.rows.values() if row.job.image_id == image_id and not row.job.deleted]
+        return sorted(rows, key=lambda row: (not row.job.is_first, row.job.id))
 
-    def _whole(self, upload: Image) -> Image:
-        further = [row.image for row in self._rows_of(upload.id) if row.image.upload_id and row.image.asked_by is not AskedBy.LINK]
-        return upload.as_whole(further) if further else upload
+    def _whole(self, upload: Job) -> Image:
+        further = [row.job for row in self._rows_of(upload.id) if not row.job.is_first and row.job.asked_by is not AskedBy.LINK]
+        return image_of([upload, *further])
 
     async def usage(self, owner: str) -> Usage:
-        theirs = [row for row in self.rows.values() if row.image.owner == owner and not row.image.deleted]
-        uploads = [row.image.size_bytes for row in theirs if row.image.upload_id is None]
+        theirs = [row for row in self.rows.values() if row.job.owner == owner and not row.job.deleted]
+        uploads = [row.job.upload.size_bytes for row in theirs if row.job.is_first]
         return Usage.of(images=len(uploads), renditions=len(theirs), picture_bytes=sum(uploads) + sum(map(_result_bytes, theirs)))
 
     async def get(self, image_id: UUID) -> Image | None:
         row = self._seen(image_id)
-        return self._whole(row.image) if row and row.image.upload_id is None else None
+        return self._whole(row.job) if row and row.job.is_first else None
 
-    async def row(self, row_id: UUID) -> Image | None:
-        row = self._seen(row_id)
-        return row.image if row else None
+    async def job(self, job_id: UUID) -> Job | None:
+        row = self._seen(job_id)
+        return row.job if row else None
 
     async def owners(self, image_ids: Collection[UUID]) -> dict[UUID, str]:
-        return {image_id: row.image.owner for image_id in image_ids if (row := self._seen(image_id))}
+        return {image_id: row.job.owner for image_id in image_ids if (row := self._seen(image_id))}
 
-    async def rendition(self, image_id: UUID, processing: str) -> Image | None:
-        return next((row.image for row in self._rows_of(image_id) if row.image.processing == processing), None)
+    async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
+        job = self._job_for(image_id, processing)
+        return job.rendition if job else None
 
-    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Image]:
-        seen = [row.image for row in self.rows.values() if row.image.status is ImageStatus.FAILED and not row.image.deleted]
+    def _job_for(self, image_id: UUID, processing: str) -> Job | None:
+        return next((row.job for row in self._rows_of(image_id) if row.job.processing == processing), None)
+
+    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
+        seen = [row.job for row in self.rows.values() if row.job.status is ImageStatus.FAILED and not row.job.deleted]
         found = [image for image in seen if owner in (None, image.owner) and (before is None or image.id < before)]
         return sorted(found, key=lambda image: image.id, reverse=True)[:limit]
 
     async def page(
         self, *, owner: str | None, status: ImageStatus | None, before: UUID | None, limit: int, name: str | None = None
     ) -> Sequence[Image]:
-        uploads = [self._whole(row.image) for row in self.rows.values() if not row.image.deleted and row.image.upload_id is None]
+        uploads = [self._whole(row.job) for row in self.rows.values() if not row.job.deleted and row.job.is_first]
         found = [
             image
             for image in uploads
@@ -162,158 +169,157 @@ class FakeImageStore:
         images = sorted(found, key=lambda image: image.id, reverse=True)[:limit]
         return images[:5] if sum(image.rendition_count for image in images[:5]) >= PAGE_ROWS else images
 
-    async def mark_queued(self, image_id: UUID, fence: int, due_in: timedelta) -> Image | None:
-        row = self._fenced(image_id, fence)
-        if row is None or row.image.status is ImageStatus.PROCESSING:
+    async def mark_queued(self, job_id: UUID, fence: int, due_in: timedelta) -> Job | None:
+        row = self._fenced(job_id, fence)
+        if row is None or row.job.status is ImageStatus.PROCESSING:
             return None
-        others = [] if row.image.is_tried_alone else self._others_waiting(row.image)
-        others = [other for other in others if other.image.message_group == row.image.message_group]
-        for each in (row, *(other for other in others if other.image.status is not ImageStatus.PROCESSING)):
+        others = [] if row.job.is_tried_alone else self._others_waiting(row.job)
+        others = [other for other in others if other.job.message_group == row.job.message_group]
+        for each in (row, *(other for other in others if other.job.status is not ImageStatus.PROCESSING)):
             self._queue(each, due_in)
             each.queued_at = self._clock() if each is row else each.due
-        return row.image
+        return row.job
 
-    async def claim(self, image_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Image | None:
-        row = self._seen(image_id)
-        if row is None or row.image.status.is_final:
+    async def claim(self, job_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Job | None:
+        row = self._seen(job_id)
+        if row is None or row.job.status.is_final:
             return None
-        if not (row.queued_at or row.image.status is ImageStatus.UPLOADED or self._is_due(row)):
+        if not (row.queued_at or row.job.status is ImageStatus.UPLOADED or self._is_due(row)):
             return None
-        if queued_within == timedelta(0) and row.image.status is ImageStatus.UPLOADED:
+        if queued_within == timedelta(0) and row.job.status is ImageStatus.UPLOADED:
             assert row.due is not None
             self._queue(row, row.due - self._clock())
-        if queued_within is not None and row.image.status is ImageStatus.QUEUED:
+        if queued_within is not None and row.job.status is ImageStatus.QUEUED:
             now = self._clock()
             if row.queued_at is None or not now - queued_within < row.queued_at <= now:
                 row.queued_at = min(row.queued_at or now, now)
                 return None
         return None if queued_within == timedelta(0) else self._claim(row, lease)
 
-    async def claim_others(self, image: Image, lease: timedelta) -> list[Image]:
-        return [self._claim(row, lease) for row in self._others_waiting(image)]
+    async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
+        return [self._claim(row, lease) for row in self._others_waiting(job)]
 
-    def _others_waiting(self, image: Image) -> list[Row]:
-        others = [row for row in self._rows_of(image.image_id) if row.image.id != image.id and not row.image.is_tried_alone]
-        unfinished = [row for row in others if not row.image.status.is_final]
-        return [row for row in unfinished if row.queued_at or row.image.status is ImageStatus.UPLOADED or self._is_due(row)]
+    def _others_waiting(self, job: Job) -> list[Row]:
+        others = [row for row in self._rows_of(job.image_id) if row.job.id != job.id and not row.job.is_tried_alone]
+        unfinished = [row for row in others if not row.job.status.is_final]
+        return [row for row in unfinished if row.queued_at or row.job.status is ImageStatus.UPLOADED or self._is_due(row)]
 
     async def next_owners(self, after: Mapping[Priority, str]) -> dict[Priority, str]:
-        owners = {queue: {row.image.owner for row in self._waiting(queue)} for queue in Priority}
+        owners = {queue: {row.job.owner for row in self._waiting(queue)} for queue in Priority}
         return {queue: min(each, key=lambda owner: (owner <= after[queue], owner)) for queue, each in owners.items() if each}
 
-    async def claim_next(self, queue: Priority, owner: str, lease: timedelta) -> Image | None:
-        waiting = [row for row in self._waiting(queue) if row.image.owner == owner]
-        return self._claim(min(waiting, key=lambda row: row.image.id), lease) if waiting else None
+    async def claim_next(self, queue: Priority, owner: str, lease: timedelta) -> Job | None:
+        waiting = [row for row in self._waiting(queue) if row.job.owner == owner]
+        return self._claim(min(waiting, key=lambda row: row.job.id), lease) if waiting else None
 
-    async def claim_urgent(self, owner: str, lease: timedelta, *, newest_link: bool) -> Image | None:
-        waiting = sorted((row for row in self._waiting(Priority.HIGH) if row.image.owner == owner), key=lambda row: row.image.id)
-        own = [row for row in waiting if row.image.asked_by is not AskedBy.LINK]
+    async def claim_urgent(self, owner: str, lease: timedelta, *, newest_link: bool) -> Job | None:
+        waiting = sorted((row for row in self._waiting(Priority.HIGH) if row.job.owner == owner), key=lambda row: row.job.id)
+        own = [row for row in waiting if row.job.asked_by is not AskedBy.LINK]
         return self._claim(own[0] if own else waiting[-1 if newest_link else 0], lease) if waiting else None
 
     def _waiting(self, queue: Priority) -> list[Row]:
         now = self._clock()
-        in_queue = [row for row in self.rows.values() if row.image.priority is queue and not row.image.is_tried_alone]
+        in_queue = [row for row in self.rows.values() if row.job.priority is queue and not row.job.is_tried_alone]
         return [row for row in in_queue if row.is_waiting(now) and row.queued_at != row.due]
 
-    def _claim(self, row: Row, lease: timedelta) -> Image:
-        if row.image.status is ImageStatus.PROCESSING:
+    def _claim(self, row: Row, lease: timedelta) -> Job:
+        if row.job.status is ImageStatus.PROCESSING:
             self._died(row)
         row.queued_at = None
-        fence, attempts = row.image.fence + 1, row.image.attempts + 1
+        fence, attempts = row.job.fence + 1, row.job.attempts + 1
         return self._change(row, lease, status=ImageStatus.PROCESSING, fence=fence, attempts=attempts)
 
     def _died(self, row: Row) -> None:
         self._remember(row, LEASE_ENDED)
-        row.image = replace(row.image, outages=row.image.outages + 1, deaths=row.image.deaths + 1)
+        row.job = replace(row.job, outages=row.job.outages + 1, deaths=row.job.deaths + 1)
 
-    async def renew(self, image_id: UUID, fence: int, lease: timedelta) -> bool:
-        row = self._fenced(image_id, fence)
+    async def renew(self, job_id: UUID, fence: int, lease: timedelta) -> bool:
+        row = self._fenced(job_id, fence)
         if row is None:
             return False
         row.due = self._clock() + lease
         return True
 
-    async def complete(self, image_id: UUID, fence: int, result: Result) -> Image | None:
-        row = self._fenced(image_id, fence)
+    async def complete(self, job_id: UUID, fence: int, result: Result) -> Job | None:
+        row = self._fenced(job_id, fence)
         if row is None:
             return None
         return self._change(row, None, status=ImageStatus.COMPLETED, result=result, completed_at=self._clock())
 
-    async def give_back(self, claimed: Collection[Image]) -> list[Image]:
+    async def give_back(self, claimed: Collection[Job]) -> list[Job]:
         return [queued for each in claimed if (queued := self._give_back(each.id, each.fence))]
 
-    def _give_back(self, image_id: UUID, fence: int) -> Image | None:
-        row = self._fenced(image_id, fence)
-        if row is None or row.image.status is not ImageStatus.PROCESSING:
+    def _give_back(self, job_id: UUID, fence: int) -> Job | None:
+        row = self._fenced(job_id, fence)
+        if row is None or row.job.status is not ImageStatus.PROCESSING:
             return None
         row.queued_at = None
-        return self._change(row, timedelta(0), status=ImageStatus.QUEUED, attempts=row.image.attempts - 1)
+        return self._change(row, timedelta(0), status=ImageStatus.QUEUED, attempts=row.job.attempts - 1)
 
-    async def requeue(self, image_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Image | None:
-        row = self._fenced(image_id, fence)
+    async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Job | None:
+        row = self._fenced(job_id, fence)
         if row is None:
             return None
         self._remember(row, error)
-        outage &= row.image.status is ImageStatus.PROCESSING
-        row.image = replace(row.image, outages=row.image.outages + outage, deaths=0)
+        outage &= row.job.status is ImageStatus.PROCESSING
+        row.job = replace(row.job, outages=row.job.outages + outage, deaths=0)
         row.queued_at = None
         return self._queue(row, due_in)
 
-    async def fail(self, image_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None) -> Image | None:
-        row = self._fenced(image_id, fence)
+    async def fail(self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None) -> Job | None:
+        row = self._fenced(job_id, fence)
         if row is None:
             return None
         if error is not None:
             self._remember(row, error)
         return self._change(row, due_in, status=ImageStatus.FAILED, failure=failure)
 
-    async def finish(self, image_id: UUID, fence: int) -> None:
-        row = self._seen(image_id)
-        if row and row.image.status.is_final and row.image.fence == fence:
+    async def finish(self, job_id: UUID, fence: int) -> None:
+        row = self._seen(job_id)
+        if row and row.job.status.is_final and row.job.fence == fence:
             row.due = None
 
-    async def retry_failed(self, image_id: UUID, expected_bytes: int = 0) -> Image | None:
-        row = self._seen(image_id)
-        if row is None or row.image.status is not ImageStatus.FAILED:
+    async def retry_failed(self, job_id: UUID, expected_bytes: int = 0) -> Job | None:
+        row = self._seen(job_id)
+        if row is None or row.job.status is not ImageStatus.FAILED:
             return None
         row.queued_at = None
         anew: dict[str, Any] = {"attempts": 0, "outages": 0, "deaths": 0, "first_error": None, "last_error": None, "failure": None}
         anew["expected_bytes"] = expected_bytes
-        return self._change(row, timedelta(0), status=ImageStatus.QUEUED, fence=row.image.fence + 1, **anew)
+        return self._change(row, timedelta(0), status=ImageStatus.QUEUED, fence=row.job.fence + 1, **anew)
 
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
         if image.id not in self.rows:
-            self.rows[image.id] = Row(replace(image, deleted=True), self._clock() + due_in)
+            self.rows[image.id] = Row(replace(jobs_of(image)[0], deleted=True), self._clock() + due_in)
         return await self.get(image.id)
 
-    async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> Image | None:
+    async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> list[Job]:
         row = self._seen(image_id)
-        if row is None or row.image.upload_id is not None or owner not in (None, row.image.owner):
-            return None
+        if row is None or not row.job.is_first or owner not in (None, row.job.owner):
+            return []
         self.keys = {name: key for name, key in self.keys.items() if key.image_id != image_id}
-        upload, *further = (self._change(each, due_in, deleted=True) for each in self._rows_of(image_id))
-        return upload.as_whole(further) if further else upload
+        return [self._change(each, due_in, deleted=True) for each in self._rows_of(image_id)]
 
-    async def remove(self, image_id: UUID) -> None:
-        row = self.rows.get(image_id)
-        if row and row.image.deleted:
-            del self.rows[image_id]
+    async def remove(self, job_id: UUID) -> None:
+        row = self.rows.get(job_id)
+        if row and row.job.deleted:
+            del self.rows[job_id]
 
-    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Image]:
-        rows = [row for row in self.rows.values() if row.image.deleted is deleted and row.due and self._is_due(row)]
+    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Job]:
+        rows = [row for row in self.rows.values() if row.job.deleted is deleted and row.due and self._is_due(row)]
         if after_owner is not None:
-            owner = min((row.image.owner for row in rows if row.image.owner > after_owner), default=None)
-            rows = [row for row in rows if row.image.owner == owner]
-        due = sorted((row.due, row.image.id) for row in rows)
+            owner = min((row.job.owner for row in rows if row.job.owner > after_owner), default=None)
+            rows = [row for row in rows if row.job.owner == owner]
+        due = sorted((row.due, row.job.id) for row in rows)
         taken = [self.rows[image_id] for _, image_id in due[:limit]]
         due_again = self._clock() + hold
         for row in taken:
-            if row.image.status is ImageStatus.PROCESSING:
+            if row.job.status is ImageStatus.PROCESSING:
                 if not deleted:
                     self._died(row)
                 self._queue(row, hold)
             row.due, row.queued_at = due_again, row.queued_at or due_again
-        return sorted((row.image for row in taken), key=lambda image: image.id)
+        return sorted((row.job for row in taken), key=lambda image: image.id)
 
     async def make_waiting_due(self, waited: timedelta, due_in: timedelta, limit: int) -> None:
         now = self._clock()
@@ -327,8 +333,8 @@ class FakeImageStore:
             row.due, row.queued_at = self._clock(), None
         return len(unfinished)
 
-    async def scan(self, after: UUID | None, limit: int) -> Sequence[Image]:
-        rows = sorted((row.image for row in self.rows.values()), key=lambda image: image.id)
+    async def scan(self, after: UUID | None, limit: int) -> Sequence[Job]:
+        rows = sorted((row.job for row in self.rows.values()), key=lambda image: image.id)
         return [image for image in rows if after is None or image.id > after][:limit]
 
     async def forget_expired_keys(self, limit: int) -> int:
@@ -347,16 +353,16 @@ class FakeImageStore:
         return True
 
     async def backlog(self) -> Backlog:
-        waiting = [row for row in self.rows.values() if not (row.image.deleted or row.image.status.is_final)]
+        waiting = [row for row in self.rows.values() if not (row.job.deleted or row.job.status.is_final)]
         now, unfinished = self._clock(), [status for status in ImageStatus if not status.is_final]
 
         def oldest(status: ImageStatus) -> float:
-            ages = ((now - row.image.created_at).total_seconds() for row in waiting if row.image.status is status)
+            ages = ((now - row.job.created_at).total_seconds() for row in waiting if row.job.status is status)
             return max(0.0, *ages, 0.0)
 
-        due = [row.due for row in self.rows.values() if row.due and not row.image.deleted and self._is_due(row)]
+        due = [row.due for row in self.rows.values() if row.due and not row.job.deleted and self._is_due(row)]
         return Backlog(
-            images={status: sum(row.image.status is status for row in waiting) for status in unfinished},
+            images={status: sum(row.job.status is status for row in waiting) for status in unfinished},
             oldest_seconds={status: oldest(status) for status in unfinished},
             overdue_seconds=(now - min(due)).total_seconds() if due else 0.0,
         )
@@ -369,29 +375,29 @@ class FakeImageStore:
 
     def _remember(self, row: Row, error: str) -> None:
         ended = AttemptError(detail=error, at=self._clock())
-        row.image = replace(row.image, first_error=row.image.first_error or ended, last_error=ended)
+        row.job = replace(row.job, first_error=row.job.first_error or ended, last_error=ended)
 
-    def _fenced(self, image_id: UUID, fence: int) -> Row | None:
-        row = self._seen(image_id)
-        return row if row and row.image.fence == fence and not row.image.status.is_final else None
+    def _fenced(self, job_id: UUID, fence: int) -> Row | None:
+        row = self._seen(job_id)
+        return row if row and row.job.fence == fence and not row.job.status.is_final else None
 
     def _seen(self, image_id: UUID) -> Row | None:
         row = self.rows.get(image_id)
-        return row if row and not row.image.deleted else None
+        return row if row and not row.job.deleted else None
 
     def _is_due(self, row: Row) -> bool:
         return row.due is not None and row.due <= self._clock()
 
-    def _queue(self, row: Row, due_in: timedelta) -> Image:
-        if row.image.status is not ImageStatus.QUEUED:
+    def _queue(self, row: Row, due_in: timedelta) -> Job:
+        if row.job.status is not ImageStatus.QUEUED:
             return self._change(row, due_in, status=ImageStatus.QUEUED)
         row.due = self._clock() + due_in
-        return row.image
+        return row.job
 
-    def _change(self, row: Row, due_in: timedelta | None, **changes: Any) -> Image:
-        row.image = replace(row.image, version=row.image.version + 1, updated_at=self._clock(), **changes)
+    def _change(self, row: Row, due_in: timedelta | None, **changes: Any) -> Job:
+        row.job = replace(row.job, version=row.job.version + 1, updated_at=self._clock(), **changes)
         row.due = None if due_in is None else self._clock() + due_in
-        return row.image
+        return row.job
 
 
 class FakeEventLog:

@@ -13,7 +13,7 @@ from starlette.datastructures import State
 
 from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
 from common.config.settings import Settings
-from common.domain.image import Image
+from common.domain.job import Job, image_of
 from common.domain.principal import Principal
 from common.domain.rendition import Failure, FailureCode, Result
 from common.errors import Unavailable
@@ -125,14 +125,14 @@ class World:
         failure = Failure(code=FailureCode.CORRUPT_IMAGE, detail="The JPEG is cut off.")
         await self._known(await self.images.fail(image_id, image.fence, failure, MOMENT))
 
-    async def _claimed(self, image_id: UUID) -> Image:
+    async def _claimed(self, image_id: UUID) -> Job:
         image = await self.images.claim(image_id, MOMENT)
         assert image is not None
         return image
 
-    async def _known(self, image: Image | None) -> None:
+    async def _known(self, image: Job | None) -> None:
         assert image is not None
-        await self.cache.put(image)
+        await self.cache.put(image_of([image]))
 
 
 @asynccontextmanager

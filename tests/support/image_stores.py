@@ -10,7 +10,7 @@ from sqlalchemy import update
 
 from common.adapters.sql import SqlImageStore
 from common.adapters.sql.rows import IMAGES, KEYS
-from common.domain.image import Image
+from common.domain.job import Job, jobs_of
 from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
 from common.ports.image_store import ImageStore
 from tests.support.builders import image
@@ -23,39 +23,39 @@ ERROR = "The object store was away."
 FAILURE = Failure(code=FailureCode.CORRUPT_IMAGE, detail="The picture ends before its end: “abgeschnitten”.")
 
 
-async def added(images: ImageStore, due_in: timedelta = HOUR, **changes: Any) -> Image:
-    return await images.add(image(**changes), due_in)
+async def added(images: ImageStore, due_in: timedelta = HOUR, **changes: Any) -> Job:
+    return jobs_of(await images.add(image(**changes), due_in))[0]
 
 
-async def queued(images: ImageStore, **changes: Any) -> Image:
+async def queued(images: ImageStore, **changes: Any) -> Job:
     new = await added(images, **changes)
     confirmed = await images.mark_queued(new.id, 0, HOUR)
     assert confirmed is not None
     return confirmed
 
 
-async def claimed(images: ImageStore, lease: timedelta = HOUR, **changes: Any) -> Image:
+async def claimed(images: ImageStore, lease: timedelta = HOUR, **changes: Any) -> Job:
     new = await added(images, **changes)
     held = await images.claim(new.id, lease)
     assert held is not None
     return held
 
 
-async def completed(images: ImageStore, **changes: Any) -> Image:
+async def completed(images: ImageStore, **changes: Any) -> Job:
     held = await claimed(images, **changes)
     done = await images.complete(held.id, held.fence, RESULT)
     assert done is not None
     return done
 
 
-async def failed(images: ImageStore, due_in: timedelta = HOUR, **changes: Any) -> Image:
+async def failed(images: ImageStore, due_in: timedelta = HOUR, **changes: Any) -> Job:
     held = await claimed(images, **changes)
     lost = await images.fail(held.id, held.fence, FAILURE, due_in)
     assert lost is not None
     return lost
 
 
-Make = Callable[..., Awaitable[Image]]
+Make = Callable[..., Awaitable[Job]]
 EVERY_STATE: dict[ImageStatus, Make] = {
     ImageStatus.UPLOADED: added,
     ImageStatus.QUEUED: queued,
@@ -65,7 +65,7 @@ EVERY_STATE: dict[ImageStatus, Make] = {
 }
 in_every_state = pytest.mark.parametrize("make", EVERY_STATE.values(), ids=EVERY_STATE.keys())
 
-Write = Callable[[ImageStore, Image, int], Awaitable[object]]
+Write = Callable[[ImageStore, Job, int], Awaitable[object]]
 FENCED: dict[str, Write] = {
     "mark_queued": lambda images, row, fence: images.mark_queued(row.id, fence, PAST),
     "renew": lambda images, row, fence: images.renew(row.id, fence, PAST),
@@ -88,7 +88,7 @@ async def age_messages(images: ImageStore, age: timedelta = HOUR) -> None:
             await connection.execute(update(IMAGES).where(IMAGES.c.queued_at == at).values(queued_at=at - age))
 
 
-async def due(images: ImageStore, *, deleted: bool = False) -> list[Image]:
+async def due(images: ImageStore, *, deleted: bool = False) -> list[Job]:
     """What is due now; still due afterwards."""
     return await images.take_due(100, PAST, deleted=deleted)
 

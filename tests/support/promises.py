@@ -6,7 +6,8 @@ from datetime import timedelta
 from itertools import pairwise
 from uuid import UUID
 
-from common.domain.image import Image, RetryPolicy
+from common.domain.image import Image
+from common.domain.job import Job, RetryPolicy
 from common.domain.message import decode
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import ImageNotFound
@@ -64,7 +65,7 @@ class Promises:
         for states in self.world.images.history.values():
             for before, after in pairwise(states):
                 assert after.version == before.version + 1
-                if (after.names, after.has_more) != (before.names, before.has_more):
+                if (after.upload.names, after.has_others) != (before.upload.names, before.has_others):
                     continue
                 if after.deleted:
                     continue
@@ -103,13 +104,13 @@ class Promises:
         world = self.world
         assert await world.waiting() == 0
         for row in world.images.rows.values():
-            assert row.image.status.is_final
-            assert not row.image.deleted
+            assert row.job.status.is_final
+            assert not row.job.deleted
         for image_id, content in self.accepted.items():
             if image_id in world.images.rows:
                 for row in world.images.rows.values():
-                    if row.image.image_id == image_id:
-                        self._check_final(row.image, content)
+                    if row.job.image_id == image_id:
+                        self._check_final(row.job, content)
             else:
                 assert image_id in self.deleted | self.doomed
         for image_id in self.deleted | (world.images.history.keys() - world.images.rows.keys()):
@@ -118,7 +119,7 @@ class Promises:
         assert all(key.image_id in world.images.rows for key in world.images.keys.values()), "a key is stuck"
         await self._check_objects()
 
-    def _check_final(self, image: Image, content: bytes) -> None:
+    def _check_final(self, image: Job, content: bytes) -> None:
         assert image.status.is_final
         if content.startswith(b"bad"):
             assert image.failure
@@ -133,11 +134,11 @@ class Promises:
         else:
             assert image.result
             assert self.world.blobs.objects[Bucket.PROCESSED, image.result.key] == rendered(content)
-            assert self.world.blobs.objects[Bucket.RAW, image.raw_key] == content
+            assert self.world.blobs.objects[Bucket.RAW, image.upload.raw_key] == content
 
     async def _check_objects(self) -> None:
-        rows = [row.image for row in self.world.images.rows.values()]
-        named = {(Bucket.RAW, image.raw_key) for image in rows}
+        rows = [row.job for row in self.world.images.rows.values()]
+        named = {(Bucket.RAW, image.upload.raw_key) for image in rows}
         named |= {(Bucket.PROCESSED, image.result.key) for image in rows if image.result}
         assert named <= self.world.blobs.objects.keys(), "an object is gone"
 

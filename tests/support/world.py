@@ -11,8 +11,10 @@ from typing import Any
 from uuid import UUID
 
 from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
+from common.domain import image as domain
 from common.domain.ids import uuid7
-from common.domain.image import IdempotencyKey, Image, Priority, RetryPolicy
+from common.domain.image import IdempotencyKey, Image, Priority
+from common.domain.job import Job, RetryPolicy, jobs_of
 from common.domain.message import JobMessage, decode
 from common.domain.principal import Principal
 from common.domain.processing import Processing, parse
@@ -24,7 +26,6 @@ from common.usecases.claim_image import FairClaims
 from common.usecases.dispatch_due import DispatchPolicy
 from common.usecases.process_image import ProcessPolicy, process_image
 from common.usecases.submit_upload import FIRST_DISPATCH, submit_upload
-from tests.support.builders import rendition_of
 from tests.support.caches import known
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeImageStore, FakeRenderer, FakeTokenVerifier, Row
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS
@@ -42,7 +43,7 @@ class RecordedImageStore(FakeImageStore):
 
     def __init__(self, clock: Callable[[], datetime]) -> None:
         super().__init__(clock)
-        self.history: dict[UUID, list[Image]] = defaultdict(list)
+        self.history: dict[UUID, list[Job]] = defaultdict(list)
 
     async def add(
         self,
@@ -53,23 +54,23 @@ class RecordedImageStore(FakeImageStore):
     ) -> Image:
         added = await super().add(image, due_in, key, max_stored_bytes)
         if added.id == image.id:
-            for each in image.rows or (image,):
+            for each in jobs_of(image):
                 self.history[each.id].append(each)
         return added
 
     async def add_rendition(
-        self, wanted: Image, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
-    ) -> Image | None:
+        self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
+    ) -> Job | None:
         added = await super().add_rendition(wanted, name, due_in, most, max_stored_bytes)
         if added is not None and added.id == wanted.id:
             self.history[added.id].append(added)
         upload = self.rows.get(wanted.image_id)
-        if upload is not None and upload.image.version > self.history[wanted.image_id][-1].version:
-            self.history[wanted.image_id].append(upload.image)
+        if upload is not None and upload.job.version > self.history[wanted.image_id][-1].version:
+            self.history[wanted.image_id].append(upload.job)
         return added
 
-    def _change(self, row: Row, due_in: timedelta | None, **changes: Any) -> Image:
-        if row.image.status is ImageStatus.PROCESSING is changes.get("status"):
+    def _change(self, row: Row, due_in: timedelta | None, **changes: Any) -> Job:
+        if row.job.status is ImageStatus.PROCESSING is changes.get("status"):
             assert self._is_due(row), "taken from a worker whose lease runs"
         changed = super()._change(row, due_in, **changes)
         self.history[changed.id].append(changed)
@@ -127,8 +128,8 @@ async def submitted(
     ports: Ports, principal: Principal, upload: Upload, stale_after: timedelta = STALE, max_stored_bytes: int | None = None
 ) -> Image:
     """Does what the gateway does with an upload."""
-    now = datetime.now(UTC)
-    image = Image(
+    processings = upload.processing.canonical, *upload.further
+    sent = domain.Upload(
         id=uuid7(),
         owner=principal.subject,
         filename=upload.filename,
@@ -137,17 +138,11 @@ async def submitted(
         sha256=upload.sha256,
         width=upload.width,
         height=upload.height,
-        processing=upload.processing.canonical,
-        priority=upload.priority,
-        created_at=now,
-        updated_at=now,
+        names={steps: steps for steps in processings} if upload.further else {},
         request_id=upload.request_id,
         traceparent=traceparent(),
     )
-    if upload.further:
-        names = {steps: steps for steps in (image.processing, *upload.further)}
-        others = [rendition_of(image, steps, sha256=image.sha256, priority=image.priority) for steps in upload.further]
-        image = dataclasses.replace(image, names=names, has_more=True).as_whole(others)
+    image = Image.new(sent, dict.fromkeys(processings, 0), upload.priority, datetime.now(UTC))
     return await submit_upload(ports, image, upload.path, stale_after, upload.idempotency_key, max_stored_bytes)
 
 
@@ -205,7 +200,7 @@ class World:
     async def submit(self, upload: Upload | None = None, ports: Ports | None = None, principal: Principal = ALICE) -> Image:
         return await submitted(ports or self.ports, principal, upload or self.upload)
 
-    async def process(self, image: Image, ports: Ports | None = None, retry: RetryPolicy = RETRY) -> Image | None:
+    async def process(self, image: Image | Job, ports: Ports | None = None, retry: RetryPolicy = RETRY) -> Image | None:
         """→ what became of it."""
         policy = ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE)
         job = JobMessage(image_id=image.id, request_id=image.request_id)
@@ -228,13 +223,13 @@ class World:
         depths = await self.queue.depths()
         return sum(depths.values()) - depths["dead"]
 
-    async def image_in(self, status: ImageStatus) -> Image:
+    async def image_in(self, status: ImageStatus) -> Job:
         """One of alice's that came to be in that state as images do."""
         image = await self.submit()
         if status is ImageStatus.UPLOADED:
             # nobody has published it yet
             row = self.images.rows[image.id]
-            row.image, row.due = image, self.now + FIRST_DISPATCH
+            row.job, row.due = jobs_of(image)[0], self.now + FIRST_DISPATCH
         elif status is ImageStatus.PROCESSING:
             await self.images.claim(image.id, LEASE)
         elif status is ImageStatus.COMPLETED:
@@ -243,11 +238,11 @@ class World:
             self.renderer.error = PictureRefused(FailureCode.CORRUPT_IMAGE, "The file is damaged.")
             await self.process(image)
             self.renderer.error = None
-        found = self.images.rows[image.id].image
+        found = self.images.rows[image.id].job
         assert found.status is status
         return found
 
-    async def remains(self, image: Image) -> list[str]:
+    async def remains(self, image: Image | Job) -> list[str]:
         """What there still is of an image."""
         found = ["row"] if image.id in self.images.rows else []
         found += [f"key {text}" for (_, text), key in self.images.keys.items() if key.image_id == image.id]

@@ -156,7 +156,7 @@ def test_every_route_is_either_in_the_matrix_or_open_by_name(tmp_path: Path, wor
 
 async def test_without_a_token_it_is_401(world: World) -> None:
     image_id = await world.completed()
-    before = world.images.rows[image_id].image
+    before = world.images.rows[image_id].job
 
     for (method, path), given, query in product(guarded(), (image_id, uuid7(), "seven"), ({}, BOGUS)):
         answer = await world.http.request(method, address(path, given), params=query, content=b"no form")
@@ -164,14 +164,14 @@ async def test_without_a_token_it_is_401(world: World) -> None:
         assert answer.headers["WWW-Authenticate"] == 'Bearer realm="ImageProcessor"'
         assert answer.headers["Content-Type"] == "application/problem+json"
 
-    assert world.images.rows[image_id].image == before
+    assert world.images.rows[image_id].job == before
 
 
 @pytest.mark.parametrize("state", ["queued", "completed", "failed"])
 async def test_anothers_image_answers_as_one_that_does_not_exist(world: World, calls: list[str], state: str) -> None:
     # given an image of Alice's
     theirs = await made(world, state)
-    before = world.images.rows[theirs].image
+    before = world.images.rows[theirs].job
 
     async def asked(
         operation: tuple[str, str], image_id: UUID, headers: Mapping[str, str], query: Mapping[str, str]
@@ -196,7 +196,7 @@ async def test_anothers_image_answers_as_one_that_does_not_exist(world: World, c
         assert set(work) <= LOOKING, (operation, headers, query)
         assert len(work) <= 3, (operation, headers, query)
 
-    assert world.images.rows[theirs].image == before
+    assert world.images.rows[theirs].job == before
     assert (await world.http.get(f"/status/{theirs}", headers=ALICE)).json()["status"] == state
 
 
@@ -257,7 +257,7 @@ FORMS_OF_AN_ID = ("{}", "{}/", "{}%20", "%20{}", "{{{}}}", "urn:uuid:{}", "../im
 
 async def test_no_way_of_writing_an_id_opens_anothers_image(world: World) -> None:
     theirs = await world.completed()
-    before = world.images.rows[theirs].image
+    before = world.images.rows[theirs].job
     written = [form.format(theirs, theirs) for form in FORMS_OF_AN_ID] + [str(theirs).upper(), theirs.hex, str(theirs.int)]
 
     for (method, path), image_id in product(of_an_image(), written):
@@ -265,7 +265,7 @@ async def test_no_way_of_writing_an_id_opens_anothers_image(world: World) -> Non
         assert answer.status_code in (404, 405, 422), (method, path, image_id)
         assert "cat.jpg" not in answer.text
 
-    assert world.images.rows[theirs].image == before
+    assert world.images.rows[theirs].job == before
 
 
 async def test_lists_are_of_ones_own_and_the_admins_of_all() -> None:

@@ -2,9 +2,10 @@
 
 from pathlib import Path
 
-from common.domain.image import Image, Priority
+from common.domain.image import Priority
+from common.domain.job import Job
 from common.domain.processing import parse
-from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.rendition import AskedBy, ImageStatus, Rendition
 from common.formats import Limits
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, further_rendition
 from common.usecases.get_image import get_image
@@ -13,8 +14,8 @@ from tests.support.world import ALICE, LEASE, STALE, World
 POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, most=10, max_stored_bytes=None, stale_after=STALE)
 
 
-async def added(world: World, upload: Image, steps: str, name: str | None = None) -> Image:
-    wanted = further_rendition(upload, parse(steps), POLICY, Priority.HIGH, AskedBy.NAME if name else AskedBy.LINK)
+async def added(world: World, first: Job, steps: str, name: str | None = None) -> Rendition:
+    wanted = further_rendition(first.upload, parse(steps), POLICY, Priority.HIGH, AskedBy.NAME if name else AskedBy.LINK)
     return await add_rendition(world.ports, wanted, name, POLICY)
 
 
@@ -33,7 +34,8 @@ async def test_it_then_goes_before_the_other_links(tmp_path: Path) -> None:
 async def test_the_name_is_seen_at_once(tmp_path: Path) -> None:
     world = World(tmp_path)
     upload = await world.image_in(ImageStatus.COMPLETED)
-    await world.process(await added(world, upload, "flip"))
+    linked = await added(world, upload, "flip")
+    await world.process(world.images.rows[linked.id].job)
     await get_image(world.ports, ALICE, upload.id)
 
     await added(world, upload, "flip", "flipped")

@@ -47,7 +47,11 @@ async def test_every_image_gets_it_once(tmp_path: Path, monkeypatch: pytest.Monk
         whole = await world.images.get(each.id)
         assert whole is not None
         thumb = whole.named()["thumb"]
-        assert (thumb.processing, thumb.priority, thumb.asked_by) == ("resize:7", Priority.LOW, AskedBy.NAME)
+        assert (thumb.processing, world.images.rows[thumb.id].job.priority, thumb.asked_by) == (
+            "resize:7",
+            Priority.LOW,
+            AskedBy.NAME,
+        )
 
 
 async def test_only_those_that_were_chosen_get_it(tmp_path: Path) -> None:

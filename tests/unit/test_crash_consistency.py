@@ -14,7 +14,8 @@ from pathlib import Path
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import Image, Priority, RetryPolicy
+from common.domain.image import Image, Priority
+from common.domain.job import RetryPolicy, image_of
 from common.domain.message import JobMessage
 from common.domain.rendition import AskedBy, FailureCode, ImageStatus
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
@@ -269,7 +270,7 @@ def one_in(status: ImageStatus) -> Callable[[Life], Awaitable[None]]:
 
     async def prepare(life: Life) -> None:
         life.upload = life.upload_of(b"good", idempotency_key="a key")
-        life.image = await life.image_in(status)
+        life.image = image_of([await life.image_in(status)])
         life.promises.accepted[life.image.id] = b"bad" if status is ImageStatus.FAILED else b"good"
         await life.promises.read(life.image.id)
 
@@ -359,7 +360,7 @@ DIED = "images.fail cache.put notifier.notify dead_letters.publish_dead images.f
 RETRIED = "images.requeue cache.put"
 GONE = "cache.put notifier.notify"
 WALKED = f"{'blobs.keys ' * 5}upkeep.scan blobs.keys"
-REMOVED = "images.row blobs.delete"
+REMOVED = "images.job blobs.delete"
 
 DEEDS = {
     "upload": Deed(nothing, upload, "blobs.put images.add queue.publish images.mark_queued"),
@@ -403,7 +404,7 @@ DEEDS = {
         Life.given, process_what_is_deleted, f"{CLAIMED} blobs.put images.complete blobs.delete", delete
     ),
     "process without end what is deleted": Deed(
-        Life.given, process_without_end_what_is_deleted, f"{CLAIMED} images.requeue images.row blobs.delete", delete
+        Life.given, process_without_end_what_is_deleted, f"{CLAIMED} images.requeue images.job blobs.delete", delete
     ),
     "dispatch": Deed(an_unpublished_one, dispatch, "images.take_due upkeep.now queue.publish images.mark_queued cache.put"),
     "dispatch after a lease": Deed(
@@ -452,7 +453,7 @@ async def end_of(life: Life, do: Do, ports: Ports) -> BaseException | None:
 
 
 def summary(life: Life) -> tuple[object, ...]:
-    rows = sorted((row.image for row in life.images.rows.values()), key=lambda image: image.id)
+    rows = sorted((row.job for row in life.images.rows.values()), key=lambda image: image.id)
     return [row.status for row in rows], len(life.images.keys), len(life.blobs.objects)
 
 
@@ -461,7 +462,7 @@ def check_nothing_refused_is_there(life: Life, error: BaseException | None, dist
         return
     # Neither the commit was answered, nor the question after it: as in a crash, nobody knows, and the upload's key tells.
     in_doubt = disturbed.at == "images.resolve_add" or (isinstance(disturbed, Away) and disturbed.at == "images.add")
-    uploads = {row.image.image_id for row in life.images.rows.values()}
+    uploads = {row.job.image_id for row in life.images.rows.values()}
     assert in_doubt or uploads <= life.promises.accepted.keys(), disturbed.at
 
 

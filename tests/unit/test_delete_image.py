@@ -15,6 +15,7 @@ import pytest
 
 from common.domain.ids import uuid7
 from common.domain.image import Image
+from common.domain.job import image_of
 from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
 from common.errors import ImageNotFound, Unavailable
@@ -111,7 +112,7 @@ async def test_anothers_image_is_not_found_and_not_touched(world: World, status:
         await delete(world, image, BOB)
 
     assert await world.remains(image) == remains
-    assert await world.images.get(image.id) == image
+    assert await world.images.job(image.id) == image
 
 
 async def test_an_unknown_image_is_not_found(world: World) -> None:
@@ -132,7 +133,7 @@ async def test_a_reader_that_read_the_row_before_does_not_bring_it_back(world: W
     image = await world.image_in(ImageStatus.QUEUED)
 
     await delete(world, image)
-    await world.cache.put(image)
+    await world.cache.put(image_of([image]))
 
     await assert_not_found(world, image)
 

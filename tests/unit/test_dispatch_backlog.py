@@ -80,7 +80,7 @@ async def test_a_worker_goes_on_with_a_backlog_that_has_too_few_messages(world: 
     await world.work()
 
     # then
-    assert [row.image.status for row in world.images.rows.values()] == [ImageStatus.COMPLETED] * 13
+    assert [row.job.status for row in world.images.rows.values()] == [ImageStatus.COMPLETED] * 13
 
 
 async def test_a_message_that_a_worker_has_just_received_is_not_sent_again(world: World) -> None:
@@ -116,7 +116,7 @@ async def test_an_image_with_many_renditions_gets_one_message(world: World) -> N
     assert (await dispatched(world))["high"] == 1
 
     await world.work()
-    assert [row.image.status for row in world.images.rows.values()] == [ImageStatus.COMPLETED] * 20
+    assert [row.job.status for row in world.images.rows.values()] == [ImageStatus.COMPLETED] * 20
 
 
 async def test_images_that_swapped_messages_are_all_done(world: World) -> None:
@@ -138,10 +138,10 @@ async def test_images_that_swapped_messages_are_all_done(world: World) -> None:
                 world.ports, world.renderer, ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE), job, world.claims
             )
             await delivery.ack()
-    done = [row.image.owner for row in world.images.rows.values() if row.image.status.is_final]
+    done = [row.job.owner for row in world.images.rows.values() if row.job.status.is_final]
     assert (done.count("alice"), done.count("bob")) == (4, 4)
     await world.work()
-    assert all(row.image.status.is_final for row in world.images.rows.values())
+    assert all(row.job.status.is_final for row in world.images.rows.values())
 
 
 async def test_what_the_broker_has_lost_is_sent_again(world: World) -> None:
@@ -149,7 +149,7 @@ async def test_what_the_broker_has_lost_is_sent_again(world: World) -> None:
     lose(world, Priority.HIGH)
     assert (await dispatched(world))["high"] == MANY
     await world.work()
-    assert all(row.image.status.is_final for row in world.images.rows.values())
+    assert all(row.job.status.is_final for row in world.images.rows.values())
 
 
 async def test_what_the_broker_never_took_is_sent_as_soon_as_it_is_back(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,5 +1,6 @@
 """`image-processor failed` ends wrong usage and outages with one line and the right exit code; texts of users stay text."""
 
+import json
 import sys
 from pathlib import Path
 
@@ -8,7 +9,7 @@ import pytest
 from cli.failed import to_json, to_row
 from cli.main import main
 from common.domain.rendition import Failure, FailureCode
-from tests.support.builders import failed_image
+from tests.support.builders import failed_image, rendition_of
 from tests.support.sockets import free_port
 
 
@@ -54,6 +55,17 @@ def test_a_database_that_is_away_exits_with_1_and_one_line(
     output = capsys.readouterr()
     assert (output.out, output.err.count("\n")) == ("", 1)
     assert "The database is unavailable" in output.err
+
+
+def test_the_json_has_the_released_names_for_an_image_and_each_of_its_jobs():
+    released = json.loads((Path(__file__).parents[1] / "data/released_cache_entry.json").read_text())
+    first = failed_image(has_others=True)
+
+    shown = json.loads(to_json(first, rendition_of(first, "flip")))
+
+    assert all(each.keys() >= released.keys() for each in (shown, *shown["rows"]))
+    assert (shown["status"], shown["has_more"], shown["width"]) == ("processing", True, 1600)
+    assert [(row["status"], row["upload_id"]) for row in shown["rows"]] == [("failed", None), ("uploaded", shown["id"])]
 
 
 def test_no_text_of_a_user_reaches_the_terminal_as_a_command() -> None:

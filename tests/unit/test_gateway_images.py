@@ -8,6 +8,7 @@ from uuid import UUID
 
 import pytest
 
+from common.domain.job import image_of
 from common.domain.rendition import ImageStatus
 from common.ports.blob_store import LINK_SECONDS, Bucket
 from tests.support.gateway import ADMIN, ALICE, BOB, CONTENTS, MOMENT, ORIGINAL, RESOURCES, RESULT, World, away, running, slug
@@ -83,7 +84,7 @@ async def test_what_a_resource_says_to_caches_and_pollers(world: World, path: st
     # and when something has
     claimed = await world.images.claim(image_id, MOMENT)
     assert claimed is not None
-    await world.cache.put(claimed)
+    await world.cache.put(image_of([claimed]))
     changed = await world.get(path, image_id, If_None_Match=answer.headers["ETag"])
     assert (changed.status_code, changed.json()["status"]) == (200, ImageStatus.PROCESSING)
     assert changed.headers["ETag"] != answer.headers["ETag"]

@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 from io import BytesIO
 from typing import Any
 from unittest.mock import Mock, patch
+from urllib.parse import quote
 from uuid import UUID
 
 import httpx
@@ -90,10 +91,23 @@ async def test_the_first_request_makes_the_picture_and_the_next_ones_get_it(worl
     assert (first.status_code, first.content) == (again.status_code, again.content) == (200, SMALL)
     row = await world.images.rendition(image_id, "resize:40|format:webp")
     assert row is not None
-    assert (row.asked_by, row.priority, row.owner) == (AskedBy.LINK, Priority.HIGH, "alice")
+    assert (row.asked_by, world.images.rows[row.id].job.priority, row.owner) == (AskedBy.LINK, Priority.HIGH, "alice")
     assert len(world.images.rows) == 2
     # and the image's owner sees as many renditions as before
     assert list((await world.get("/api/v1/images/{}", image_id)).json()["renditions"]) == ["default"]
+
+
+async def test_every_spelling_shows_the_same_picture_and_is_signed_as_written(world):
+    standard, written = "resize:40x30|background:ffffff|format:jpeg", "Resize: 40×30| background:#FFFFFF|format:JPG"
+    image_id = await world.completed(processing=written)
+    path = signed(image_id, written)
+
+    answers = [await world.http.get(quote(each)) for each in (path, signed(image_id, standard), path.replace("JPG", "jpeg"))]
+    link = await world.http.post(f"/api/v1/images/{image_id}/links", headers=ALICE, json={"processing": "Format: Auto | FLIP"})
+
+    assert [answer.status_code for answer in answers] == [200, 200, 403]
+    assert [row.job.processing for row in world.images.rows.values()] == [standard]
+    assert link.json()["url"].endswith("/flip/format:auto")
 
 
 async def test_an_answer_is_for_everybody_and_for_ever(world: World) -> None:
@@ -144,7 +158,7 @@ async def test_a_wrong_signature_is_refused_before_anything_is_looked_at(
     image_id = await world.completed()
     good = signed(image_id, "grayscale").split("/")[2]
     monkeypatch.setattr(world.images, "rendition", None)
-    monkeypatch.setattr(world.images, "row", None)
+    monkeypatch.setattr(world.images, "job", None)
 
     answers = [await world.http.get(f"/i/{good}/{asked.format(each)}/x") for each in (image_id, uuid7())]
 
@@ -258,7 +272,7 @@ async def test_many_first_requests_are_one_rendering_and_few_statements(world: W
 
     asking = [asyncio.create_task(world.http.get(signed(image_id, "flip"))) for _ in range(100)]
     row_id = await row_of(world, image_id, "flip")
-    for name in ("rendition", "row", "get", "add_rendition"):
+    for name in ("rendition", "job", "get", "add_rendition"):
         counted(name)
     await render(world, image_id, "flip")
     answers = await asyncio.gather(*asking)
@@ -734,13 +748,14 @@ async def test_new_pictures_whose_clients_have_gone_do_not_fill_the_memory(monke
         await going_on.wait()
 
     async def with_long_names(image_id: UUID) -> Any:
-        return replace(world.images.rows[image_id].image, names={"long": "a" * names_bytes})
+        job = world.images.rows[image_id].job
+        return replace(job, upload=replace(job.upload, names={"long": "a" * names_bytes}))
 
     async with running(max_concurrent_waits=40) as world:
         pictures, looks, going_on = world.app.state.gateway.links, [], asyncio.Event()
         image_id, names_bytes = await world.completed(), 1_000_000
         monkeypatch.setattr(world.images, "add_rendition", hang)
-        monkeypatch.setattr(world.images, "row", with_long_names)
+        monkeypatch.setattr(world.images, "job", with_long_names)
 
         tracemalloc.start()
         for width in range(1, 101):

@@ -9,7 +9,7 @@ from uuid import UUID
 import httpx
 import pytest
 
-from common.domain.image import MANY_ATTEMPTS
+from common.domain.job import MANY_ATTEMPTS
 from common.domain.processing import DEFAULT
 from common.domain.rendition import ImageStatus
 from tests.support.gateway import ALICE, BOB, PICTURE, RESULT, World, running, slug
@@ -33,7 +33,7 @@ async def put(world: World, image_id: UUID | str, name: str, body: Any, **header
 
 
 async def complete_all(world: World, image_id: UUID) -> None:
-    for row in [row.image for row in world.images.rows.values()]:
+    for row in [row.job for row in world.images.rows.values()]:
         if row.image_id == image_id and not row.status.is_final:
             await world.complete(row.id)
     whole = await world.images.get(image_id)
@@ -99,7 +99,7 @@ async def test_an_upload_may_ask_for_no_more_than_an_image_may_have(world: World
 
 async def test_each_rendition_has_a_state_and_bytes_of_its_own(world: World) -> None:
     image_id = UUID((await sent(world, "thumb=resize:20", "large=resize:40")).json()["id"])
-    large = next(row.image for row in world.images.rows.values() if row.image.processing == "resize:40")
+    large = next(row.job for row in world.images.rows.values() if row.job.processing == "resize:40")
     assert slug(await world.get("/api/v1/images/{}/renditions/large", image_id)) == (409, "not-ready")
     await world.complete(large.id)
 
@@ -118,7 +118,7 @@ async def test_each_rendition_has_a_state_and_bytes_of_its_own(world: World) -> 
 
 async def test_one_that_failed_leaves_its_neighbours_alone(world: World) -> None:
     image_id = UUID((await sent(world, "thumb=resize:20", "large=resize:40")).json()["id"])
-    first, second = (row.image for row in world.images.rows.values())
+    first, second = (row.job for row in world.images.rows.values())
     await world.complete(first.id)
     await world.fail(second.id)
     whole = await world.images.get(image_id)
@@ -170,7 +170,7 @@ async def test_one_that_failed_is_tried_again(world: World) -> None:
     answer = await put(world, image_id, "default", {"processing": DEFAULT})
 
     assert (answer.status_code, answer.json()["status"]) == (202, "queued")
-    row = world.images.rows[image_id].image
+    row = world.images.rows[image_id].job
     assert (row.status, row.attempts) == (ImageStatus.QUEUED, 0)
 
 
@@ -187,12 +187,12 @@ async def test_a_retry_gets_one_message_and_does_not_use_that_of_another_image(w
 async def test_one_that_always_fails_is_tried_once_a_minute(world: World) -> None:
     image_id = await world.failed()
     row = world.images.rows[image_id]
-    row.image = replace(row.image, fence=MANY_ATTEMPTS)
+    row.job = replace(row.job, fence=MANY_ATTEMPTS)
 
     answer = await put(world, image_id, "default", {"processing": DEFAULT})
     assert (answer.status_code, answer.json()["status"]) == (200, "failed")
 
-    row.image = replace(row.image, updated_at=row.image.updated_at - timedelta(minutes=2))
+    row.job = replace(row.job, updated_at=row.job.updated_at - timedelta(minutes=2))
     answer = await put(world, image_id, "default", {"processing": DEFAULT})
     assert (answer.status_code, answer.json()["status"]) == (202, "queued")
 

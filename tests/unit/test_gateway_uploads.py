@@ -15,6 +15,7 @@ from starlette.types import Message, Receive, Scope, Send
 from structlog.testing import capture_logs
 
 from common.domain.image import Image, Priority
+from common.domain.job import image_of
 from common.domain.principal import Principal
 from common.domain.processing import DEFAULT
 from common.domain.rendition import ImageStatus
@@ -41,11 +42,11 @@ async def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterato
 
 def stored(world: World) -> Image:
     (row,) = world.images.rows.values()
-    return row.image
+    return image_of([row.job])
 
 
 def is_empty(world: World) -> bool:
-    return all(row.image.deleted for row in world.images.rows.values()) and not world.blobs.objects
+    return all(row.job.deleted for row in world.images.rows.values()) and not world.blobs.objects
 
 
 async def test_an_accepted_upload(world: World) -> None:

@@ -22,7 +22,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule, run_state_machine_as_test
 
 from common.adapters.memory import MemoryQueue
-from common.domain.image import Priority, RetryPolicy
+from common.domain.image import Priority
+from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import ImageNotFound
@@ -183,10 +184,10 @@ class Lives(RuleBasedStateMachine):
         if row is None:
             return
         asked_by = AskedBy.NAME if name else AskedBy.LINK
-        wanted = rendition_of(row.image, f"resize:{width}", sha256=row.image.sha256, asked_by=asked_by)
+        wanted = rendition_of(row.job, f"resize:{width}", sha256=row.job.upload.sha256, asked_by=asked_by)
         # A client who names a rendition that is there has it tried again if it has failed.
-        others = (each.image for each in self.world.images.rows.values())
-        is_there = any((each.image_id, each.processing) == (row.image.image_id, wanted.processing) for each in others)
+        others = (each.job for each in self.world.images.rows.values())
+        is_there = any((each.image_id, each.processing) == (row.job.image_id, wanted.processing) for each in others)
         self.promises.is_redriven |= name is not None and is_there
 
         async def do(ports: Ports) -> None:
@@ -347,8 +348,8 @@ class Lives(RuleBasedStateMachine):
     @invariant()
     def results_that_are_named_are_there(self) -> None:
         for row in self.world.images.rows.values():
-            if row.image.result and not row.image.deleted:
-                assert ("processed-images", row.image.result.key) in self.world.blobs.objects
+            if row.job.result and not row.job.deleted:
+                assert ("processed-images", row.job.result.key) in self.world.blobs.objects
 
     def teardown(self) -> None:
         try:
@@ -373,7 +374,7 @@ class Lives(RuleBasedStateMachine):
         await self.promises.check_settled()
         letters = self.promises.letters()
         for row in self.world.images.rows.values():
-            assert (row.image.status is ImageStatus.FAILED) <= (letters[row.image.id] > 0), "no dead letter"
+            assert (row.job.status is ImageStatus.FAILED) <= (letters[row.job.id] > 0), "no dead letter"
 
 
 @pytest.mark.parametrize("lives", [10, pytest.param(60, marks=pytest.mark.slow)])

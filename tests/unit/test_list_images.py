@@ -97,7 +97,7 @@ async def test_a_status_is_the_present_one(world: World) -> None:
         page = await listed(world, status=status)
         assert ids(list(page.items)) == [image_id]
         assert page.last is None
-    await world.process(world.images.rows[made[ImageStatus.UPLOADED]].image)
+    await world.process(world.images.rows[made[ImageStatus.UPLOADED]].job)
     assert (await listed(world, status=ImageStatus.UPLOADED)).items == []
 
 

@@ -15,7 +15,8 @@ import structlog
 from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
-from common.domain.image import Image, Priority, RetryPolicy
+from common.domain.image import Image, Priority
+from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage, decode
 from common.domain.rendition import AskedBy, FailureCode, ImageStatus, Result
 from common.errors import ImageNotFound, PictureRefused, RenderInterrupted, Unavailable
@@ -29,7 +30,7 @@ from common.usecases.dispatch_due import BATCH, HOLD, DispatchPolicy, dispatch_d
 from common.usecases.get_image import get_image
 from common.usecases.process_image import ProcessPolicy, process_image
 from tests.support import world as worlds
-from tests.support.builders import image, rendition_of
+from tests.support.builders import failed_image, rendition_of
 from tests.support.caches import known
 from tests.support.fakes import FakeRenderer
 from tests.support.spans import recorded
@@ -160,10 +161,10 @@ async def test_all_renditions_are_made_from_one_download(world: World, monkeypat
 
     assert done is not None
     assert done.status is ImageStatus.COMPLETED
-    assert [row.status for row in done.rows] == [ImageStatus.COMPLETED] * 3
-    assert {(row.attempts, row.result is not None) for row in done.rows} == {(1, True)}
+    assert [row.status for row in done.renditions] == [ImageStatus.COMPLETED] * 3
+    assert {(row.attempts, row.result is not None) for row in done.renditions} == {(1, True)}
     assert len(fetched) == 1
-    assert world.renderer.shared == [[row.processing for row in done.rows]]
+    assert world.renderer.shared == [[row.processing for row in done.renditions]]
     assert await known(world.cache, image.id) == done
 
 
@@ -182,7 +183,7 @@ async def test_what_only_a_link_asked_for_is_not_cached_but_wakes_who_waits(worl
     with world.notifier.subscribe(upload.id) as changed:
         await world.process(wanted)
 
-    made = await world.images.row(wanted.id)
+    made = await world.images.job(wanted.id)
     assert made is not None
     assert made.status is ImageStatus.COMPLETED
     assert changed.is_set()
@@ -192,7 +193,7 @@ async def test_what_only_a_link_asked_for_is_not_cached_but_wakes_who_waits(worl
 async def test_an_animation_is_not_shared_and_neither_is_a_picture_with_one_rendition(world: World) -> None:
     animation = await submitted_several(world)
     for row in world.images.rows.values():
-        row.image = dataclasses.replace(row.image, frames=2)
+        row.job = dataclasses.replace(row.job, upload=dataclasses.replace(row.job.upload, frames=2))
 
     await world.process(animation)
     await world.process_it()
@@ -212,7 +213,7 @@ async def test_a_rendition_that_fails_leaves_the_others_alone(world: World) -> N
     done = await world.process(image)
 
     assert done is not None
-    assert [row.status for row in done.rows] == [ImageStatus.COMPLETED, ImageStatus.FAILED, ImageStatus.COMPLETED]
+    assert [row.status for row in done.renditions] == [ImageStatus.COMPLETED, ImageStatus.FAILED, ImageStatus.COMPLETED]
     assert done.status is ImageStatus.FAILED
     assert len(world.dead()) == 1
 
@@ -241,7 +242,9 @@ async def test_a_worker_that_stops_gives_all_renditions_back(world: World) -> No
 
     given_back = await world.images.get(image.id)
     assert given_back is not None
-    assert {(row.status, row.attempts - row.outages) for row in given_back.rows} == {(ImageStatus.QUEUED, 0)}
+    assert {(row.status, row.attempts - world.images.rows[row.id].job.outages) for row in given_back.renditions} == {
+        (ImageStatus.QUEUED, 0)
+    }
     assert len(await world.images.take_due(10, HOLD)) == 3
 
 
@@ -256,7 +259,7 @@ async def test_renditions_that_take_long_are_left_while_others_wait(world: World
     assert alone is not None
     assert alone.status is ImageStatus.COMPLETED
     assert done is not None
-    assert [row.status for row in done.rows] == [ImageStatus.COMPLETED, ImageStatus.QUEUED, ImageStatus.QUEUED]
+    assert [row.status for row in done.renditions] == [ImageStatus.COMPLETED, ImageStatus.QUEUED, ImageStatus.QUEUED]
 
 
 @pytest.mark.parametrize("is_left_by", ["a worker", "a gateway"])
@@ -312,7 +315,7 @@ async def test_renditions_go_on_until_their_owner_has_had_an_equal_share(
     await process_image(world.ports, world.renderer, POLICY, job, claims)
 
     # then
-    assert sum(world.images.rows[row.id].image.status.is_final for row in of_alice.rows) == made
+    assert sum(world.images.rows[row.id].job.status.is_final for row in of_alice.renditions) == made
 
 
 @pytest.mark.parametrize(("asked_by", "made"), [(AskedBy.NAME, 3), (AskedBy.LINK, 1)])
@@ -334,7 +337,7 @@ async def test_renditions_for_links_give_way_to_their_owners_other_images(
     await process_image(world.ports, world.renderer, POLICY, JobMessage(image_id=rows[0].id, request_id=""), claims)
 
     # then
-    assert sum(world.images.rows[row.id].image.status.is_final for row in rows) == made
+    assert sum(world.images.rows[row.id].job.status.is_final for row in rows) == made
 
 
 async def test_an_owners_renditions_are_made_before_those_for_links(world: World) -> None:
@@ -347,7 +350,7 @@ async def test_an_owners_renditions_are_made_before_those_for_links(world: World
     done: list[list[bool]] = []
 
     async def look() -> None:
-        done.append([world.images.rows[row.id].image.status.is_final for row in rows])
+        done.append([world.images.rows[row.id].job.status.is_final for row in rows])
 
     world.renderer.meanwhile = look
 
@@ -381,7 +384,7 @@ async def test_a_rendition_that_this_version_cannot_read_does_not_stop_the_other
     done = await world.process(image)
 
     assert done is not None
-    assert [row.status for row in done.rows] == [ImageStatus.COMPLETED, ImageStatus.COMPLETED, ImageStatus.QUEUED]
+    assert [row.status for row in done.renditions] == [ImageStatus.COMPLETED, ImageStatus.COMPLETED, ImageStatus.QUEUED]
 
 
 async def test_moving_large_files_counts_in_their_owners_share(world: World) -> None:
@@ -411,11 +414,11 @@ async def test_each_rendition_counts_in_its_owners_share(world: World) -> None:
         )
 
     # then
-    assert {world.images.rows[each.id].image.status for each in of_bob} == {ImageStatus.COMPLETED}
+    assert {world.images.rows[each.id].job.status for each in of_bob} == {ImageStatus.COMPLETED}
 
 
 async def test_a_missing_upload_fails_at_once(world: World) -> None:
-    await world.blobs.delete(Bucket.RAW, world.image.raw_key)
+    await world.blobs.delete(Bucket.RAW, world.image.upload.raw_key)
 
     image = await world.process_it()
 
@@ -425,8 +428,8 @@ async def test_a_missing_upload_fails_at_once(world: World) -> None:
 
 
 async def test_an_upload_that_the_store_gives_back_as_another_is_not_rendered(world: World) -> None:
-    content = world.blobs.objects[Bucket.RAW, world.image.raw_key]
-    world.blobs.objects[Bucket.RAW, world.image.raw_key] = content[:-1]
+    content = world.blobs.objects[Bucket.RAW, world.image.upload.raw_key]
+    world.blobs.objects[Bucket.RAW, world.image.upload.raw_key] = content[:-1]
 
     first = await world.process_it()
 
@@ -435,7 +438,7 @@ async def test_an_upload_that_the_store_gives_back_as_another_is_not_rendered(wo
     assert world.renderer.calls == 0
 
     # where it is itself again, all is well; else it fails, and it is not the picture that is blamed
-    world.blobs.objects[Bucket.RAW, world.image.raw_key] = b"another picture"
+    world.blobs.objects[Bucket.RAW, world.image.upload.raw_key] = b"another picture"
     second = await world.process_it()
     assert second is not None
     assert second.failure is not None
@@ -468,7 +471,7 @@ async def test_an_outage_does_not_use_up_the_pictures_own_attempts(world: World)
     image = await world.process_it()
 
     assert image is not None
-    assert (image.status, image.attempts, image.outages) == (ImageStatus.COMPLETED, 3, 2)
+    assert (image.status, image.attempts, world.images.rows[image.id].job.outages) == (ImageStatus.COMPLETED, 3, 2)
 
 
 async def test_a_full_disk_in_the_worker_is_an_outage(world: World) -> None:
@@ -478,9 +481,9 @@ async def test_a_full_disk_in_the_worker_is_an_outage(world: World) -> None:
     image = await world.process_it()
 
     assert image is not None
-    assert image.last_error is not None
-    assert (image.status, image.outages) == (ImageStatus.QUEUED, 1)
-    assert image.last_error.detail == "The disk of the worker was full."
+    assert world.images.rows[image.id].job.last_error is not None
+    assert (image.status, world.images.rows[image.id].job.outages) == (ImageStatus.QUEUED, 1)
+    assert world.images.rows[image.id].job.last_error.detail == "The disk of the worker was full."
     assert program_errors() == before
 
 
@@ -504,7 +507,7 @@ async def test_a_mistake_in_the_program_is_logged_counted_and_not_the_pictures_f
             image = await world.process_it()
 
     assert image is not None
-    assert (image.status, image.outages) == (ImageStatus.QUEUED, RETRY.max_attempts)
+    assert (image.status, world.images.rows[image.id].job.outages) == (ImageStatus.QUEUED, RETRY.max_attempts)
     assert [line["exc_info"] for line in logs if line["log_level"] == "error"] == [world.renderer.error] * RETRY.max_attempts
     assert program_errors() - before == RETRY.max_attempts
 
@@ -639,7 +642,7 @@ async def test_a_database_that_is_away_for_a_moment_costs_the_picture_no_attempt
     patient = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE, patience=LEASE)
     await process_image(world.ports, world.renderer, patient, world.job, world.claims)
     # then
-    image = await world.images.get(world.image.id)
+    image = await world.images.job(world.image.id)
     assert image is not None
     assert (image.status, image.attempts, image.outages) == (ImageStatus.QUEUED, 1, 1)
 
@@ -824,7 +827,7 @@ def test_the_delay_grows_to_its_ceiling_and_no_further(attempts: int) -> None:
     policy = RetryPolicy(first_delay=timedelta(seconds=1), longest_delay=timedelta(minutes=5))
     ceiling = min(timedelta(minutes=5), timedelta(seconds=2 ** min(attempts - 1, 20)))
 
-    delays = [policy.delay(image(attempts=attempts)) for _ in range(300)]
+    delays = [policy.delay(failed_image(attempts=attempts)) for _ in range(300)]
 
     assert timedelta(0) <= min(delays)
     assert ceiling * 0.8 < max(delays) <= ceiling

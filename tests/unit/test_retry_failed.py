@@ -45,26 +45,26 @@ async def test_a_retried_image_has_all_its_attempts_again_and_completes(world: W
 
     assert await retry_failed(world.ports, image.id)
 
-    row = world.images.rows[image.id].image
+    row = world.images.rows[image.id].job
     assert (row.status, row.failure, row.attempts) == (ImageStatus.QUEUED, None, 0)
     seen = await known(world.cache, image.id)
     assert seen is not None
     assert seen.status is ImageStatus.QUEUED
     await dispatch_due(world.ports, DISPATCH)
     await world.work()
-    row = world.images.rows[image.id].image
+    row = world.images.rows[image.id].job
     assert (row.status, row.attempts) == (ImageStatus.COMPLETED, 1)
 
 
 async def test_an_image_that_is_not_failed_is_left_alone(world: World) -> None:
     completed, retried = await world.image_in(ImageStatus.COMPLETED), await failed(world)
     await retry_failed(world.ports, retried.id)
-    before = [row.image for row in world.images.rows.values()]
+    before = [row.job for row in world.images.rows.values()]
 
     for image_id in (completed.id, retried.id, uuid7()):
         assert not await retry_failed(world.ports, image_id)
 
-    assert [row.image for row in world.images.rows.values()] == before
+    assert [row.job for row in world.images.rows.values()] == before
 
 
 async def test_of_two_operators_at_once_one_retries_the_image(world: World) -> None:

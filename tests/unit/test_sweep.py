@@ -16,6 +16,7 @@ from prometheus_client import REGISTRY
 
 from common.domain.ids import uuid7
 from common.domain.image import Image
+from common.domain.job import Job, image_of
 from common.domain.rendition import ImageStatus
 from common.errors import Unavailable
 from common.ports import Ports
@@ -108,7 +109,7 @@ async def test_any_rows_beside_any_objects(world: World, monkeypatch: pytest.Mon
                 await litter(world, bucket, key)
     for place in random.sample(sorted(world.blobs.objects), len(world.blobs.objects) // 4):
         del world.blobs.objects[place]
-    rows = {str(image_id): row.image for image_id, row in world.images.rows.items()}
+    rows = {str(image_id): row.job for image_id, row in world.images.rows.items()}
     before = left(world)
 
     def is_superfluous(bucket: str, key: str) -> bool:
@@ -120,9 +121,9 @@ async def test_any_rows_beside_any_objects(world: World, monkeypatch: pytest.Mon
             return False
         return row.result is None or row.result.key != key
 
-    def is_whole(row: Image) -> bool:
+    def is_whole(row: Job) -> bool:
         is_there = row.result is None or (Bucket.PROCESSED, row.result.key) in before
-        return is_there and (Bucket.RAW, row.raw_key) in before
+        return is_there and (Bucket.RAW, row.upload.raw_key) in before
 
     found = await swept(world)
 
@@ -243,7 +244,10 @@ async def test_a_final_image_whose_object_is_gone_is_told_and_left(world: World)
     without_result = await world.image_in(ImageStatus.COMPLETED)
     await world.image_in(ImageStatus.COMPLETED)
     assert without_result.result
-    del world.blobs.objects[Bucket.RAW, without_raw.raw_key], world.blobs.objects[Bucket.PROCESSED, without_result.result.key]
+    del (
+        world.blobs.objects[Bucket.RAW, without_raw.upload.raw_key],
+        world.blobs.objects[Bucket.PROCESSED, without_result.result.key],
+    )
 
     found = await swept(world)
 
@@ -253,7 +257,7 @@ async def test_a_final_image_whose_object_is_gone_is_told_and_left(world: World)
 
 async def test_one_that_is_deleted_during_the_grace_is_not_told(world: World) -> None:
     image = await world.image_in(ImageStatus.COMPLETED)
-    del world.blobs.objects[Bucket.RAW, image.raw_key]
+    del world.blobs.objects[Bucket.RAW, image.upload.raw_key]
 
     found = await swept(world, meanwhile=lambda: delete_image(world.ports, ALICE, image.id))
 
@@ -288,7 +292,7 @@ async def test_whichever_call_fails_nothing_but_the_superfluous_goes(tmp_path: P
         await swept(world)
         assert left(world) == before - strays, failing.at
         assert len(world.images.rows) == len(images)
-    assert names >= {"upkeep.scan", "upkeep.forget_expired_keys", "images.row", "blobs.delete", "blobs.keys"}
+    assert names >= {"upkeep.scan", "upkeep.forget_expired_keys", "images.job", "blobs.delete", "blobs.keys"}
 
 
 async def _fails(world: World, failing: Failing) -> bool:
@@ -320,7 +324,11 @@ async def test_wherever_an_image_is_uploaded_deleted_or_processed_meanwhile_it_k
         row = await world.images.get(processed.id)
         assert row
         assert row.result
-        own = {(str(Bucket.RAW), uploaded[0].raw_key), (str(Bucket.RAW), row.raw_key), (str(Bucket.PROCESSED), row.result.key)}
+        own = {
+            (str(Bucket.RAW), uploaded[0].raw_key),
+            (str(Bucket.RAW), row.raw_key),
+            (str(Bucket.PROCESSED), row.result.key),
+        }
         assert own == left(world) - {stray}, disturbed.at
     assert call > 5
 
@@ -328,8 +336,8 @@ async def test_wherever_an_image_is_uploaded_deleted_or_processed_meanwhile_it_k
 async def test_images_are_deleted_when_they_were_kept_for_long_enough(world: World) -> None:
     old, unfinished = await world.image_in(ImageStatus.COMPLETED), await world.image_in(ImageStatus.QUEUED)
     for row in (old, unfinished):
-        world.images.rows[row.id].image = dataclasses.replace(row, created_at=row.created_at - timedelta(days=31))
-    await world.cache.put(old)
+        world.images.rows[row.id].job = dataclasses.replace(row, created_at=row.created_at - timedelta(days=31))
+    await world.cache.put(image_of([old]))
     young = await world.image_in(ImageStatus.FAILED)
 
     assert await expire_images(world.ports, timedelta(days=30)) == 1
@@ -343,7 +351,7 @@ async def test_no_image_is_deleted_because_the_databases_clock_is_ahead(world: W
     row = await world.image_in(ImageStatus.COMPLETED)
     world.let_pass(timedelta(days=31))
     assert await expire_images(world.ports, timedelta(days=30)) == 0
-    assert await world.images.get(row.id) == row
+    assert await world.images.job(row.id) == row
 
 
 async def test_it_is_one_workers_turn_at_a_time(world: World) -> None:
@@ -372,7 +380,7 @@ async def test_what_is_without_its_object_is_told_until_it_may_be_out_of_date(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     image = await world.image_in(ImageStatus.FAILED)
-    del world.blobs.objects[Bucket.RAW, image.raw_key]
+    del world.blobs.objects[Bucket.RAW, image.upload.raw_key]
     policy = UpkeepPolicy(sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7))
 
     async def pause(_: float) -> bool:

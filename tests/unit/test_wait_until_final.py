@@ -13,6 +13,7 @@ import pytest
 from prometheus_client import REGISTRY
 
 from common.domain.image import Image
+from common.domain.job import image_of
 from common.domain.principal import Principal
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import ImageNotFound, PictureRefused, Unavailable
@@ -81,7 +82,7 @@ async def away(*_: Any, **__: Any) -> Any:
 async def test_what_is_final_is_answered_at_once_with_one_read(world: World) -> None:
     for status in (ImageStatus.COMPLETED, ImageStatus.FAILED):
         image, watched = await world.image_in(status), Watched(world.ports)
-        assert await wait(world, image, ports=watched.ports) == image
+        assert await wait(world, image, ports=watched.ports) == image_of([image])
         assert watched.calls == ["cache.get"]
 
 
@@ -89,7 +90,7 @@ async def test_what_is_final_is_answered_at_once_with_one_read(world: World) -> 
 async def test_no_time_is_one_read(world: World, seconds: float) -> None:
     image = await world.image_in(ImageStatus.PROCESSING)
     watched = Watched(world.ports)
-    assert await wait(world, image, seconds, watched.ports) == image
+    assert await wait(world, image, seconds, watched.ports) == image_of([image])
     assert watched.calls == ["cache.get", "images.get", "cache.put"]
 
 
@@ -169,7 +170,7 @@ async def test_a_change_at_any_moment_is_not_missed(world: World, call: int, *, 
 async def test_after_that_time_it_is_answered_as_it_is_then(world: World) -> None:
     image = await world.image_in(ImageStatus.PROCESSING)
     begin = time.monotonic()
-    assert await wait(world, image, 0.05) == image
+    assert await wait(world, image, 0.05) == image_of([image])
     assert 0.04 < time.monotonic() - begin < AT_ONCE
     assert not world.notifier
 

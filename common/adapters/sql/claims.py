@@ -36,8 +36,9 @@ from sqlalchemy import (
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST, URGENT, WAITING, to_image
-from common.domain.image import DEATHS_BEFORE_ALONE, LEASE_ENDED, Image, Priority
+from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST, URGENT, WAITING, to_job
+from common.domain.image import Priority
+from common.domain.job import DEATHS_BEFORE_ALONE, LEASE_ENDED, Job
 from common.domain.rendition import FINAL, AskedBy, Failure, ImageStatus, Result
 
 _C = IMAGES.c
@@ -47,47 +48,47 @@ _UPLOAD, _OWNER = bindparam("of_upload", type_=_C.id.type), bindparam("of_owner"
 
 
 class SqlClaims(Database):
-    async def mark_queued(self, image_id: UUID, fence: int, due_in: timedelta) -> Image | None:
-        queued = await self.image(self._marking_queued, {"of_image": image_id, "of_fence": fence, "due_in": self.due_in(due_in)})
-        if queued is not None and (queued.has_more or queued.upload_id) and not queued.is_tried_alone:
+    async def mark_queued(self, job_id: UUID, fence: int, due_in: timedelta) -> Job | None:
+        queued = await self.one_job(self._marking_queued, {"of_image": job_id, "of_fence": fence, "due_in": self.due_in(due_in)})
+        if queued is not None and queued.has_others and not queued.is_tried_alone:
             place = {"of_image": queued.id, "of_upload": queued.image_id, "is_linked": queued.asked_by is AskedBy.LINK}
             await self.execute(self._marking_others, place | {"due_in": self.due_in(due_in)})
         return queued
 
-    async def claim(self, image_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Image | None:
-        claim = {"of_image": image_id, "due_in": self.due_in(lease)}
+    async def claim(self, job_id: UUID, lease: timedelta, queued_within: timedelta | None = None) -> Job | None:
+        claim = {"of_image": job_id, "due_in": self.due_in(lease)}
         if queued_within is None:
-            return await self.image(self._claiming, claim)
+            return await self.one_job(self._claiming, claim)
         claim["queued_after"] = self.due_in(-queued_within)
-        claimed = await self.image(self._claiming_recent, claim) if queued_within else None
+        claimed = await self.one_job(self._claiming_recent, claim) if queued_within else None
         if claimed is None:
-            await self.image(self._marking_waiting, {"of_image": image_id})
+            await self.one_job(self._marking_waiting, {"of_image": job_id})
         return claimed
 
-    async def claim_others(self, image: Image, lease: timedelta) -> list[Image]:
-        place = {"of_image": image.id, "of_upload": image.image_id}
+    async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
+        place = {"of_image": job.id, "of_upload": job.image_id}
         rows = (await self.execute(self._claiming_others, place | {"due_in": self.due_in(lease)})).mappings().all()
-        return sorted((to_image(row) for row in rows), key=lambda each: each.id)
+        return sorted((to_job(row) for row in rows), key=lambda each: each.id)
 
     async def next_owners(self, after: Mapping[Priority, str]) -> dict[Priority, str]:
         found = await self.execute(self._next_owners, {f"after_{queue}": owner for queue, owner in after.items()})
         return {queue: owner for queue, owner in zip(Priority, found.one(), strict=True) if owner is not None}
 
-    async def claim_next(self, queue: Priority, owner: str, lease: timedelta) -> Image | None:
+    async def claim_next(self, queue: Priority, owner: str, lease: timedelta) -> Job | None:
         place = {"of_queue": queue, "of_owner": owner}
-        return await self.image(self._claiming_next, place | {"due_in": self.due_in(lease)})
+        return await self.one_job(self._claiming_next, place | {"due_in": self.due_in(lease)})
 
-    async def claim_urgent(self, owner: str, lease: timedelta, *, newest_link: bool) -> Image | None:
-        return await self.image(self._claiming_urgent[newest_link], {"of_owner": owner, "due_in": self.due_in(lease)})
+    async def claim_urgent(self, owner: str, lease: timedelta, *, newest_link: bool) -> Job | None:
+        return await self.one_job(self._claiming_urgent[newest_link], {"of_owner": owner, "due_in": self.due_in(lease)})
 
-    async def renew(self, image_id: UUID, fence: int, lease: timedelta) -> bool:
-        return await self.changed(_fenced(image_id, fence).values(due_at=self.after(lease))) is not None
+    async def renew(self, job_id: UUID, fence: int, lease: timedelta) -> bool:
+        return await self.changed(_fenced(job_id, fence).values(due_at=self.after(lease))) is not None
 
-    async def complete(self, image_id: UUID, fence: int, result: Result) -> Image | None:
+    async def complete(self, job_id: UUID, fence: int, result: Result) -> Job | None:
         columns = {f"result_{name}": value for name, value in asdict(result).items()}
-        return await self.image(self._completing, {"of_image": image_id, "of_fence": fence, **columns})
+        return await self.one_job(self._completing, {"of_image": job_id, "of_fence": fence, **columns})
 
-    async def give_back(self, claimed: Collection[Image]) -> list[Image]:
+    async def give_back(self, claimed: Collection[Job]) -> list[Job]:
         is_claimed = tuple_(_C.id, _C.fence).in_([(each.id, each.fence) for each in claimed])
         # SQLite uses no index for pairs.
         rows = select(_C.id).where(_C.id.in_([each.id for each in claimed]), is_claimed)
@@ -95,11 +96,11 @@ class SqlClaims(Database):
         begun = rows.where(_C.status == ImageStatus.PROCESSING, ~_C.deleted).order_by(*UPLOAD_FIRST).with_for_update().cte("begun")
         queued = self.now_in(ImageStatus.QUEUED) | {"attempts": _C.attempts - 1, "due_at": self.current_time(), "queued_at": None}
         changed = await self.execute(update(IMAGES).where(_C.id.in_(select(begun.c.id))).values(queued).returning(IMAGES))
-        return [to_image(row) for row in changed.mappings()]
+        return [to_job(row) for row in changed.mappings()]
 
-    async def requeue(self, image_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Image | None:
+    async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Job | None:
         return await self.changed(
-            _fenced(image_id, fence).values(
+            _fenced(job_id, fence).values(
                 **self._queued_where(_C.status != ImageStatus.QUEUED),
                 **self._error_where(true(), error),
                 # If the worker was presumed dead, this attempt has been counted already.
@@ -110,9 +111,9 @@ class SqlClaims(Database):
             )
         )
 
-    async def fail(self, image_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None) -> Image | None:
+    async def fail(self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None) -> Job | None:
         return await self.changed(
-            _fenced(image_id, fence).values(
+            _fenced(job_id, fence).values(
                 **self.now_in(ImageStatus.FAILED),
                 **(self._error_where(true(), error) if error is not None else {}),
                 due_at=self.after(due_in),
@@ -123,17 +124,17 @@ class SqlClaims(Database):
             )
         )
 
-    async def finish(self, image_id: UUID, fence: int) -> None:
-        final = (_C.id == image_id) & (_C.fence == fence) & _C.status.in_(FINAL) & ~_C.deleted
+    async def finish(self, job_id: UUID, fence: int) -> None:
+        final = (_C.id == job_id) & (_C.fence == fence) & _C.status.in_(FINAL) & ~_C.deleted
         await self.execute(update(IMAGES).where(final).values(due_at=None))
 
-    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Image]:
+    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Job]:
         wanted = {"of_deleted": deleted, "at_most": limit, "due_in": self.due_in(hold)}
         if after_owner is None:
             taken = await self.execute(self._taking_oldest, wanted)
         else:
             taken = await self.execute(self._taking_of_next_owner, wanted | {"after_owner": after_owner})
-        return sorted((to_image(row) for row in taken.mappings()), key=lambda image: image.id)
+        return sorted((to_job(row) for row in taken.mappings()), key=lambda job: job.id)
 
     async def make_waiting_due(self, waited: timedelta, due_in: timedelta, limit: int) -> None:
         is_late = (_C.queued_at < self.after(-waited)) & (_C.due_at > self.after(due_in))
@@ -331,5 +332,5 @@ def _is_final() -> ColumnElement[bool]:
     return or_(*(func.lower(_C.status, type_=_C.status.type) == status for status in FINAL))
 
 
-def _fenced(image_id: UUID | BindParameter[UUID], fence: int | BindParameter[int]) -> Update:
-    return update(IMAGES).where(_C.id == image_id, _C.fence == fence, ~_is_final(), ~_C.deleted)
+def _fenced(job_id: UUID | BindParameter[UUID], fence: int | BindParameter[int]) -> Update:
+    return update(IMAGES).where(_C.id == job_id, _C.fence == fence, ~_is_final(), ~_C.deleted)

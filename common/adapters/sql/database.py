@@ -15,8 +15,8 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.engine import connected, open_engine
 from common.adapters.sql.prepared import PreparedStatement, Statement
-from common.adapters.sql.rows import IMAGES, UtcDateTime, to_image
-from common.domain.image import Image
+from common.adapters.sql.rows import IMAGES, UtcDateTime, to_job
+from common.domain.job import Job
 
 
 class Database:
@@ -39,15 +39,15 @@ class Database:
     def prepared(self, statement: Statement) -> PreparedStatement:
         return PreparedStatement(statement, self._engine.dialect)
 
-    async def image(self, statement: PreparedStatement, parameters: dict[str, Any]) -> Image | None:
-        """Returns the image that the statement found or changed, if any."""
+    async def one_job(self, statement: PreparedStatement, parameters: dict[str, Any]) -> Job | None:
+        """Returns the job that the statement found or changed, if any."""
         async with self.connected() as connection:
             row = await statement.one(connection, parameters)
-        return to_image(row) if row is not None else None
+        return to_job(row) if row is not None else None
 
-    async def changed(self, statement: Update) -> Image | None:
+    async def changed(self, statement: Update) -> Job | None:
         row = (await self.execute(statement.returning(IMAGES))).mappings().one_or_none()
-        return to_image(row) if row is not None else None
+        return to_job(row) if row is not None else None
 
     async def execute(self, statement: Executable, parameters: dict[str, Any] | None = None) -> CursorResult[Any]:
         async with self.connected() as connection:

@@ -1,4 +1,4 @@
-"""The tables' columns, and the conversion between rows and Images. Private to this package. The revisions in migrations/ create the
+"""The tables' columns, and the conversion between rows and jobs. Private to this package. The revisions in migrations/ create the
 tables, with their constraints and indexes."""
 
 import json
@@ -12,7 +12,8 @@ from sqlalchemy import BigInteger, Column, DateTime, Dialect, Integer, RowMappin
 from sqlmodel import Field, SQLModel
 
 from common.domain.event import EventType
-from common.domain.image import AttemptError, Image, Priority
+from common.domain.image import UPLOAD_FIELDS, Priority, Upload
+from common.domain.job import AttemptError, Job
 from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
 
 Row = RowMapping | Mapping[str, Any]
@@ -36,7 +37,10 @@ class UtcDateTime(TypeDecorator[datetime]):
 
 
 class ImageRow(SQLModel, table=True):
-    """`due_at`: from when on somebody should put the image on the queue (again); null once it is finished.
+    """One job. The first job of an image has no `upload_id`, and `has_more` if there are others. They repeat its columns about
+    the file.
+
+    `due_at`: from when on somebody should put the image on the queue (again); null once it is finished.
     `queued_at`: when its message was put in the queue; null while a worker has the image or while it waits for its next attempt.
     It equals `due_at` while the image waits without a message of its own.
     `result_size_bytes`: until there is a result, how large it may become. `names`: a JSON object.
@@ -188,26 +192,36 @@ WAITING = (IMAGES.c.status == literal_column("'queued'")) & (IMAGES.c.queued_at 
 # With WAITING, the condition of the index `images_urgent`.
 URGENT = (IMAGES.c.priority == literal_column("'high'")) & (IMAGES.c.asked_by != literal_column("'link'"))
 
-# The fields of an Image whose columns have the same name and content.
-_OTHERS = ("first_error", "last_error", "names")
-_SAME = [field.name for field in fields(Image) if field.name in IMAGES.c and field.name not in _OTHERS]
+# The fields of a Job, and of its Upload, whose columns have the same name and content.
+_OF_JOB = [field.name for field in fields(Job) if field.name in IMAGES.c and field.name not in ("first_error", "last_error")]
+_OF_UPLOAD = [name for name in UPLOAD_FIELDS if name not in ("id", "names")]
 
 
-def new_row(image: Image) -> dict[str, Any]:
-    """Returns the columns of a new image, except `due_at`."""
-    others = {"status": ImageStatus.UPLOADED, "names": names_column(image.names), "result_size_bytes": image.expected_bytes or None}
-    return {name: getattr(image, name) for name in _SAME} | others
+def new_row(job: Job) -> dict[str, Any]:
+    """Returns the columns of a new job, except `due_at`."""
+    return {
+        **{name: getattr(job.upload, name) for name in _OF_UPLOAD},
+        **{name: getattr(job, name) for name in _OF_JOB},
+        "upload_id": None if job.is_first else job.image_id,
+        "has_more": job.is_first and job.has_others,
+        "status": ImageStatus.UPLOADED,
+        "names": names_column(job.upload.names),
+        "result_size_bytes": job.expected_bytes or None,
+    }
 
 
 def names_column(names: Mapping[str, str]) -> str | None:
     return json.dumps(names) if names else None
 
 
-def to_image(row: Row) -> Image:
-    values = {name: row[name] for name in _SAME}
+def _to_upload(row: Row) -> Upload:
+    names = json.loads(row["names"]) if row["names"] else {}
+    return Upload(id=row["upload_id"] or row["id"], names=names, **{name: row[name] for name in _OF_UPLOAD})
+
+
+def to_job(row: Row) -> Job:
+    values = {name: row[name] for name in _OF_JOB}
     values |= {"status": ImageStatus(row["status"]), "priority": Priority(row["priority"]), "asked_by": AskedBy(row["asked_by"])}
-    if row["names"] is not None:
-        values["names"] = json.loads(row["names"])
     if row["failure_code"] is not None:
         values["failure"] = Failure(code=FailureCode(row["failure_code"]), detail=row["failure_detail"])
     if row["result_key"] is not None:
@@ -215,4 +229,5 @@ def to_image(row: Row) -> Image:
     for name in ("first_error", "last_error"):
         if row[name] is not None:
             values[name] = AttemptError(detail=row[name], at=row[f"{name}_at"])
-    return Image(**values)
+    upload = _to_upload(row)
+    return Job(**values, upload=upload, image_id=upload.id, has_others=row["has_more"] or row["upload_id"] is not None)

@@ -33,11 +33,12 @@ from common.adapters.sql.claims import SqlClaims
 from common.adapters.sql.events import SqlEvents
 from common.adapters.sql.migrate import current_revision, head_revision
 from common.adapters.sql.owners import OwnerTurns, check_quota, usage_of
-from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, UPLOAD_FIRST, names_column, new_row, to_image
+from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, UPLOAD_FIRST, names_column, new_row, to_job
 from common.adapters.sql.upkeep import SqlUpkeep
 from common.adapters.sql.webhooks import SqlWebhooks
 from common.domain.image import DEFAULT_NAME, IdempotencyKey, Image, Usage
-from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.job import Job, image_of, jobs_of
+from common.domain.rendition import AskedBy, ImageStatus, Rendition
 from common.errors import IdempotencyMismatch, NotMigrated, TooManyRenditions, Unavailable
 from common.ports.image_store import PAGE_ROWS
 
@@ -63,28 +64,29 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
     async def add(
         self, image: Image, due_in: timedelta, key: IdempotencyKey | None = None, max_stored_bytes: int | None = None
     ) -> Image:
-        rows = image.rows or (image,)
-        if key is None and max_stored_bytes is None and len(rows) == 1:
+        jobs = jobs_of(image)
+        if key is None and max_stored_bytes is None and len(jobs) == 1:
             async with self._turns.of(image.owner, None):
-                await self.image(self._add, new_row(image) | {"due_in": self.due_in(due_in)})
+                await self.one_job(self._add, new_row(jobs[0]) | {"due_in": self.due_in(due_in)})
             return image
         async with self._turns.of(image.owner, max_stored_bytes), self.transaction() as connection:
             if key is not None and (used := await self._first_with(connection, key, image)) is not None:
                 return used
             await check_quota(connection, image.owner, image.size_bytes + _expected_bytes(image), max_stored_bytes)
-            await connection.execute(self._add.statement, [new_row(each) | {"due_in": self.due_in(due_in)} for each in rows])
+            await connection.execute(self._add.statement, [new_row(each) | {"due_in": self.due_in(due_in)} for each in jobs])
         return image
 
     async def add_rendition(
-        self, wanted: Image, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
-    ) -> Image | None:
-        of_upload = _C.id == wanted.upload_id
+        self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
+    ) -> Job | None:
+        of_upload = _C.id == wanted.image_id
         async with self._turns.of(wanted.owner, max_stored_bytes), self.transaction() as connection:
             # Whoever adds a rendition to this upload, or deletes it, waits here.
             found = await connection.execute(select(IMAGES).where(of_upload, ~_C.deleted).with_for_update())
             if (locked := found.mappings().one_or_none()) is None:
                 return None
-            upload = to_image(locked)
+            first = to_job(locked)
+            upload = first.upload
             # Locked, too: a link's picture ends without an event, and must not do so between this and getting its name.
             row = await self._locking_rendition.one(connection, {"of_image": upload.id, "of_processing": wanted.processing})
             if row is None:
@@ -93,12 +95,12 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
                     raise _too_many(most)
                 await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
                 await connection.execute(self._add.statement, new_row(wanted) | {"due_in": self.due_in(due_in)})
-            elif name is not None and to_image(row).may_be_retried(wanted.created_at):
+            elif name is not None and to_job(row).may_be_retried(wanted.created_at):
                 await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
                 await connection.execute(self._retrying(row["id"]).values(result_size_bytes=wanted.expected_bytes or None))
                 row = await self._get.one(connection, {"of_image": row["id"]})
-            changes: dict[str, Any] = {"has_more": True} if row is None and not upload.has_more else {}
-            names = upload.names or {DEFAULT_NAME: upload.processing}
+            changes: dict[str, Any] = {"has_more": True} if row is None and not first.has_others else {}
+            names = upload.names or {DEFAULT_NAME: first.processing}
             if name is not None and names.get(name) != wanted.processing:
                 if name not in names and len(names) >= most:
                     raise _too_many(most)
@@ -107,7 +109,7 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
                 await connection.execute(update(IMAGES).where(unnamed).values(asked_by=AskedBy.NAME))
             if changes:
                 await connection.execute(update(IMAGES).where(of_upload).values(**changes, version=_C.version + 1))
-            return wanted if row is None else to_image(row)
+            return wanted if row is None else to_job(row)
 
     async def _first_with(self, connection: AsyncConnection, key: IdempotencyKey, image: Image) -> Image | None:
         """Returns the image that the key was used for. Returns None if the key was free; from now on, it belongs to the new
@@ -120,41 +122,40 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         first = found.mappings().one()
         if first["fingerprint"] != key.fingerprint:
             raise IdempotencyMismatch("The Idempotency-Key was used for another upload; choose a new one for this.")
-        return (await self._whole(connection, [to_image(first)]))[0]
+        return (await self._whole(connection, [to_job(first)]))[0]
 
     async def usage(self, owner: str) -> Usage:
         async with self.connected() as connection:
             return await usage_of(connection, owner)
 
     async def get(self, image_id: UUID) -> Image | None:
-        image = await self.row(image_id)
-        if image is None or image.upload_id is not None:
+        job = await self.job(image_id)
+        if job is None or not job.is_first:
             return None
-        if not image.has_more:
-            return image
+        if not job.has_others:
+            return image_of([job])
         async with self.connected() as connection:
-            return next(iter(await self._whole(connection, [image])), None)
+            return next(iter(await self._whole(connection, [job])), None)
 
-    async def row(self, row_id: UUID) -> Image | None:
-        return await self.image(self._get, {"of_image": row_id})
+    async def job(self, job_id: UUID) -> Job | None:
+        return await self.one_job(self._get, {"of_image": job_id})
 
     async def owners(self, image_ids: Collection[UUID]) -> dict[UUID, str]:
         # With IN, PostgreSQL would prepare another statement for each number of ids.
         wanted = _C.id == any_(literal(list(image_ids), ARRAY(_C.id.type))) if self._is_postgres else _C.id.in_(image_ids)
         return {row.id: row.owner for row in await self.execute(select(_C.id, _C.owner).where(wanted, ~_C.deleted))}
 
-    async def rendition(self, image_id: UUID, processing: str) -> Image | None:
-        return await self.image(self._rendition, {"of_image": image_id, "of_processing": processing})
+    async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
+        job = await self.one_job(self._rendition, {"of_image": image_id, "of_processing": processing})
+        return job.rendition if job else None
 
-    async def _whole(self, connection: AsyncConnection, uploads: Sequence[Image]) -> list[Image]:
-        """Returns the uploads together with their further renditions. Leaves out those that were deleted just now."""
-        with_more = [upload.id for upload in uploads if upload.has_more]
-        if not with_more:
-            return list(uploads)
-        rows: dict[UUID, list[Image]] = {upload.id: [] if upload.has_more else [upload] for upload in uploads}
-        for row in (await connection.execute(self._rows_of, {"of_uploads": with_more})).mappings():
-            rows[row["upload_id"] or row["id"]].append(to_image(row))
-        return [upload.as_whole(further) if further else upload for upload, *further in filter(None, rows.values())]
+    async def _whole(self, connection: AsyncConnection, firsts: Sequence[Job]) -> list[Image]:
+        """Returns the images whose first jobs these are. Leaves out those that were deleted just now."""
+        jobs = {first.id: [] if first.has_others else [first] for first in firsts}
+        if with_more := [first.id for first in firsts if first.has_others]:
+            for job in map(to_job, (await connection.execute(self._rows_of, {"of_uploads": with_more})).mappings()):
+                jobs[job.image_id].append(job)
+        return [image_of(each) for each in jobs.values() if each]
 
     async def page(
         self, *, owner: str | None, status: ImageStatus | None, before: UUID | None, limit: int, name: str | None = None
@@ -180,32 +181,32 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
             with_more = uploads.where(_C.has_more, _joint_status_is(status))
             wanted = [alone if status is ImageStatus.COMPLETED else alone.where(NOT_COMPLETED), with_more]
         async with self.connected() as connection:
-            found = [to_image(row) for each in wanted for row in (await connection.execute(each)).mappings()]
-            found = sorted(found, key=lambda image: image.id, reverse=True)[:limit]
+            found = [to_job(row) for each in wanted for row in (await connection.execute(each)).mappings()]
+            found = sorted(found, key=lambda job: job.id, reverse=True)[:limit]
             images: list[Image] = []
             # A few at a time, so that other requests are answered in between.
             while found and sum(image.rendition_count for image in images) < PAGE_ROWS:
                 some, found = found[:5], found[5:]
                 whole = {image.id: image for image in await self._whole(connection, some)}
                 # One that was deleted just now stays, so that the page isn't taken for the last one.
-                images += [whole.get(image.id) or replace(image, deleted=True) for image in some]
+                images += [whole.get(job.id) or replace(image_of([job]), deleted=True) for job in some]
         return images
 
-    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Image]:
+    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
         rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, NOT_COMPLETED).order_by(_C.id.desc()).limit(limit)
         if owner is not None:
             rows = rows.where(_C.owner == owner)
         if before is not None:
             rows = rows.where(_C.id < before)
-        return [to_image(row) for row in (await self.execute(rows)).mappings()]
+        return [to_job(row) for row in (await self.execute(rows)).mappings()]
 
-    async def retry_failed(self, image_id: UUID) -> Image | None:
-        return await self.changed(self._retrying(image_id))
+    async def retry_failed(self, job_id: UUID) -> Job | None:
+        return await self.changed(self._retrying(job_id))
 
-    def _retrying(self, image_id: UUID) -> Update:
+    def _retrying(self, job_id: UUID) -> Update:
         return (
             update(IMAGES)
-            .where(_C.id == image_id, ~_C.deleted, _C.status == ImageStatus.FAILED)
+            .where(_C.id == job_id, ~_C.deleted, _C.status == ImageStatus.FAILED)
             .values(
                 **self.now_in(ImageStatus.QUEUED),
                 due_at=self.current_time(),
@@ -225,12 +226,12 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         )
 
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
-        marked = new_row(image) | {"deleted": True, "due_at": self.after(due_in)}
+        marked = new_row(jobs_of(image)[0]) | {"deleted": True, "due_at": self.after(due_in)}
         # Waits until an insert of the same id has ended.
         await self.execute(self.insert(IMAGES).values(marked).on_conflict_do_nothing(index_elements=[_C.id]))
         return await self.get(image.id)
 
-    async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> Image | None:
+    async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> list[Job]:
         upload = (_C.id == image_id) & _C.upload_id.is_(None)
         if owner is not None:
             upload &= _C.owner == owner
@@ -243,17 +244,17 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         async with self.transaction() as connection:
             row = (await connection.execute(marking.where(upload))).mappings().one_or_none()
             if row is None:
-                return None
+                return []
             await connection.execute(delete(KEYS).where(KEYS.c.image_id == image_id))
             if not row["has_more"]:
-                return to_image(row)
+                return [to_job(row)]
             # In the same order as workers lock them, so that neither waits for the other for ever.
             await connection.execute(select(_C.id).where(_C.upload_id == image_id).order_by(_C.id).with_for_update())
             further = (await connection.execute(marking.where(_C.upload_id == image_id))).mappings().all()
-        return to_image(row).as_whole([to_image(each) for each in further])
+        return [to_job(each) for each in (row, *further)]
 
-    async def remove(self, image_id: UUID) -> None:
-        await self.execute(delete(IMAGES).where(_C.id == image_id, _C.deleted))
+    async def remove(self, job_id: UUID) -> None:
+        await self.execute(delete(IMAGES).where(_C.id == job_id, _C.deleted))
 
     async def check(self) -> None:
         async with self.connected() as connection:
@@ -311,4 +312,4 @@ def _too_many(most: int) -> TooManyRenditions:
 
 
 def _expected_bytes(image: Image) -> int:
-    return sum(each.expected_bytes for each in image.rows or (image,))
+    return sum(each.expected_bytes for each in image.renditions)

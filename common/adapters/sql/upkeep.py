@@ -8,8 +8,8 @@ from uuid import UUID
 from sqlalchemy import ColumnElement, delete, func, or_, select, tuple_, type_coerce
 
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import CHORES, DELIVERIES, IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, WEBHOOKS, UtcDateTime, to_image
-from common.domain.image import Image
+from common.adapters.sql.rows import CHORES, DELIVERIES, IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, WEBHOOKS, UtcDateTime, to_job
+from common.domain.job import Job
 from common.domain.rendition import ImageStatus
 from common.ports.image_store import Backlog
 
@@ -18,11 +18,11 @@ _UNFINISHED = (ImageStatus.UPLOADED, ImageStatus.QUEUED, ImageStatus.PROCESSING)
 
 
 class SqlUpkeep(Database):
-    async def scan(self, after: UUID | None, limit: int) -> Sequence[Image]:
+    async def scan(self, after: UUID | None, limit: int) -> Sequence[Job]:
         rows = select(IMAGES).order_by(_C.id).limit(limit)
         if after is not None:
             rows = rows.where(_C.id > after)
-        return [to_image(row) for row in (await self.execute(rows)).mappings()]
+        return [to_job(row) for row in (await self.execute(rows)).mappings()]
 
     async def forget_expired_keys(self, limit: int) -> int:
         # Locked, because an upload may be taking one of them at this moment.

@@ -10,7 +10,7 @@ from sqlalchemy import ColumnElement, and_, case, delete, func, insert, select, 
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.rows import DELIVERIES, KNOWN_EVENTS, WEBHOOKS, Row
-from common.domain.image import Event, EventType
+from common.domain.event import Event, EventType
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.errors import TooManyWebhooks
 

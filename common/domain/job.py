@@ -1,0 +1,137 @@
+"""A job is the work of making one rendition: who has claimed it, how its attempts ended, and when it is tried again."""
+
+import random
+from collections.abc import Sequence
+from dataclasses import dataclass, fields
+from datetime import datetime, timedelta
+from uuid import UUID
+
+from common.domain.image import UPLOAD_FIELDS, Image, Priority, Upload
+from common.domain.rendition import AskedBy, ImageStatus, Rendition
+
+# After this many deaths of workers in a row, an image is processed alone. One death proves nothing: workers die for many reasons.
+DEATHS_BEFORE_ALONE = 2
+# From this fence on, an owner can retry a rendition only once a minute: deleting it has to remove what each attempt left behind.
+MANY_ATTEMPTS = 50
+LEASE_ENDED = "The worker died or lost its connection while it processed the image."
+_RENDITION_FIELDS = tuple(each.name for each in fields(Rendition))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AttemptError:
+    """Why an attempt failed, for operators, and when it ended (UTC)."""
+
+    detail: str
+    at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Job(Rendition):
+    """A rendition, with what workers and operators need to know about its making. A store has one row for each.
+
+    `upload`: what it is made from. Only the first job of an image has the upload's `names`.
+    `has_others`: whether the image has other jobs. If not, this one tells all about it (see `image_of`).
+    `fence` grows with each claim and never goes back. A worker's writes carry the fence of its claim, so they fail once another
+    worker has claimed the job.
+    `outages` of its attempts ended without being the picture's fault: a service was away, the program had an error, or the worker
+    died. `first_error` and `last_error` say how attempts ended. `deaths` counts the workers in a row that died while they had it.
+    `deleted`: the image is, and the job stays until its objects are removed."""
+
+    upload: Upload
+    priority: Priority
+    created_at: datetime
+    has_others: bool = False
+    fence: int = 0
+    outages: int = 0
+    deaths: int = 0
+    first_error: AttemptError | None = None
+    last_error: AttemptError | None = None
+    deleted: bool = False
+
+    @property
+    def rendition(self) -> Rendition:
+        """What readers get. It is small, whereas the upload's names can take a hundred kilobytes."""
+        return Rendition(**{name: getattr(self, name) for name in _RENDITION_FIELDS})
+
+    @property
+    def request_id(self) -> str:
+        """Logs and messages about the job carry the id of the upload's request."""
+        return self.upload.request_id
+
+    def may_be_retried(self, now: datetime) -> bool:
+        return self.status is ImageStatus.FAILED and (self.fence < MANY_ATTEMPTS or now - self.updated_at > timedelta(minutes=1))
+
+    @property
+    def is_tried_alone(self) -> bool:
+        """Whether a worker processes nothing else meanwhile, because this image may be what kills workers."""
+        return self.deaths >= DEATHS_BEFORE_ALONE
+
+    @property
+    def message_group(self) -> tuple[UUID, bool]:
+        """The renditions of one group need only one message. Those that links asked for are a group of their own, because a
+        stranger can keep their message waiting."""
+        return self.image_id, self.asked_by is AskedBy.LINK
+
+    @property
+    def result_key(self) -> str:
+        """The key of this attempt's result. It contains the fence, so a late worker can't overwrite another one's result."""
+        return f"{self.id}/{self.fence}"
+
+    @property
+    def result_keys(self) -> list[str]:
+        """Every key under which an attempt may have stored a result."""
+        return [f"{self.id}/{fence}" for fence in range(1, self.fence + 1)]
+
+
+def new_job(upload: Upload, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True) -> Job:
+    """Returns the job for a rendition that isn't stored yet."""
+    kept = {name: getattr(upload, name) for name in UPLOAD_FIELDS if rendition.is_first or name != "names"}
+    return Job(
+        **{name: getattr(rendition, name) for name in _RENDITION_FIELDS},
+        upload=Upload(**kept),
+        priority=priority,
+        created_at=created_at,
+        has_others=has_others,
+    )
+
+
+def jobs_of(image: Image) -> list[Job]:
+    """Returns the jobs to store for a new image."""
+    return [
+        new_job(image, each, image.priority, image.created_at, has_others=len(image.renditions) > 1) for each in image.renditions
+    ]
+
+
+def image_of(jobs: Sequence[Job]) -> Image:
+    """Returns an image as readers see it. `jobs` begin with its first one."""
+    first = jobs[0]
+    return Image.of(first.upload, [job.rendition for job in jobs], first.priority, first.created_at, deleted=first.deleted)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RetryPolicy:
+    """How often a job is tried, and how long it waits in between.
+
+    A job fails after `max_attempts` attempts of its own, after `max_outages` that weren't its fault, or after `max_deaths`
+    workers in a row have died while they processed it, nearly always alone."""
+
+    max_attempts: int = 5
+    max_outages: int = 2000
+    max_deaths: int = 20
+    first_delay: timedelta = timedelta(seconds=1)
+    longest_delay: timedelta = timedelta(minutes=5)
+
+    def gives_up(self, job: Job, *, outage: bool) -> bool:
+        """Whether the attempt that has just ended was the last one. `outage`: that attempt wasn't the picture's fault."""
+        outages = job.outages + outage
+        own = job.attempts - outages
+        return own >= self.max_attempts or outages >= self.max_outages or job.deaths >= self.max_deaths
+
+    def delay(self, job: Job) -> timedelta:
+        """How long to wait before the next attempt.
+
+        Exponential backoff with full jitter: uniform between 0 and min(longest, first · 2ⁿ⁻¹).
+        Source: M. Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015."""
+        factor: int = 2 ** min(max(job.attempts - 1, 0), 30)
+        ceiling = min(self.longest_delay, self.first_delay * factor)
+        return ceiling * random.random()  # noqa: S311 - spreads load, guards nothing
