@@ -14,6 +14,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from common.config.settings import Settings
+from gateway.limits import DEADLINE_SECONDS
 from tests.e2e.conftest import management, migrate, own_services
 from tests.support.chaos.proxy import Proxy
 from tests.support.pictures import photo_jpeg
@@ -187,7 +188,7 @@ def test_a_store_that_answers_no_more(environment: dict[str, str], settings: Set
             # then each is told to come back: those that are too many at once
             assert {answer.status_code for answer, _ in answers} == {503}
             assert all(int(answer.headers["Retry-After"]) > 0 for answer, _ in answers)
-            assert max(seconds for _, seconds in answers) < 4 * BOUND_SECONDS
+            assert max(seconds for _, seconds in answers) < DEADLINE_SECONDS + 2 * BOUND_SECONDS
             assert sorted(seconds for _, seconds in answers)[len(answers) // 2] < BOUND_SECONDS
             assert overload.gateway_grew_bytes < MAY_GROW_BYTES
             # and reads go on
@@ -197,8 +198,8 @@ def test_a_store_that_answers_no_more(environment: dict[str, str], settings: Set
             proxy.heal()
             proxy.delay(0.3)
             answers = overload.upload(30, clients=15)
-            # then what has a place is taken
-            assert {answer.status_code for answer, _ in answers} == {202, 503}
+            # then all wait for their slot
+            assert {answer.status_code for answer, _ in answers} == {202}
             assert max(seconds for _, seconds in answers) < 2 * BOUND_SECONDS
 
             # and what was taken is done, and nothing else was kept

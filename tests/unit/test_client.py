@@ -341,7 +341,9 @@ async def test_a_list_goes_over_all_pages(client: Either, server: Server) -> Non
 
 
 def sent(*ids: str) -> bytes:
-    return b":\n\n" + b"".join(f"id: {one}\nevent: image.completed\ndata: {json.dumps({'id': one})}\n\n".encode() for one in ids)
+    return b"id: position\n\n:\n\n" + b"".join(
+        f"id: {one}\nevent: image.completed\ndata: {json.dumps({'id': one})}\n\n".encode() for one in ids
+    )
 
 
 async def test_events_come_once_each_over_several_connections(client: Either, server: Server) -> None:

@@ -16,6 +16,7 @@ from prometheus_client import REGISTRY
 from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
 from common.usecases.read_events import PAGE_EVENTS
+from gateway.limits import Limit
 from tests.support.gateway import ADMIN, ALICE, BOB, World, away, running, slug
 from tests.support.polling import eventually
 
@@ -44,6 +45,7 @@ class Stream:
 
     def __init__(self) -> None:
         self.status = 0
+        self.first: str | None = None
         self.headers: dict[str, str] = {}
         self.gone = asyncio.Event()
         self.parts: asyncio.Queue[str | None] = asyncio.Queue()
@@ -97,6 +99,8 @@ async def stream(world: World, headers: Mapping[str, str] = ALICE, query: str = 
 
     try:
         await eventually(has_begun, "the answer to begin", 5)
+        if client.status == 200:
+            client.first = await client.part()
         yield client
     finally:
         client.gone.set()
@@ -253,8 +257,8 @@ async def test_an_outage_of_the_database_delays_events(world: World, monkeypatch
         assert await client.ids(1) == [str(event.id)]
 
 
-async def test_one_caller_gets_half_of_the_streams(world: World) -> None:
-    world.app.state.gateway.streams._free = 2
+async def test_one_caller_leaves_streams_for_others(world: World) -> None:
+    world.app.state.gateway.limits.streams = Limit("event streams", 2, 0)
     async with stream(world), stream(world, BOB):
         assert REGISTRY.get_sample_value("image_processor_event_streams") == 2
         async with stream(world) as refused:
@@ -312,3 +316,16 @@ async def test_an_event_does_not_wait_while_those_of_another_owner_are_read_with
         event = await tell(world)
 
         assert await client.ids(1) == [str(event.id)]
+
+
+@pytest.mark.parametrize("earlier", [0, 1])
+async def test_a_reader_that_reconnects_before_its_first_event_misses_nothing(world, earlier):
+    for _ in range(earlier):
+        await tell(world)
+    async with stream(world) as client:
+        position = client.first.split()[1]
+        assert client.first == f"id: {position}\n\n"
+    missed = await tell(world)
+
+    async with stream(world, ALICE | {"Last-Event-ID": position}) as client:
+        assert await client.ids(1) == [str(missed.id)]

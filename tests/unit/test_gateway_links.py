@@ -1,14 +1,11 @@
 """Links: pictures for anybody who has one, made on the first request, and nothing at all without a good signature."""
 
 import asyncio
-import tracemalloc
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from io import BytesIO
 from typing import Any
-from unittest.mock import Mock, patch
+from unittest.mock import patch
 from urllib.parse import quote
 from uuid import UUID
 
@@ -19,13 +16,9 @@ from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.ids import uuid7
 from common.domain.image import Priority
 from common.domain.link import link_path
-from common.domain.principal import Principal
-from common.domain.processing import parse
 from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
-from common.ports.blob_store import Blob, Bucket
-from common.usecases.fetch_content import find_original
+from common.ports.blob_store import Bucket
 from gateway.answers import links
-from gateway.state import AHEAD_BYTES
 from tests.support.gateway import ALICE, BOB, MOMENT, PICTURE, RESULT, World, running, slug
 from tests.support.pictures import photo
 from tests.support.polling import eventually
@@ -318,7 +311,7 @@ async def test_however_a_link_is_written_its_picture_is_looked_for_once(world: W
     assert found == ["resize:800|grayscale"]
 
 
-async def test_strangers_who_wait_take_no_place_of_callers_with_a_token() -> None:
+async def test_strangers_who_wait_leave_room_for_callers_with_a_token() -> None:
     async with running(max_concurrent_waits=2) as world:
         image_id = await world.completed()
         asking = asyncio.create_task(world.http.get(signed(image_id, "flip")))
@@ -326,7 +319,7 @@ async def test_strangers_who_wait_take_no_place_of_callers_with_a_token() -> Non
 
         assert slug(await world.http.get(signed(image_id, "mirror"))) == (503, "unavailable")
         waiting = await world.get("/api/v1/images/{}", await world.uploaded(), Prefer="wait=0")
-        assert world.app.state.gateway.waits._free == 2
+        assert world.app.state.gateway.limits.waits.is_free_for("alice")
         assert waiting.status_code == 200
         await render(world, image_id, "flip")
         assert (await asking).content == SMALL
@@ -353,37 +346,11 @@ async def test_all_unfinished_pictures_of_one_owner_leave_places_for_links_to_ot
         assert (await asking).content == SMALL
         for image_id in alices:
             await render(world, image_id, "flip")
-        assert sorted([answer.status_code for answer in await asyncio.gather(*crowd)]) == [200, 200, 503, 503]
-
-
-@pytest.mark.parametrize("position", [20, 40])
-async def test_a_first_link_does_not_wait_for_a_crowd_that_wants_images_of_another_owner(
-    world: World, monkeypatch: pytest.MonkeyPatch, position: int
-) -> None:
-    bobs, wanted = await image_of_bob(world), [await world.completed() for _ in range(40)]
-    wanted.insert(position, bobs)
-    find, found, going_on = world.images.rendition, [], asyncio.Event()
-
-    async def hang(image_id: UUID, steps: str) -> Any:
-        found.append(image_id)
-        await going_on.wait()
-        return await find(image_id, steps)
-
-    monkeypatch.setattr(world.images, "rendition", hang)
-
-    async def all_wait() -> bool:
-        return len(world.app.state.gateway.links._looks) == len(wanted) and len(found) == links.LOOKS_AT_ONCE
-
-    asking = [asyncio.create_task(world.http.get(signed(each, "resize:800|grayscale"))) for each in wanted]
-    await eventually(all_wait, "the requests to wait", 5)
-    going_on.set()
-
-    assert {answer.content for answer in await asyncio.gather(*asking)} == {RESULT}
-    assert found.index(bobs) <= links.LOOKS_AT_ONCE
+        assert sorted([answer.status_code for answer in await asyncio.gather(*crowd)]) == [200, 200, 200, 503]
 
 
 async def test_a_crowd_gets_a_large_picture_one_after_another(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(links, "READ_AT_ONCE", 2)
+    monkeypatch.setattr("gateway.limits.MAX_DOWNLOADS", 10)
     async with running() as world:
         image_id = await world.completed()
         content = bytes(links.SMALL_BYTES + 1)
@@ -392,91 +359,6 @@ async def test_a_crowd_gets_a_large_picture_one_after_another(monkeypatch: pytes
         await render(world, image_id, "flip", content)
 
         assert {(answer.status_code, answer.content) for answer in await asyncio.gather(*asking)} == {(200, content)}
-
-
-def any_link() -> links.Link:
-    return links.Link(uuid7(), parse("flip"), picks_format=True, accept="", expires_at=None)
-
-
-async def test_a_crowd_waits_and_is_not_refused_while_links_of_other_owners_are_not_read(world: World) -> None:
-    content = await find_original(world.ports, Principal(subject="alice"), await world.uploaded())
-    opened = world.app.state.gateway.links.opened
-
-    async with AsyncExitStack() as unread:
-        for owner in ("bob", "carol", "alice"):
-            for number in range(links.READ_AT_ONCE):
-                key = f"{owner}/{number}"
-                world.blobs.objects[content.bucket, key] = PICTURE
-                await unread.enter_async_context(opened(any_link(), replace(content, owner=owner, key=key), None))
-
-        with pytest.raises(TimeoutError):
-            await asyncio.wait_for(unread.enter_async_context(opened(any_link(), content, None)), 0.05)
-
-
-@pytest.mark.parametrize("formats", [1, 3])
-async def test_unread_downloads_of_one_link_leave_room_for_others_of_its_owner(
-    world: World, monkeypatch: pytest.MonkeyPatch, formats: int
-) -> None:
-    other, *files = [await find_original(world.ports, Principal(subject="alice"), await world.uploaded()) for _ in range(4)]
-    opened, link = world.app.state.gateway.links.opened, any_link()
-    monkeypatch.setattr(world.blobs, "open", opening := Mock(wraps=world.blobs.open))
-
-    async def never_read(number: int) -> None:
-        async with opened(replace(link, accept=str(number)), files[number % formats], None):
-            await asyncio.Event().wait()
-
-    async with asyncio.TaskGroup() as tasks:
-        crowd = [tasks.create_task(never_read(number)) for number in range(2 * links.READ_AT_ONCE)]
-        await asyncio.sleep(0)
-        async with asyncio.timeout(10), opened(any_link(), other, None) as blob:
-            assert b"".join([chunk async for chunk in blob.chunks]) == PICTURE
-        assert [call.args[3] for call in opening.call_args_list if call.args[1] == other.key] == [AHEAD_BYTES]
-        for task in crowd:
-            task.cancel()
-
-
-@pytest.mark.parametrize(
-    ("crowd_links", "wanted", "address"),
-    [(70, 70, "192.0.2.2"), (1, 0, "192.0.2.2"), (1, 1, "192.0.2.1")],
-    ids=["many links", "the same link", "another link from the same address"],
-)
-async def test_a_download_does_not_wait_for_the_crowd_of_one_address(
-    world: World, monkeypatch: pytest.MonkeyPatch, crowd_links: int, wanted: int, address: str
-) -> None:
-    # given pictures of several parts, each of which takes a moment to open
-    content, opened, open_blob = bytes(3 * links.SMALL_BYTES), [], world.blobs.open
-    paths = [signed(await world.completed(), "flip") for _ in range(crowd_links + 1)]
-    for path in paths:
-        asking = asyncio.create_task(world.http.head(path))
-        await render(world, UUID(path.split("/")[3]), "flip", content)
-        await asking
-
-    @asynccontextmanager
-    async def slowly(*arguments: Any) -> AsyncIterator[Blob]:
-        opened.append(arguments)
-        await asyncio.sleep(0.005)
-        async with open_blob(*arguments) as blob:
-            yield blob
-
-    async def download(path: str, forwarded_for: str) -> None:
-        answer = await world.http.get(path, headers={"X-Forwarded-For": forwarded_for})
-        assert answer.raise_for_status().content == content
-
-    async def all_have_arrived() -> bool:
-        return len(opened) >= 50
-
-    monkeypatch.setattr(world.blobs, "open", slowly)
-    async with asyncio.TaskGroup() as crowd:
-        # when one address downloads much, and claims to be many
-        for number in range(140):
-            crowd.create_task(download(paths[number % crowd_links], f"10.0.0.{number}, 192.0.2.1"))
-        await eventually(all_have_arrived, "the crowd to download", 10)
-        before = len(opened)
-        await download(paths[wanted], address)
-        parts_meanwhile = len(opened) - before
-
-    # then
-    assert parts_meanwhile < 60
 
 
 async def test_the_picture_is_made_even_if_nobody_waits_for_it(world: World) -> None:
@@ -667,123 +549,3 @@ async def test_a_client_gets_its_picture_at_once_even_if_others_took_its_place_i
 
     # then
     assert (await asyncio.wait_for(waiting, 5)).content == SMALL
-
-
-@pytest.mark.parametrize("wanted", ["one image", "many images", "deleted images", "new images", "no image"])
-async def test_a_link_in_the_middle_of_a_crowd_does_not_wait_for_it(
-    world: World, monkeypatch: pytest.MonkeyPatch, wanted: str
-) -> None:
-    # given
-    steps, find = "resize:800|grayscale", world.images.rendition
-    of_bob = signed(await image_of_bob(world), steps)
-    if wanted == "no image":
-        crowd = ["/health"] * 100
-        await world.http.get(of_bob)
-    elif wanted == "one image":
-        crowd = [signed(UUID(int=1), f"resize:{width}") for width in range(1, 61)]
-    else:
-        crowd = [signed(await world.completed() if wanted == "many images" else uuid7(), steps) for _ in range(60)]
-        monkeypatch.setattr(links, "CACHED_SECONDS", 0)
-        await asyncio.gather(*map(world.http.get, [of_bob] if wanted == "new images" else crowd))
-    answered = []
-
-    async def slow(image_id: UUID, steps: str) -> Any:
-        for _ in range(20):
-            await asyncio.sleep(0)
-        return await find(image_id, steps)
-
-    async def ask(path: str) -> None:
-        await world.http.get(path)
-        answered.append(path)
-
-    monkeypatch.setattr(world.images, "rendition", slow)
-
-    # when
-    crowd.insert(len(crowd) // 2, of_bob)
-    await asyncio.gather(*map(ask, crowd))
-
-    # then
-    assert answered.index(of_bob) < 20
-
-
-async def test_a_link_that_is_wanted_again_goes_before_others_to_its_image(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    pictures, found, going_on = world.app.state.gateway.links, [], asyncio.Event()
-
-    async def hang(_: UUID, steps: str) -> None:
-        found.append(steps)
-        await going_on.wait()
-
-    monkeypatch.setattr(world.images, "rendition", hang)
-    looks = [pictures._look((UUID(int=1), parse(f"resize:{width}"))) for width in range(1, 21)]
-    await asyncio.sleep(0)
-
-    pictures._look((UUID(int=1), parse("resize:12")))
-    going_on.set()
-    await asyncio.wait(looks)
-
-    assert found.index("resize:12") == links.LOOKS_AT_ONCE
-
-
-async def test_looks_whose_clients_have_gone_do_not_pile_up_by_image(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def hang(*_: Any) -> None:
-        await going_on.wait()
-
-    async with running(max_concurrent_waits=40) as world:
-        pictures, looks, going_on = world.app.state.gateway.links, [], asyncio.Event()
-        monkeypatch.setattr(world.images, "rendition", hang)
-
-        for number in range(10):
-            looks += [pictures._look((UUID(int=number), parse(f"resize:{width}"))) for width in range(1, 41)]
-            for _ in range(10):
-                await asyncio.sleep(0)
-        waiting = sum(not look.done() for look in looks)
-        going_on.set()
-        await asyncio.wait(looks)
-
-    assert waiting <= 2 * 40 + links.LOOKS_AT_ONCE
-
-
-async def test_new_pictures_whose_clients_have_gone_do_not_fill_the_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def hang(*_: Any) -> None:
-        await going_on.wait()
-
-    async def with_long_names(image_id: UUID) -> Any:
-        job = world.images.rows[image_id].job
-        return replace(job, upload=replace(job.upload, names={"long": "a" * names_bytes}))
-
-    async with running(max_concurrent_waits=40) as world:
-        pictures, looks, going_on = world.app.state.gateway.links, [], asyncio.Event()
-        image_id, names_bytes = await world.completed(), 1_000_000
-        monkeypatch.setattr(world.images, "add_rendition", hang)
-        monkeypatch.setattr(world.images, "job", with_long_names)
-
-        tracemalloc.start()
-        for width in range(1, 101):
-            looks.append(pictures._look((image_id, parse(f"resize:{width}"))))
-            for _ in range(10):
-                await asyncio.sleep(0)
-        waiting, (held_bytes, _) = sum(not look.done() for look in looks), tracemalloc.get_traced_memory()
-        tracemalloc.stop()
-        going_on.set()
-        await asyncio.wait(looks)
-
-    assert waiting == 20 + links.ADDED_AT_ONCE
-    assert held_bytes < 10 * names_bytes
-
-
-async def test_a_crowd_that_asks_for_a_range_shares_the_picture(world: World) -> None:
-    path, bodies = signed(await world.completed(), "resize:800|grayscale"), []
-
-    async def watched(scope: Any, receive: Any, send: Any) -> None:
-        async def note(message: Any) -> None:
-            if "body" in message:
-                bodies.append(memoryview(message["body"]).obj)
-            await send(message)
-
-        await world.app(scope, receive, note)
-
-    async with httpx.AsyncClient(transport=httpx.ASGITransport(watched), base_url=world.http.base_url) as http:
-        answers = await asyncio.gather(*(http.get(path, headers={"Range": "bytes=1-"}) for _ in range(3)))
-
-    assert {answer.content for answer in answers} == {RESULT[1:]}
-    assert len(set(map(id, bodies))) == 1

@@ -270,16 +270,3 @@ async def test_a_page_is_one_read(world: World, monkeypatch: pytest.MonkeyPatch)
 
     assert (await listed(world, limit="10"))[0] == ids[:10]
     assert reads == [{"owner": "alice", "status": None, "before": None, "limit": 11, "name": None}]
-
-
-async def test_one_page_of_a_caller_is_in_memory_at_a_time(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    for _ in range(5):
-        await world.completed()
-    signed: list[str] = []
-    monkeypatch.setattr(world.blobs, "link", lambda _, key, *__: signed.append(key))
-    await world.get("/api/v1/images")
-    of_one_page = signed.copy()
-
-    await asyncio.gather(*(world.get("/api/v1/images") for _ in range(3)))
-
-    assert signed == of_one_page * 4

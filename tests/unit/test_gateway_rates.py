@@ -12,7 +12,6 @@ import pytest
 from prometheus_client import REGISTRY
 
 from common.errors import RateLimited, Unavailable
-from gateway.state import ADMITTED_AT_ONCE
 from tests.support.gateway import ALICE, BOB, World, slug
 
 
@@ -91,7 +90,7 @@ async def test_a_caller_with_many_requests_at_once_leaves_room_for_others(limite
         async with asyncio.timeout(10):
             await others_came.wait()
         # then
-        assert limiter.asked["alice"] == ADMITTED_AT_ONCE
+        assert limiter.asked["alice"] == world.app.state.gateway.limits.reads.running - 1 < 50
         begin.set()
     assert {answer.result().status_code for answer in answers} == {404}
 

@@ -4,7 +4,6 @@ import asyncio
 import hashlib
 import tempfile
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack
 from datetime import UTC, datetime
 from pathlib import Path
 from weakref import WeakSet
@@ -12,7 +11,6 @@ from weakref import WeakSet
 import httpx
 import pytest
 from starlette.types import Message, Receive, Scope, Send
-from structlog.testing import capture_logs
 
 from common.domain.image import Image, Priority
 from common.domain.job import image_of
@@ -20,11 +18,9 @@ from common.domain.principal import Principal
 from common.domain.processing import DEFAULT
 from common.domain.rendition import ImageStatus
 from common.errors import UnsupportedMedia
-from gateway.state import READS_AT_ONCE
 from tests.support.gateway import ADMIN, ALICE, PICTURE, World, away, running, slug
 from tests.support.hostile_files import apng
 from tests.support.pictures import huge_header_png, photo_png
-from tests.support.polling import eventually
 
 LIMIT = 10_485_760
 LONG = apng((800, 800), [(0, 0, 800, 800)] * 300)
@@ -391,7 +387,7 @@ async def test_nothing_of_a_refused_upload_is_kept_while_its_answer_is_sent(worl
 
         await world.app(scope, receive, counting)
 
-    monkeypatch.setattr("gateway.routes.uploads.inspect", refuse)
+    monkeypatch.setattr("gateway.inputs.uploads.inspect", refuse)
     async with httpx.AsyncClient(transport=httpx.ASGITransport(watched), base_url="http://localhost") as http:
         answer = await http.post("/upload", headers=ALICE, files={"image": ("a.tif", PICTURE)})
 
@@ -399,21 +395,13 @@ async def test_nothing_of_a_refused_upload_is_kept_while_its_answer_is_sent(worl
     assert kept == [0, 0]
 
 
-async def test_an_upload_keeps_its_place_until_its_answer_is_made() -> None:
-    """Otherwise any number of them could wait for their caller's turn to read, each with an image of half a megabyte."""
-    async with running(max_concurrent_uploads=2) as world, AsyncExitStack() as turns:
-        for _ in range(READS_AT_ONCE):
-            await turns.enter_async_context(world.app.state.gateway.reads.of(Principal(subject="alice")))
-        many = {"rendition": [f"r{width}=resize:{width}" for width in range(1, 10)]}
-        waiting = asyncio.create_task(world.http.post("/upload", headers=ALICE, files={"image": ("a.jpg", PICTURE)}, data=many))
+@pytest.mark.parametrize("position", [0, 2, 5])
+async def test_the_fields_of_uppy_and_dropzone_are_ignored(world, position):
+    texts = {"relativePath": "null", "name": "other.png", "processing": "flip", "type": "image/png", "fullPath": "a/cat.jpg"}
+    parts = [(name, (None, text)) for name, text in texts.items()]
+    parts.insert(position, ("file", ("cat.jpg", PICTURE)))
 
-        with capture_logs() as logs:
+    image = (await world.http.post("/upload", headers=ALICE, files=parts)).raise_for_status().json()
 
-            async def is_accepted() -> bool:
-                return any(line["event"] == "upload accepted" for line in logs)
-
-            await eventually(is_accepted, "the upload to be accepted")
-
-        assert (await world.upload()).status_code == 503
-        await turns.aclose()
-        assert (await waiting).status_code == 202
+    assert (image["filename"], image["content_type"], image["processing"]) == ("cat.jpg", "image/jpeg", "flip")
+    assert image["size_bytes"] == len(PICTURE)

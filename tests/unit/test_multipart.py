@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from common.errors import BadMultipart, InvalidParameter, TooLarge, Unavailable, UnsupportedMedia
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES, MAX_TEXT_BYTES, Form, receive_form
+from gateway.inputs.uploads import FIELDS
 
 BOUNDARY = b"3f1c0a52-7d0c-4a55-9a0e-3b1f6c2d0001"
 TYPE = f"multipart/form-data; boundary={BOUNDARY.decode()}"
@@ -44,7 +45,7 @@ async def chunked(body: bytes, size: int) -> AsyncIterator[bytes]:
 
 
 async def receive(*parts: bytes, size: int = 65536, content_type: str = TYPE, length: int | None = None) -> tuple[Form, bytes]:
-    async with receive_form(chunked(b"".join(parts), size), content_type, length, LIMIT) as form:
+    async with receive_form(chunked(b"".join(parts), size), content_type, length, LIMIT, FIELDS) as form:
         return form, form.path.read_bytes()
 
 
@@ -154,7 +155,7 @@ async def test_a_length_over_the_limit_is_refused_before_the_body_is_read() -> N
         yield b""
 
     with pytest.raises(TooLarge):
-        async with receive_form(body(), TYPE, LIMIT + FORM_ALLOWANCE_BYTES + 1, LIMIT):
+        async with receive_form(body(), TYPE, LIMIT + FORM_ALLOWANCE_BYTES + 1, LIMIT, FIELDS):
             pass
 
 
@@ -187,7 +188,7 @@ async def test_memory_is_flat() -> None:
 
     tracemalloc.start()
     try:
-        async with receive_form(body(), TYPE, None, 100_000_000) as form:
+        async with receive_form(body(), TYPE, None, 100_000_000, FIELDS) as form:
             _, peak = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()

@@ -7,6 +7,7 @@ import pytest
 
 from common.errors import BadRequest
 from gateway.http.multipart import receive_form
+from gateway.inputs.uploads import FIELDS
 from tests.support.clock import SkippingLoop
 
 HEAD = b'--x\r\nContent-Disposition: form-data; name="image"\r\n\r\n'
@@ -27,7 +28,7 @@ def received(pauses: list[float], piece: bytes) -> tuple[int, float]:
     async def receive() -> tuple[int, float]:
         began = asyncio.get_running_loop().time()
         try:
-            async with receive_form(body(), "multipart/form-data; boundary=x", None, LIMIT) as form:
+            async with receive_form(body(), "multipart/form-data; boundary=x", None, LIMIT, FIELDS) as form:
                 return form.size_bytes, asyncio.get_running_loop().time() - began
         except BadRequest:
             return 0, asyncio.get_running_loop().time() - began

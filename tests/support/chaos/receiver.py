@@ -52,14 +52,16 @@ async def following(system: System) -> AsyncIterator[list[str]]:
                     headers = await asyncio.to_thread(system.as_user) | {"Last-Event-ID": ids[-1] if ids else beginning}
                     async with http.stream("GET", f"{system.urls[number % len(system.urls)]}{EVENTS}", headers=headers) as answer:
                         answer.raise_for_status()
-                        event_id = ""
+                        event_id, has_data = "", False
                         async for line in answer.aiter_lines():
                             if line.startswith("id: "):
                                 event_id = line.removeprefix("id: ")
-                            elif not line and event_id:
+                            elif line.startswith("data: "):
+                                has_data = True
+                            elif not line and has_data:
                                 # An event counts once it is complete.
                                 ids.append(event_id)
-                                event_id = ""
+                                has_data = False
                 await asyncio.sleep(RECONNECT_SECONDS)
 
         reading = asyncio.create_task(follow())

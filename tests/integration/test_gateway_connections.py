@@ -1,0 +1,132 @@
+"""Where a request ends, and how long a connection lasts. Behind a proxy, a mistake would give a client somebody else's answer."""
+
+import asyncio
+import random
+
+import pytest
+
+from gateway.server import CONNECTION_BYTES, LimitedProtocol
+from tests.support.gateway import PICTURE
+from tests.support.gateway_server import END, FORM, PART, TOKEN, client, serving
+from tests.support.polling import eventually
+
+UPGRADE = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk"
+HIDDEN = b"GET /health HTTP/1.1\r\nHost: gateway\r\n\r\n"
+LAST = b"GET /nothing HTTP/1.1\r\nHost: gateway\r\nConnection: close\r\n\r\n"
+
+
+@pytest.fixture
+async def server():
+    async with serving() as server:
+        yield server
+
+
+def post(body, *headers, chunked=False, trailer="X-Checksum: 1"):
+    length = "Transfer-Encoding: chunked" if chunked else f"Content-Length: {len(body)}"
+    head = "\r\n".join(["POST /upload HTTP/1.1", "Host: gateway", FORM, length, *headers, "", ""]).encode()
+    return head + (b"%x\r\n%s\r\n0\r\n%s\r\n\r\n" % (len(body), body, trailer.encode()) if chunked else body)
+
+
+async def statuses(server, *pieces):
+    """Of all answers until the connection ends."""
+    found = []
+    async with client(server) as http:
+        for piece in pieces:
+            http.writer.write(piece)
+            await asyncio.sleep(0.001)
+        try:
+            while True:
+                found.append((await http.answer())[0])
+        except (asyncio.IncompleteReadError, ConnectionError):
+            return found
+
+
+@pytest.mark.parametrize("chunked", [False, True])
+async def test_uploads_with_upgrade_are_served_wherever_the_packets_end(server, chunked, caplog):
+    sent, dice = post(PART + PICTURE + HIDDEN + END, TOKEN, UPGRADE, chunked=chunked) * 2 + LAST, random.Random(1)
+    for count in range(15):
+        cuts = sorted(dice.sample(range(len(sent)), count))
+
+        assert await statuses(server, *(sent[a:b] for a, b in zip([0, *cuts], [*cuts, None], strict=True))) == [202, 202, 404]
+    assert "Unsupported upgrade" not in caplog.text
+
+
+@pytest.mark.parametrize("chunked", [False, True])
+async def test_a_refused_body_is_never_taken_for_a_request(server, chunked):
+    sent = post(HIDDEN, UPGRADE, chunked=chunked)
+    assert await statuses(server, sent + LAST) == [401, 404]
+
+    async with client(server) as http:
+        http.writer.write(sent[: sent.index(HIDDEN)])
+        status, headers, _ = await http.answer()
+        http.writer.write(sent[sent.index(HIDDEN) :])
+
+        assert (status, headers["connection"]) == (401, "close")
+        assert await http.is_closed()
+
+
+@pytest.mark.parametrize("trailer", ["Connection: close", "Proxy-Connection: close", "Content-Length: 9", UPGRADE, TOKEN])
+async def test_a_trailer_changes_neither_the_connection_nor_the_headers(server, trailer):
+    assert await statuses(server, post(b"a", chunked=True, trailer=trailer) + LAST) == [401, 404]
+
+
+@pytest.mark.parametrize(
+    "sent",
+    [
+        post(HIDDEN, "Content-Length: 4", chunked=True),
+        post(HIDDEN, "Content-Length: 0"),
+        post(HIDDEN, "Transfer-Encoding: identity"),
+        post(HIDDEN, "Transfer-Encoding : chunked"),
+        post(HIDDEN).replace(b"POST", b"CONNECT"),
+        post(b"a", chunked=True).replace(b"\r\na\r\n", b"\r\naXX"),
+    ],
+    ids=["length and chunks", "two lengths", "unknown coding", "space before colon", "CONNECT", "chunk too long"],
+)
+async def test_a_request_with_an_ambiguous_end_is_the_last(server, sent, caplog):
+    assert await statuses(server, sent + LAST) == [400]
+    assert "ASGI" not in caplog.text
+
+
+@pytest.mark.parametrize("sent", [b"\r\n" + HIDDEN, HIDDEN.replace(b"/health", b"http://gateway/health")])
+async def test_other_forms_of_a_request_line_are_served(server, sent):
+    assert await statuses(server, sent + LAST) == [200, 404]
+
+
+async def test_requests_that_are_sent_ahead_do_not_pile_up(server):
+    assert len(await statuses(server, HIDDEN * 10_000 + LAST)) < 100
+
+
+async def test_a_refused_body_is_not_waited_for_for_ever(server, monkeypatch):
+    monkeypatch.setattr("gateway.server.DRAIN_SECONDS", 0.05)
+
+    assert await statuses(server, post(b"body")[:-1]) == [401]
+
+
+async def test_connections_over_the_cap_are_refused_until_others_end(server, monkeypatch):
+    monkeypatch.setattr(LimitedProtocol, "max_memory_bytes", CONNECTION_BYTES)
+    async with client(server) as first:
+        first.writer.write(HIDDEN)
+        await first.answer()
+        async with client(server) as second:
+            status, headers, _ = await second.answer()
+
+    async def is_served():
+        return await statuses(server, LAST) == [404]
+
+    assert (status, headers["retry-after"], headers["content-type"]) == (503, "5", "application/problem+json")
+    await eventually(is_served, "room for a connection", 5)
+
+
+async def test_an_idle_connection_is_kept_for_75_seconds(server, monkeypatch):
+    loop = asyncio.get_running_loop()
+    now = loop.time
+    async with client(server) as http:
+        http.writer.write(HIDDEN)
+        await http.answer()
+        monkeypatch.setattr(loop, "time", lambda: now() + 70)
+        await asyncio.sleep(0.01)
+        http.writer.write(HIDDEN)
+        assert (await http.answer())[0] == 200
+
+        monkeypatch.setattr(loop, "time", lambda: now() + 70 + 76)
+        assert await http.is_closed()
