@@ -51,9 +51,6 @@ class ImageStore(Protocol):
     async def job(self, job_id: UUID) -> Job | None:
         """Returns one job, without reading the image's others. An image's id finds its first job."""
 
-    async def owners(self, image_ids: Collection[UUID]) -> dict[UUID, str]:
-        """Returns the owners of those of the images that exist."""
-
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
         """Returns an image's rendition with this canonical processing."""
 

@@ -140,7 +140,6 @@ WAITING = id_of(90_007)
 
 OF_ONE_IMAGE: dict[str, Call] = {
     "get": lambda store: store.get(id_of(500)),
-    "owners": lambda store: store.owners([id_of(500)]),
     "mark_queued": lambda store: store.mark_queued(WAITING, 1, HOUR),
     "claim": lambda store: store.claim(WAITING, HOUR),
     "renew": lambda store: store.renew(WAITING, 1, HOUR),

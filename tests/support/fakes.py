@@ -139,9 +139,6 @@ class FakeImageStore:
         row = self._seen(job_id)
         return row.job if row else None
 
-    async def owners(self, image_ids: Collection[UUID]) -> dict[UUID, str]:
-        return {image_id: row.job.owner for image_id in image_ids if (row := self._seen(image_id))}
-
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
         job = self._job_for(image_id, processing)
         return job.rendition if job else None

@@ -517,7 +517,7 @@ PORTS: dict[str, type] = {
     "notifier": StatusNotifier,
 }
 ONLY_LOOK = {
-    *("images.check", "blobs.check", "queue.check", "gauge.depths", "cache.check", "cache.version", "images.owners"),
+    *("images.check", "blobs.check", "queue.check", "gauge.depths", "cache.check", "cache.version"),
     *("upkeep.backlog", "images.usage", "images.page", "blobs.open", "blobs.link", "notifier.subscribe"),
 }
 # The job goes on whatever becomes of the first, see test_process_image.py; the second is done at a start, before anything else.

@@ -1,6 +1,6 @@
 """The ImageStore, which is also Upkeep and EventLog. Each method is one statement in its own transaction, or a few in one."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 from functools import cache
@@ -9,18 +9,15 @@ from typing import Any
 from uuid import UUID
 
 from sqlalchemy import (
-    ARRAY,
     ColumnElement,
     Executable,
     Text,
     Update,
-    any_,
     bindparam,
     delete,
     exists,
     func,
     insert,
-    literal,
     or_,
     select,
     text,
@@ -139,11 +136,6 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
 
     async def job(self, job_id: UUID) -> Job | None:
         return await self.one_job(self._get, {"of_image": job_id})
-
-    async def owners(self, image_ids: Collection[UUID]) -> dict[UUID, str]:
-        # With IN, PostgreSQL would prepare another statement for each number of ids.
-        wanted = _C.id == any_(literal(list(image_ids), ARRAY(_C.id.type))) if self._is_postgres else _C.id.in_(image_ids)
-        return {row.id: row.owner for row in await self.execute(select(_C.id, _C.owner).where(wanted, ~_C.deleted))}
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
         job = await self.one_job(self._rendition, {"of_image": image_id, "of_processing": processing})
