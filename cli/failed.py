@@ -8,7 +8,7 @@ from contextlib import aclosing
 from dataclasses import asdict
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 from uuid import UUID
 
 import typer
@@ -17,11 +17,11 @@ from cli.errors import RequestFailed, WrongUsage
 from cli.installation import DATA, run_with_ports, settings_for
 from cli.text import counted, printable
 from common.config.settings import Settings
-from common.domain.image import Image
+from common.domain.job import Job, image_of
 from common.domain.rendition import FailureCode
 from common.observability.telemetry import configure_logging
 from common.ports import Ports
-from common.usecases.retry_failed import FailedFilter, find_failed, retry_failed
+from common.usecases.retry_failed import FailedFilter, find_failed, find_jobs, retry_failed
 
 _AGE = re.compile(r"([0-9]{1,6})([smhdw])")
 _UNITS = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
@@ -29,7 +29,7 @@ _UNITS = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days", "w": "weeks
 app = typer.Typer(help="List failed images, show why they failed, and retry them.", no_args_is_help=True)
 
 
-def _age(text: str) -> timedelta:
+def parse_age(text: str) -> timedelta:
     found = _AGE.fullmatch(text)
     if found is None:
         raise typer.BadParameter("must be a number followed by s, m, h, d or w, such as 30m, 12h or 7d")
@@ -40,7 +40,7 @@ CODES = Annotated[list[FailureCode] | None, typer.Option("--code", help="only im
 OWNER = Annotated[str | None, typer.Option(metavar="SUBJECT", help="only images of this user (the token's `sub`)")]
 NEWER = Annotated[
     timedelta | None,
-    typer.Option(parser=_age, metavar="AGE", help="only images that failed within this time, such as 30m, 12h or 7d"),
+    typer.Option(parser=parse_age, metavar="AGE", help="only images that failed within this time, such as 30m, 12h or 7d"),
 ]
 
 
@@ -68,7 +68,7 @@ def list_(
                 if count == limit:
                     return
 
-    run_with_ports(_settings(data), read)
+    run_with_ports(quiet_settings(data), read)
 
 
 @app.command()
@@ -78,13 +78,10 @@ def show(
 ) -> None:
     """Show everything that the database knows about an image of any status, such as its errors and attempts, as JSON."""
 
-    async def read(ports: Ports) -> Image | None:
-        return await ports.images.get(image_id) or await ports.images.row(image_id)
-
-    image = run_with_ports(_settings(data), read)
-    if image is None:
+    jobs = run_with_ports(quiet_settings(data), lambda ports: find_jobs(ports, image_id))
+    if not jobs:
         raise RequestFailed(f"There is no image {image_id}. `image-processor failed list` shows the failed ones.")
-    typer.echo(to_json(image, indent=2))
+    typer.echo(to_json(*jobs, indent=2))
 
 
 @app.command()
@@ -106,7 +103,7 @@ def retry(
         raise WrongUsage("Say which images to retry: by their ids, by --code, --owner or --newer-than, or --all.")
     if not (yes or dry_run or sys.stdin.isatty()):
         raise WrongUsage("There is no terminal to ask on: add --yes, or --dry-run to see which images would be retried.")
-    settings = _settings(data)
+    settings = quiet_settings(data)
 
     async def find(ports: Ports) -> dict[UUID, str]:
         async with aclosing(find_failed(ports, wanted)) as images:
@@ -131,20 +128,36 @@ def retry(
         typer.echo(f"{counted(retried, 'image')} queued again.")
 
 
-def to_json(image: Image, indent: int | None = None) -> str:
-    """Returns every field of the image, in ASCII."""
-    return json.dumps(
-        asdict(image), default=lambda value: value.isoformat() if isinstance(value, datetime) else str(value), indent=indent
-    )
+def to_json(job: Job, *further: Job, indent: int | None = None) -> str:
+    """Returns every field of a job and its upload, in ASCII. With `further` jobs, adds their joint state and `rows`."""
+    shown = _flat(job)
+    if further:
+        image = asdict(image_of([job, *further]))
+        shown |= {name: image[name] for name in ("status", "failure", "completed_at", "updated_at", "version")}
+        shown["rows"] = [_flat(each) for each in (job, *further)]
+    return json.dumps(shown, default=lambda value: value.isoformat() if isinstance(value, datetime) else str(value), indent=indent)
 
 
-def to_row(image: Image) -> str:
+def _flat(job: Job) -> dict[str, Any]:
+    """Operators' scripts rely on these names."""
+    own = asdict(job)
+    upload, has_others = own.pop("upload"), own.pop("has_others")
+    return {
+        **upload,
+        **own,
+        "upload_id": None if job.is_first else job.image_id,
+        "has_more": job.is_first and has_others,
+        "rows": [],
+    }
+
+
+def to_row(image: Job) -> str:
     """Returns the image as a row of a table: its id, when and why it failed, and after how many attempts."""
     code, detail = (image.failure.code, image.failure.detail) if image.failure else ("", "")
     return printable(f"{image.id}  {image.updated_at:%Y-%m-%d %H:%M:%SZ}  {code:<18}  {image.attempts:>3}  {detail}")
 
 
-def _settings(data: Path | None) -> Settings:
+def quiet_settings(data: Path | None) -> Settings:
     settings = settings_for(data)
     configure_logging("error", settings.log_format)
     return settings
