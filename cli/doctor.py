@@ -77,18 +77,21 @@ async def examine_encryption(settings: Settings) -> Finding:
     addresses = {
         "POSTGRES_URL": settings.postgres_url.get_secret_value(),
         "REDIS_URL": settings.redis_url.get_secret_value(),
-        "RABBITMQ_URL": settings.rabbitmq_url.get_secret_value(),
         "OIDC_ISSUER" if settings.oidc_issuer else "KEYCLOAK_URL": settings.oidc_issuer or settings.keycloak_url,
     }
     if settings.storage_type == "s3":
         addresses["MINIO_ENDPOINT"] = settings.minio_endpoint
+    if settings.broker == "rabbitmq":
+        addresses["RABBITMQ_URL"] = settings.rabbitmq_url.get_secret_value()
     plain = [variable for variable, address in addresses.items() if not _is_safe(address)]
+    if settings.broker == "kafka" and not (settings.kafka_tls or all(map(_is_safe, settings.kafka_brokers))):
+        plain.append("KAFKA_BROKERS")
     if not plain:
         return Finding(detail="every service is on this machine, or uses TLS")
     return Finding(
         level=Level.WARNING if settings.environment == "production" else Level.OK,
         detail=f"others on the network may read or change what is sent to {', '.join(plain)}",
-        advice="On a network that others use, set postgresql://…?sslmode=verify-full, rediss://, amqps:// and https://, "
+        advice="On a network that others use, set postgresql://…?sslmode=verify-full, rediss://, amqps://, KAFKA_TLS and https://, "
         "and TLS_CA_FILE for a CA of your own; see docs/operations/security.md.",
     )
 

@@ -10,10 +10,12 @@ from common.config.settings import Settings
 from common.domain.webhook import ANSWER_SECONDS
 from common.ports import Ports
 from common.ports.blob_store import BlobStore
+from common.ports.broker import Broker, DeadLetters, QueueGauge
 from common.ports.issuer_discovery import Endpoints, IssuerDiscovery
 from common.ports.rate_limiter import RateLimiter
 from common.ports.token_verifier import TokenVerifier
 from common.ports.web_client import WebClient
+from common.runtime.tls import trusting
 
 if TYPE_CHECKING:
     from common.adapters.dev_issuer import DevIssuer
@@ -58,14 +60,13 @@ def _embedded(settings: Settings, issuer: DevIssuer, stack: AsyncExitStack) -> P
 
 
 def _distributed(settings: Settings, stack: AsyncExitStack) -> Ports:
-    from common.adapters.rabbitmq import RabbitMqQueue
     from common.adapters.redis import RedisClient, RedisRateLimiter, RedisStatusCache, RedisStatusNotifier
     from common.adapters.sql import SqlImageStore
 
     limit, ca_file = settings.service_timeout_seconds, settings.tls_ca_file
     images = SqlImageStore(database_url(settings), settings.postgres_pool_size, limit, ca_file)
     stack.push_async_callback(images.close)
-    queue = RabbitMqQueue(settings.rabbitmq_url.get_secret_value(), limit, ca_file, declares=settings.rabbitmq_declare)
+    queue = open_broker(settings)
     stack.push_async_callback(queue.close)
     redis = RedisClient(settings.redis_url.get_secret_value(), min(limit, 1.0), ca_file)
     stack.push_async_callback(redis.aclose, close_connection_pool=True)
@@ -79,8 +80,8 @@ def _distributed(settings: Settings, stack: AsyncExitStack) -> Ports:
         blobs=_blobs(settings, stack),
         queue=queue,
         jobs=queue,
-        gauge=queue,
-        dead_letters=queue,
+        gauge=queue if isinstance(queue, QueueGauge) else None,
+        dead_letters=queue if isinstance(queue, DeadLetters) else None,
         cache=RedisStatusCache(redis),
         notifier=notifier,
         tokens=tokens,
@@ -89,6 +90,33 @@ def _distributed(settings: Settings, stack: AsyncExitStack) -> Ports:
         web=_web(settings, stack),
         limiter=RedisRateLimiter(redis, *settings.rate) if settings.rate else None,
     )
+
+
+def open_broker(settings: Settings) -> Broker:
+    """Imports only the chosen broker's library. The caller closes the result."""
+    limit, ca_file = settings.service_timeout_seconds, settings.tls_ca_file
+    match settings.broker:
+        case "rabbitmq":
+            from common.adapters.rabbitmq import RabbitMqQueue
+
+            return RabbitMqQueue(settings.rabbitmq_url.get_secret_value(), limit, ca_file, declares=settings.rabbitmq_declare)
+        case "redis":
+            from common.adapters.redis_streams import RedisQueue
+
+            return RedisQueue(settings.redis_url.get_secret_value(), min(limit, 1.0), ca_file)
+        case "kafka":
+            from common.adapters.kafka import Account, Cluster, KafkaQueue
+
+            user, password = settings.kafka_username, settings.kafka_password
+            cluster = Cluster(
+                brokers=settings.kafka_brokers,
+                topic=settings.kafka_topic,
+                group_id=settings.kafka_group_id,
+                time_limit_seconds=limit,
+                tls=trusting(ca_file) if settings.kafka_tls else None,
+                account=Account(user, password.get_secret_value(), settings.kafka_sasl_mechanism) if user and password else None,
+            )
+            return KafkaQueue(cluster)
 
 
 def _login(settings: Settings, stack: AsyncExitStack) -> tuple[TokenVerifier, IssuerDiscovery | None]:

@@ -168,7 +168,7 @@ DELIVERIES = _from_zero(
     "reject",
 )
 DEAD_LETTERS = _from_zero(
-    Counter("image_processor_dead_letters_total", "Failed images whose message was put in the dead-letter queue", ["code"]),
+    Counter("image_processor_dead_letters_total", "Failed images; on RabbitMQ, each has a dead letter", ["code"]),
     *FAILURES,
 )
 PUBLISHES = _from_zero(
@@ -216,6 +216,7 @@ _from_zero(RETRIES, FailureCode.TIME_LIMIT, FailureCode.MEMORY_LIMIT)
 # These libraries would repeat with a traceback what the adapters log in one line, or log the content of rows and pictures.
 QUIETENED = {
     "aio_pika": logging.CRITICAL,
+    "aiokafka": logging.CRITICAL,
     "aiormq": logging.CRITICAL,
     "aiosqlite": logging.WARNING,
     "alembic": logging.WARNING,

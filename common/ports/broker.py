@@ -5,7 +5,7 @@ It may lose a message, deliver it twice, or change the order. Every broker is a 
 """
 
 from collections.abc import AsyncGenerator
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from common.domain.image import Image, Priority
 from common.domain.message import JobMessage
@@ -62,6 +62,13 @@ class JobSource(Protocol):
         Closing the iterator leaves what wasn't yielded to other workers. What was yielded can still be answered."""
 
 
+class Broker(JobQueue, JobSource, Protocol):
+    """What an adapter offers to the wiring."""
+
+    async def close(self) -> None: ...
+
+
+@runtime_checkable
 class QueueGauge(Protocol):
     """Without it, the queues' metrics are unknown, and a lost message is sent again only when its image is due."""
 
@@ -69,6 +76,7 @@ class QueueGauge(Protocol):
         """The number of messages that wait in each queue: `high`, `normal`, `low` and `dead`. Delivered messages don't count."""
 
 
+@runtime_checkable
 class DeadLetters(Protocol):
     """For a broker in whose console people look for failures. Tools go by the rows."""
 

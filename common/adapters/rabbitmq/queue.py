@@ -8,14 +8,15 @@ acknowledgements must not wait behind that.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from aio_pika import DeliveryMode, Message
 from aio_pika.exceptions import DeliveryError, PublishError
 
+from common.adapters.messages import counted
 from common.adapters.rabbitmq.connection import Link, broker_at, open_link, translated
 from common.adapters.rabbitmq.consumer import Consumer
 from common.adapters.rabbitmq.topology import DEAD_LETTERS, DEAD_QUEUE, JOBS, queue_name
@@ -23,7 +24,7 @@ from common.domain.ids import uuid7
 from common.domain.image import Image, Priority
 from common.domain.message import TRACEPARENT, JobMessage, dead_letter_headers, encode
 from common.errors import Full, Unavailable, WrongConfiguration
-from common.observability.telemetry import PUBLISH_SECONDS, PUBLISHES, log
+from common.observability.telemetry import log
 from common.ports.broker import Delivery
 
 # The shortest time from one failed connect to the next, and the longest that anybody waits for it.
@@ -33,7 +34,7 @@ RENEW_SECONDS = 10.0
 # Nothing needs dead letters: the rows say what failed, and why. Damaged files that somebody sends without end must not fill the
 # broker's disk.
 DEAD_LETTERS_KEPT = timedelta(hours=1)
-RESULTS = ((TimeoutError, "timed-out"), (PublishError, "unroutable"), (DeliveryError, "refused"))
+RESULTS = ((PublishError, "unroutable"), (DeliveryError, "refused"))
 
 
 class RabbitMqQueue:
@@ -100,7 +101,7 @@ class RabbitMqQueue:
     async def _publish(self, exchange_name: str, routing_key: str, message: Message) -> None:
         """Returns when the broker has confirmed the message. Raises Unavailable, also if the broker refuses it or has no queue for
         it."""
-        with _counted(), PUBLISH_SECONDS.time():
+        with counted(*RESULTS):
             async with self._ready() as link:
                 exchange = await link.channel.get_exchange(exchange_name, ensure=False)
                 try:
@@ -180,18 +181,6 @@ def _reason(error: Unavailable | WrongConfiguration | None) -> str:
     if error is None:
         return "the connection was closed"
     return error.reason if isinstance(error, Unavailable) else error.detail
-
-
-@contextmanager
-def _counted() -> Iterator[None]:
-    """Counts a publish by the broker's answer."""
-    try:
-        yield
-    except Unavailable as error:
-        known = (result for kind, result in RESULTS if isinstance(error.__cause__, kind))
-        PUBLISHES.labels("blocked" if isinstance(error, Full) else next(known, "unavailable")).inc()
-        raise
-    PUBLISHES.labels("confirmed").inc()
 
 
 def _message(job: JobMessage, headers: Mapping[str, str | int]) -> Message:

@@ -22,9 +22,11 @@ class RedisClient(Redis):
 
     After a failure it raises at once for a while, so that requests don't each wait for a Redis that is away."""
 
-    def __init__(self, url: str, timeout_seconds: float, ca_file: Path | None = None) -> None:
-        """Connects with the first command. Raises WrongConfiguration. `ca_file`: see common/runtime/tls.py."""
+    def __init__(self, url: str, timeout_seconds: float, ca_file: Path | None = None, *, service: str = SERVICE) -> None:
+        """Connects with the first command. Raises WrongConfiguration. `ca_file`: see common/runtime/tls.py. `service`: the role
+        that errors name."""
         super().__init__(connection_pool=_pool(url, ca_file))
+        self._service = service
         self._timeout_seconds = timeout_seconds
         # On the event loop's clock; 0 while Redis answers.
         self._paused_until = 0.0
@@ -35,7 +37,7 @@ class RedisClient(Redis):
         """Sends a command together with others of the same turn of the event loop. Most of what a command costs a busy gateway is
         the round trip, which these share."""
         if asyncio.get_running_loop().time() < self._paused_until:
-            raise Unavailable(SERVICE, "Redis failed a moment ago")
+            raise Unavailable(self._service, "Redis failed a moment ago")
         if not self._unsent:
             self._round_trip = asyncio.create_task(self._send())
         position = len(self._unsent)
@@ -46,7 +48,7 @@ class RedisClient(Redis):
             # The SDK handles this one: it loads the script.
             raise answer
         if isinstance(answer, Exception):
-            raise Unavailable(SERVICE, f"{type(answer).__name__}: {str(answer) or 'no answer in time'}") from answer
+            raise Unavailable(self._service, f"{type(answer).__name__}: {str(answer) or 'no answer in time'}") from answer
         return answer
 
     async def _send(self) -> list[Any]:

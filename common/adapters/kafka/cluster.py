@@ -1,0 +1,109 @@
+"""Where Kafka is, how aiokafka's clients start and stop, and the translation of its errors."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass, field
+from ssl import SSLContext
+from typing import Any
+
+from aiokafka import AIOKafkaConsumer
+from aiokafka.admin import AIOKafkaAdminClient
+from aiokafka.conn import collect_hosts, create_conn
+from aiokafka.errors import KafkaConnectionError, KafkaError
+
+from common.errors import Unavailable
+from common.observability.telemetry import log
+
+CLOSE_SECONDS = 2.0
+
+
+@dataclass(frozen=True, slots=True)
+class Account:
+    """`mechanism`: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."""
+
+    username: str
+    password: str = field(repr=False)
+    mechanism: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cluster:
+    """`brokers`: each as HOST:PORT. `topic`: how the topics' names begin."""
+
+    brokers: Sequence[str]
+    topic: str
+    group_id: str
+    time_limit_seconds: float
+    tls: SSLContext | None = None
+    account: Account | None = None
+
+    def topic_of(self, queue: str) -> str:
+        return f"{self.topic}.{queue}"
+
+    def queue_of(self, topic: str) -> str:
+        return topic.removeprefix(f"{self.topic}.")
+
+    @asynccontextmanager
+    async def client(self, kind: Any, **options: Any) -> AsyncIterator[Any]:
+        """Starts a producer, a consumer or an admin client, and stops it at the end."""
+        client = kind(bootstrap_servers=list(self.brokers), **self._options() | options)
+        try:
+            try:
+                await client.start()
+            except KafkaConnectionError:
+                # aiokafka only logs the reason, such as a wrong password or certificate. A single connection raises it.
+                host, port, _ = collect_hosts(list(self.brokers))[0]
+                (await create_conn(host, port, **self._options())).close()
+                raise
+            yield client
+        finally:
+            # The stop goes on in its task: one that is cancelled halfway leaves connections open.
+            await asyncio.wait([asyncio.create_task(_stop(client))], timeout=CLOSE_SECONDS)
+
+    def _options(self) -> dict[str, Any]:
+        protocol = "PLAINTEXT" if self.tls is None else "SSL"
+        options = {
+            "client_id": "image-processor",
+            # Half, so that there is time to ask a second broker if the first one is silent.
+            "request_timeout_ms": int(self.time_limit_seconds * 1000 / min(2, len(self.brokers))),
+            "security_protocol": protocol,
+            "ssl_context": self.tls,
+        }
+        if self.account is None:
+            return options
+        return options | {
+            "security_protocol": f"SASL_{protocol}",
+            "sasl_mechanism": self.account.mechanism,
+            "sasl_plain_username": self.account.username,
+            "sasl_plain_password": self.account.password,
+        }
+
+
+async def _stop(client: Any) -> None:
+    try:
+        with translated():
+            await (client.close() if isinstance(client, AIOKafkaAdminClient) else client.stop())
+    except Unavailable as error:
+        log.debug("connection closed with an error", reason=error.reason)
+        if isinstance(client, AIOKafkaConsumer):
+            # A consumer that was waiting to fetch again fails before it closes its connections. Nothing public closes them then.
+            await client._client.close()
+
+
+@contextmanager
+def translated() -> Iterator[None]:
+    """Translates the errors of aiokafka inside the `with` block into Unavailable."""
+    try:
+        yield
+    except TimeoutError as error:
+        raise Unavailable("queue", "no answer within the time limit") from error
+    # uvloop raises RuntimeError when something is written to a connection that was closed a moment ago.
+    except (KafkaError, OSError, RuntimeError) as error:
+        raise Unavailable("queue", str(error) if isinstance(error, KafkaError) else f"{type(error).__name__}: {error}") from error
+    except asyncio.CancelledError:
+        # aiokafka passes on the cancellation of its own tasks. That is an outage, unless somebody cancelled this very task.
+        task = asyncio.current_task()
+        if task is None or task.cancelling():
+            raise
+        raise Unavailable("queue", "the connection was closed") from None
