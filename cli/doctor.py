@@ -101,10 +101,9 @@ async def examine_public_store(settings: Settings) -> Finding:
 
     The request has a wrong checksum, so nothing is stored. A store that complains about the checksum has accepted the sender."""
     address = str(settings.minio_public_endpoint)
-    url = f"{address if '://' in address else f'http://{address}'}/{Bucket.PROCESSED}/doctor"
-    credential = (
-        f"{settings.minio_access_key.get_secret_value()}/{datetime.now(UTC):%Y%m%d}/{settings.minio_region}/s3/aws4_request"
-    )
+    bucket, prefix = settings.s3_locations[Bucket.PROCESSED]
+    url = f"{address if '://' in address else f'http://{address}'}/{bucket}/{prefix}doctor"
+    credential = f"{settings.minio_access_key.get_secret_value()}/{datetime.now(UTC):%Y%m%d}/{settings.s3_region}/s3/aws4_request"
     headers = {
         "Content-Encoding": "aws-chunked",
         "X-Amz-Content-Sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER",
@@ -135,7 +134,8 @@ def _is_safe(address: str) -> bool:
     # PostgreSQL's URL may name several hosts, or name them in the parameter `host`.
     names_others = "," in parts.netloc or "host=" in parts.query.replace("host=/", "")  # a folder with a socket
     is_here = parts.hostname in (None, "localhost", "127.0.0.1", "::1") and not names_others
-    return is_here or parts.scheme in ("rediss", "amqps", "https") or "sslmode=verify-full" in parts.query
+    is_verified = "sslmode=verify-full" in parts.query or "sslrootcert=system" in parts.query
+    return is_here or parts.scheme in ("rediss", "amqps", "https") or is_verified
 
 
 def _say(finding: Finding, *, as_json: bool) -> None:

@@ -163,11 +163,12 @@ def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
 
     blobs = MinioBlobStore(
         settings.minio_endpoint,
-        settings.minio_access_key.get_secret_value(),
-        settings.minio_secret_key.get_secret_value(),
-        settings.minio_region,
+        settings.minio_access_key.get_secret_value() if settings.uses_minio_keys else None,
+        settings.minio_secret_key.get_secret_value() if settings.uses_minio_keys else None,
+        settings.s3_region,
         settings.service_timeout_seconds,
         public_endpoint=settings.minio_public_endpoint,
+        locations=settings.s3_locations,
         ca_file=settings.tls_ca_file,
     )
     stack.push_async_callback(blobs.close)

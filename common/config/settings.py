@@ -103,7 +103,7 @@ class Settings(
             if self.mode == "embedded":
                 raise WrongConfiguration("ENVIRONMENT", "the embedded mode is for development; it does not run in production")
             for name in SECRETS:
-                if getattr(self, name) is None or (name.startswith("minio") and self.storage_type != "s3"):
+                if getattr(self, name) is None or (name.startswith("minio") and not self.uses_minio_keys):
                     continue
                 if any(default in getattr(self, name).get_secret_value() for default in DEVELOPMENT_PASSWORDS):
                     raise WrongConfiguration(name.upper(), "production refuses the development password; set another")
