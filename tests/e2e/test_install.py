@@ -1,0 +1,127 @@
+"""The package as users install it: outside the checkout, with the newest dependencies in place of the locked ones."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tomllib
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from PIL import Image
+
+from tests.support.stack import Stack, free_port
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
+
+ROOT = Path(__file__).parents[2]
+UV = Path(sys.executable).with_name("uv")
+PHOTO = ROOT / "samples/sample.jpg"
+VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
+
+
+def run(*command, cwd=None):
+    ended = subprocess.run(command, cwd=cwd, capture_output=True, text=True, timeout=300, check=False)
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    return ended.stdout
+
+
+@pytest.fixture(scope="module", autouse=True)
+def outside_the_checkout():
+    with pytest.MonkeyPatch.context() as patch:
+        for name in ("PYTHONPATH", "VIRTUAL_ENV", *(name for name in os.environ if name.startswith("GIT_"))):
+            patch.delenv(name, raising=False)
+        patch.setenv("UV_SYSTEM_CERTS", "1")
+        yield
+
+
+@pytest.fixture(autouse=True)
+def in_an_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("GATEWAY_PORT", str(free_port()))
+
+
+@pytest.fixture(scope="module")
+def repository(tmp_path_factory):
+    """Has what a commit of this checkout would have."""
+    folder = tmp_path_factory.mktemp("repository")
+    for name in run("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", cwd=ROOT).split("\0"):
+        if (ROOT / name).is_file():
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, folder / name)
+    git = ("git", "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false")
+    for arguments in (["init"], ["add", "--force", "."], ["commit", "--message", "Add all"]):
+        run(*git, *arguments, cwd=folder)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def wheel(repository):
+    run(UV, "build", "--python", sys.executable, cwd=repository)
+    return next((repository / "dist").glob("*.whl"))
+
+
+@pytest.fixture
+def programs(tmp_path):
+    """The `bin` of an empty environment, which `uv pip` finds by itself."""
+    run(UV, "venv", "--python", sys.executable, tmp_path / ".venv")
+    return tmp_path / ".venv/bin"
+
+
+def assert_processed(file):
+    with Image.open(file) as result:
+        assert (result.mode, result.width) == ("L", 800)
+
+
+def test_the_wheel_brings_everything(wheel, programs, tmp_path):
+    run(UV, "pip", "install", wheel)
+    program = programs / "image-processor"
+
+    run(program, "standalone", "--once", "--out", "once", PHOTO)
+    assert_processed("once/sample.jpg")
+
+    with closing(Stack(tmp_path, {}, None, [program])) as stack:
+        stack.start()
+        run(program, "push", "--url", stack.url, "--out", "pushed", PHOTO)
+        assert "<title>" in stack.http.get("/", headers={"Accept": "text/html"}, follow_redirects=True).text
+    assert_processed("pushed/sample.jpg")
+
+
+def test_uvx_runs_it_from_a_git_address(repository):
+    uvx = (UV, "tool", "run", "--python", sys.executable, "--from", f"git+{repository.as_uri()}", "image-processor")
+
+    run(*uvx, "standalone", "--once", "--out", "once", PHOTO)
+    run(*uvx, "push", "--out", "pushed", PHOTO)
+
+    assert_processed("once/sample.jpg")
+    assert_processed("pushed/sample.jpg")
+
+
+def test_the_client_works_alone_and_beside_the_service(repository, wheel, programs):
+    def imported_client():
+        return Path(run(programs / "python", "-c", "import image_processor_client as client; print(client.__file__)").strip())
+
+    run(UV, "pip", "install", f"git+{repository.as_uri()}#subdirectory=client")
+    own = imported_client()
+    installed = run(UV, "pip", "list", "--format", "freeze")
+    assert f"image-processor-client=={VERSION}" in installed
+    assert "pillow" not in installed
+
+    # The service comes and goes, and the client stays.
+    run(UV, "pip", "install", wheel)
+    run(UV, "pip", "uninstall", "image-processor")
+    assert imported_client() == own
+
+    # The commands don't use that client, whose version may be another.
+    run(UV, "pip", "install", wheel)
+    own.unlink()  # it is a link into uv's cache
+    own.write_text("raise ImportError('another version')")
+    assert run(programs / "image-processor", "--version") == f"image-processor {VERSION}\n"
+    nobody = f"http://127.0.0.1:{free_port()}"
+    token = subprocess.run([programs / "image-processor", "token", "--url", nobody], capture_output=True, text=True, check=False)
+    assert nobody in token.stderr
+
+    # The client goes, and the service's copy takes its place.
+    run(UV, "pip", "uninstall", "image-processor-client")
+    assert imported_client().is_file()
