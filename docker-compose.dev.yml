@@ -5,7 +5,7 @@ name: image-processor-dev
 
 services:
   postgres:
-    image: postgres:17
+    image: ${POSTGRES_IMAGE:-postgres:17}
     environment:
       POSTGRES_USER: image_processor
       POSTGRES_PASSWORD: image_processor
@@ -22,7 +22,7 @@ services:
     restart: unless-stopped
 
   redis:
-    image: redis:8
+    image: ${REDIS_IMAGE:-redis:8}
     # Without persistence, as it only holds copies.
     command: ["redis-server", "--save", "", "--appendonly", "no"]
     tmpfs: ["/data"]
@@ -36,7 +36,8 @@ services:
     restart: unless-stopped
 
   rabbitmq:
-    image: rabbitmq:4-management
+    # With its minor version, because RabbitMQ's data can neither skip one nor go back.
+    image: ${RABBITMQ_IMAGE:-rabbitmq:4.4-management}
     # The node's name, and with it the folder of its data, holds the host name.
     hostname: rabbitmq
     ports: ["127.0.0.1:5672:5672", "127.0.0.1:15672:15672", "127.0.0.1:15692:15692"]
@@ -52,7 +53,7 @@ services:
 
   # For BROKER=kafka. It starts only if it is named.
   kafka:
-    image: apache/kafka:4.3.1
+    image: ${KAFKA_IMAGE:-apache/kafka:4.3.1}
     profiles: [kafka]
     environment:
       KAFKA_PROCESS_ROLES: broker,controller
@@ -79,7 +80,7 @@ services:
     restart: unless-stopped
 
   minio:
-    image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
+    image: ${MINIO_IMAGE:-pgsty/silo:RELEASE.2026-10-26T00-00-00Z}
     command: ["server", "/data", "--address", ":9000", "--console-address", ":9001"]
     environment:
       MINIO_ROOT_USER: minioadmin
@@ -96,7 +97,7 @@ services:
     restart: unless-stopped
 
   keycloak:
-    image: quay.io/keycloak/keycloak:26.4
+    image: ${KEYCLOAK_IMAGE:-quay.io/keycloak/keycloak:26.8}
     command: ["start-dev", "--import-realm"]
     environment:
       KC_BOOTSTRAP_ADMIN_USERNAME: admin

@@ -37,6 +37,7 @@ x-build: &build
   context: .
   args:
     SIMD: ${SIMD:-sse4}
+    PILLOW: ${PILLOW:-simd}
 
 x-env-file: &env-file
   - { path: "${ENV_FILE:-.env}", required: false }
@@ -144,7 +145,7 @@ services:
   gateway:
     <<: *program
     scale: ${GATEWAYS:-1}
-    image: image-processor-api
+    image: ${GATEWAY_IMAGE:-image-processor-api}
     build: { <<: *build, dockerfile: Dockerfile.api }
     env_file: *env-file
     environment:
@@ -171,7 +172,7 @@ services:
   worker:
     <<: *program
     scale: ${WORKERS:-1}
-    image: image-processor-worker
+    image: ${WORKER_IMAGE:-image-processor-worker}
     build: { <<: *build, dockerfile: Dockerfile.worker }
     env_file: *env-file
     environment:
@@ -197,7 +198,7 @@ services:
   # As the owner of the database. Nothing else is its business, so it has no other address or secret.
   migrate:
     <<: *program
-    image: image-processor-api
+    image: ${GATEWAY_IMAGE:-image-processor-api}
     # Built with the gateway.
     pull_policy: never
     command: [migrate]
@@ -218,7 +219,7 @@ services:
 
   secrets:
     # Any image with a shell; this one is here anyway. Its folder for data would become a volume without a name.
-    image: postgres:17
+    image: ${POSTGRES_IMAGE:-postgres:17}
     tmpfs: [/var/lib/postgresql/data]
     entrypoint: [sh, /secrets.sh]
     command: [make]
@@ -258,7 +259,7 @@ services:
 
   postgres:
     <<: *service
-    image: postgres:17
+    image: ${POSTGRES_IMAGE:-postgres:17}
     # A process of a gateway holds up to 10 connections, a worker 4, Keycloak 20: with more than ten processes raise it.
     command: [postgres, -c, max_connections=200]
     environment:
@@ -287,7 +288,7 @@ services:
   # Only a copy of what PostgreSQL has: it keeps nothing, and drops what was read longest ago when it is full.
   redis:
     <<: *service
-    image: redis:8
+    image: ${REDIS_IMAGE:-redis:8}
     command: [redis-server, --aclfile, /run/secrets/users.acl, --save, "", --appendonly, "no", --maxmemory, 128mb, --maxmemory-policy, allkeys-lru]
     volumes: ["secrets-redis:/run/secrets:ro"]
     tmpfs: [/data]
@@ -305,7 +306,8 @@ services:
 
   rabbitmq:
     <<: *service
-    image: rabbitmq:4-management
+    # With its minor version, because RabbitMQ's data can neither skip one nor go back.
+    image: ${RABBITMQ_IMAGE:-rabbitmq:4.4-management}
     # The node's name, and with it the folder of its data, holds the host name.
     hostname: rabbitmq
     volumes:
@@ -331,7 +333,7 @@ services:
 
   minio:
     <<: *service
-    image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
+    image: ${MINIO_IMAGE:-pgsty/silo:RELEASE.2026-10-26T00-00-00Z}
     command: [server, /data, --address, ":9000", --console-address, ":9001"]
     environment:
       MINIO_ROOT_USER: image_processor
@@ -360,7 +362,7 @@ services:
   # Buckets, and the programs' account. MinIO reads no file of accounts at its start, so its client makes them at each `up`.
   minio-setup:
     <<: *service
-    image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
+    image: ${MINIO_IMAGE:-pgsty/silo:RELEASE.2026-10-26T00-00-00Z}
     entrypoint: [sh, -c, . /run/secrets/client.env && exec sh /accounts/minio.sh]
     restart: "no"
     environment:
@@ -382,7 +384,7 @@ services:
 
   keycloak:
     <<: *service
-    image: quay.io/keycloak/keycloak:26.4
+    image: ${KEYCLOAK_IMAGE:-quay.io/keycloak/keycloak:26.8}
     command: [--config-file=/run/secrets/keycloak.conf, start, --import-realm]
     environment:
       KC_DB: postgres
@@ -428,7 +430,7 @@ services:
   prometheus:
     <<: *service
     profiles: [observability]
-    image: prom/prometheus:v2.53.3
+    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v2.53.3}
     command:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
@@ -458,7 +460,7 @@ services:
   grafana:
     <<: *service
     profiles: [observability]
-    image: grafana/grafana:12.2.0
+    image: ${GRAFANA_IMAGE:-grafana/grafana:12.2.0}
     environment:
       GF_SECURITY_ADMIN_PASSWORD__FILE: /run/secrets/password
       GF_AUTH_ANONYMOUS_ENABLED: "false"
