@@ -25,8 +25,7 @@ class Observed(ProductionStack):
 
     def close(self) -> None:
         self.prometheus.close()
-        self.http.close()
-        self.compose(*PROFILE, "down", "--volumes", "--timeout", "20")
+        super().close()
 
     def ask(self, path: str, **parameters: str) -> Any:
         answer = self.prometheus.get(path, params=parameters)
@@ -56,7 +55,7 @@ def stack() -> Iterator[Observed]:
         pytest.skip("no Docker engine with docker compose answers")
     stack = Observed()
     try:
-        stack.compose(*PROFILE, "up", "-d", "--wait", "--build", "--scale", "worker=2", "gateway", "worker")
+        stack.compose(*PROFILE, "up", "-d", "--wait", "--build", "--scale", "worker=2", "nginx", "worker")
         # Prometheus comes last. If the gateway takes a minute to start, it would rightly report that there is none.
         stack.compose(*PROFILE, "up", "-d", "--wait", "prometheus")
         yield stack

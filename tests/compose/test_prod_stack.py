@@ -1,14 +1,10 @@
-"""docker-compose.prod.yml, really built and run: what its comments promise to an operator.
-
-One stack for the whole module, because it takes minutes to build and a minute to start.
-"""
+"""docker-compose.prod.yml, really built and run: what its comments promise to an operator."""
 
 import io
 import json
 import os
 import subprocess
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import httpx
@@ -21,7 +17,7 @@ from bench.workers import QUICK, measure
 from tests.browser.conftest import started_browser
 from tests.browser.test_keycloak import log_in
 from tests.browser.test_page import file, row, send
-from tests.support.docker_engine import ROOT, ProductionStack, docker, engine_answers
+from tests.support.docker_engine import ROOT, ProductionStack, docker
 from tests.support.logins import code_after, cookies_of, login_page
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
@@ -45,19 +41,6 @@ PASSWORDS = (
     "grafana_password",
     "link_keys",
 )
-
-
-@pytest.fixture(scope="module")
-def stack() -> Iterator[ProductionStack]:
-    if not engine_answers():
-        pytest.skip("no Docker engine with docker compose answers")
-    stack = ProductionStack()
-    try:
-        stack.up("--build")
-        stack.up("--scale", "worker=3")
-        yield stack
-    finally:
-        stack.close()
 
 
 @pytest.fixture(scope="module")
@@ -213,7 +196,7 @@ def test_our_programs_have_no_rights_and_nothing_to_write_to(stack: ProductionSt
     assert refused.split() == ["True"] * 4
 
 
-def test_only_the_gateway_keycloak_and_two_consoles_are_published_and_on_loopback(stack: ProductionStack) -> None:
+def test_only_nginx_and_two_consoles_are_published_and_on_loopback(stack: ProductionStack) -> None:
     published = {}
     for container in stack.compose("ps", "-q").split():
         inspected = stack.inspect(container)
@@ -223,8 +206,8 @@ def test_only_the_gateway_keycloak_and_two_consoles_are_published_and_on_loopbac
                 published[f"{service} {port}"] = (binding["HostIp"], int(binding["HostPort"]))
 
     assert published == {
-        "gateway 3000/tcp": ("127.0.0.1", stack.ports["GATEWAY_PORT"]),
-        "keycloak 8080/tcp": ("127.0.0.1", stack.ports["KEYCLOAK_PORT"]),
+        "nginx 3000/tcp": ("127.0.0.1", stack.ports["GATEWAY_PORT"]),
+        "nginx 8080/tcp": ("127.0.0.1", stack.ports["KEYCLOAK_PORT"]),
         "rabbitmq 15672/tcp": ("127.0.0.1", stack.ports["RABBITMQ_CONSOLE_PORT"]),
         "minio 9001/tcp": ("127.0.0.1", stack.ports["MINIO_CONSOLE_PORT"]),
     }

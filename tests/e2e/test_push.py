@@ -16,6 +16,12 @@ from tests.support.polling import wait_until
 from tests.support.stack import Process, Stack, free_port
 
 
+@pytest.fixture(params=["embedded", "services"])
+def stack(request: pytest.FixtureRequest) -> Stack:
+    """Not through nginx: each of these tests starts programs, and test_client.py sends the same requests."""
+    return request.getfixturevalue(f"{request.param}_stack")
+
+
 def push(stack: Stack, folder: Path, *options: str) -> Ended:
     return run_command("push", "--url", stack.url, "--out", "out", *options, cwd=folder)
 

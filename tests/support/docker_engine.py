@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -51,19 +52,29 @@ class ProductionStack:
         }
         self.keycloak = f"http://localhost:{self.ports['KEYCLOAK_PORT']}"
         self.http = httpx.Client(base_url=f"http://localhost:{self.ports['GATEWAY_PORT']}", timeout=60)
+        # In place of the checkout's own.
+        self.env_file = Path(tempfile.gettempdir(), f"{self.project}.env")
+        self.env_file.touch()
+        self.environment = {name: str(port) for name, port in self.ports.items()}
+        self.environment |= {"COMPOSE_PROJECT_NAME": self.project, "ENV_FILE": str(self.env_file)}
+        self.files = ["docker-compose.prod.yml"]
 
     def compose(self, *arguments: str, seconds: float = 600) -> str:
-        ports = {name: str(port) for name, port in self.ports.items()}
-        return docker(
-            "compose", "-p", self.project, "-f", "docker-compose.prod.yml", *arguments, seconds=seconds, environment=ports
-        )
+        files = [f"--file={file}" for file in self.files]
+        return docker("compose", f"--env-file={self.env_file}", *files, *arguments, seconds=seconds, environment=self.environment)
+
+    def script(self, name: str, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
+        command = [ROOT / "scripts" / name, *arguments]
+        return subprocess.run(command, env=os.environ | self.environment, capture_output=True, text=True, timeout=800)
 
     def up(self, *arguments: str) -> None:
         self.compose("up", "-d", "--wait", *arguments)
 
     def close(self) -> None:
         self.http.close()
-        self.compose("down", "--volumes", "--timeout", "20")
+        self.env_file.touch()
+        self.compose("--file=compose/kafka.yml", "--profile=observability", "down", "--volumes", "--timeout", "20")
+        self.env_file.unlink()
 
     def containers(self, service: str) -> list[str]:
         return self.compose("ps", "-q", service).split()

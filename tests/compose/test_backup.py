@@ -1,0 +1,90 @@
+"""scripts/backup and scripts/restore, on the production stack with three workers."""
+
+import shutil
+from types import SimpleNamespace
+
+import httpx
+import pytest
+
+from tests.support.docker_engine import ROOT
+from tests.support.polling import wait_until
+
+pytestmark = pytest.mark.timeout(1200)
+
+PHOTO = (ROOT / "samples/sample.jpg").read_bytes()
+
+
+def succeeds(ended):
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+
+
+def events(stack, user, **query):
+    return stack.http.get("/api/v1/events", params=query, headers=user | {"Accept": "application/json"}).raise_for_status().json()
+
+
+@pytest.fixture(scope="module")
+def backup(stack, tmp_path_factory):
+    user, folder = stack.as_user(), tmp_path_factory.mktemp("backups") / "last night"
+    position = events(stack, user)["next"]
+    [image] = stack.wait_for(user, stack.upload(user, [PHOTO]))
+    succeeds(stack.script("backup", folder))
+    password, result = stack.secret("administrator_password"), stack.content(user, image["id"])
+    return SimpleNamespace(folder=folder, image=image, password=password, result=result, position=position)
+
+
+def assert_is_back(stack, backup):
+    user = {"Authorization": f"Bearer {stack.token('ImageProcessor', 'api-gateway-client', 'administrator', backup.password)}"}
+    assert stack.wait_for(user, [backup.image["id"]]) == [backup.image]
+    assert stack.http.get(backup.image["links"]["original"], headers=user).content == PHOTO
+    linked = httpx.get(backup.image["result"]["url"], timeout=30)
+    assert (linked.headers["Content-Type"], linked.content) == ("image/jpeg", backup.result)
+    assert len(stack.containers("worker")) == 3
+
+    [new] = stack.wait_for(user, stack.upload(user, [PHOTO]))
+    assert stack.content(user, new["id"]) == backup.result
+
+    # A reader of events goes on from its old position.
+    def told():
+        return [event["data"]["id"] for event in events(stack, user, after=backup.position)["items"]]
+
+    wait_until(lambda: told()[-2:] == [backup.image["id"], new["id"]], "the events from before and after")
+
+
+def test_only_its_owner_can_read_a_backup(backup):
+    assert not [path for path in [backup.folder, *backup.folder.iterdir()] if path.stat().st_mode & 0o077]
+
+
+def test_nothing_is_overwritten_by_mistake(stack, backup, tmp_path):
+    running = stack.containers("gateway")
+    damaged = shutil.copytree(backup.folder, tmp_path / "damaged")
+    (damaged / "keycloak.dump").write_bytes(b"PGDMP")
+
+    for command, said in [
+        (("backup", backup.folder), "is not empty"),
+        (("restore", backup.folder), "add --replace"),
+        (("restore", "--replace", tmp_path), "not a finished backup"),
+        (("restore", damaged, "--replace"), "damaged or incomplete"),
+    ]:
+        ended = stack.script(*command)
+        assert (ended.returncode, said in ended.stderr) == (1, True), ended.stderr
+    assert stack.containers("gateway") == running
+
+
+def test_after_everything_is_lost_the_login_bytes_and_links_are_the_same(stack, backup):
+    stack.compose("down", "--volumes")
+    stack.env_file.unlink()
+
+    succeeds(stack.script("restore", backup.folder))
+
+    assert_is_back(stack, backup)
+
+
+def test_it_replaces_a_stack_that_has_other_passwords(stack, backup):
+    stack.compose("down", "--volumes")
+    stack.up("postgres", "rabbitmq")
+    stack.compose("run", "--rm", "-T", "minio-setup")
+    assert stack.secret("administrator_password") != backup.password
+
+    succeeds(stack.script("restore", "--replace", backup.folder))
+
+    assert_is_back(stack, backup)

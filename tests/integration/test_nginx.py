@@ -1,0 +1,238 @@
+"""nginx/ in a real nginx, before a made-up gateway that says what it was asked. tests/e2e runs it before the real one."""
+
+import json
+import os
+import socket
+import ssl
+import struct
+import subprocess
+import threading
+from contextlib import ExitStack, contextmanager
+from http.client import HTTPResponse
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from socketserver import BaseRequestHandler, UDPServer
+from uuid import uuid4
+
+import httpx
+import pytest
+import trustme
+
+from common.formats import Format
+from gateway.answers.links import picture_formats
+from tests.support.nginx import NGINX, START, nginx_before
+from tests.support.polling import wait_until
+from tests.support.programs import from_conda_forge
+from tests.support.sockets import free_port
+
+STRANGER = {"X-Forwarded-For": "192.0.2.1"}
+CHROME = "image/avif,image/webp,image/apng,image/svg+xml,image/*,*/*;q=0.8"
+client = httpx.Client(trust_env=False, timeout=30, headers={"Connection": "close"})
+
+
+class Echo(BaseHTTPRequestHandler):
+    def do_GET(self):
+        said = {
+            "answer": uuid4().hex,
+            "server": self.server.server_address[0],
+            "client": self.headers.get_all("X-Forwarded-For"),
+            "formats": picture_formats(self.headers["Accept"] or "", Format.JPEG),
+        }
+        body = json.dumps(said).encode()
+        self.send_response(404 if "missing" in self.path else 200)
+        self.send_header("Cache-Control", "public, max-age=2592000, immutable")
+        self.send_header("Vary", "Accept")
+        self.send_header("Accept-Ranges", "bytes")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+
+class Names(BaseRequestHandler):
+    """Answers every DNS question with the server's `addresses`."""
+
+    def handle(self):
+        question, connection = self.request
+        records = [struct.pack("!HHHIH", 0xC00C, 1, 1, 600, 4) + socket.inet_aton(each) for each in self.server.addresses]
+        head = question[:2] + struct.pack("!5H", 0x8180, 1, len(records), 0, 0)
+        connection.sendto(head + question[12:] + b"".join(records), self.client_address)
+
+
+@contextmanager
+def serving(server):
+    with server:
+        threading.Thread(target=server.serve_forever, args=[0.02]).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+
+
+@pytest.fixture(scope="module")
+def gateway():
+    with serving(ThreadingHTTPServer(("127.0.0.1", 0), Echo)) as server:
+        yield server.server_port
+
+
+@pytest.fixture(scope="module", params=["debian", "recent"])
+def program(request):
+    """`start` writes another configuration for old versions."""
+    return str(NGINX if request.param == "debian" else from_conda_forge("nginx", "1.31").parent / "sbin/nginx")
+
+
+@pytest.fixture(scope="module")
+def nginx(gateway, program, tmp_path_factory):
+    with nginx_before(gateway, tmp_path_factory.mktemp("nginx"), NGINX_PROGRAM=program, LINK_CACHE_SECONDS="600") as running:
+        yield running
+
+
+def sent(port, head):
+    with socket.create_connection(("127.0.0.1", port), 10) as connection, HTTPResponse(connection) as answer:
+        connection.sendall(f"{head}\r\nHost: localhost\r\n\r\n".encode())
+        answer.begin()
+        return httpx.Response(answer.status, headers=answer.getheaders(), content=answer.read())
+
+
+def problem_of(answer):
+    problem = answer.json()
+    assert answer.headers["Content-Type"] == "application/problem+json"
+    assert set(problem) == {"type", "title", "status", "detail", "instance", "request_id"}
+    assert (problem["status"], problem["request_id"]) == (answer.status_code, answer.headers["X-Request-ID"])
+    return answer.status_code, problem["type"].removeprefix("urn:image-processor:problem:")
+
+
+@pytest.mark.parametrize(
+    ("head", "problem"),
+    [
+        ("GET /%zz HTTP/1.1", (400, "bad-request")),
+        ('GET /a"\\ HTTP/1.1\r\nX-Request-ID: "\r\nContent-Length: x', (400, "bad-request")),
+        ("POST / HTTP/1.1\r\nTransfer-Encoding: gzip", (400, "bad-request")),
+        ("TRACE / HTTP/1.1", (405, "method-not-allowed")),
+        (f"GET /{'a' * 20_000} HTTP/1.1", (431, "headers-too-large")),
+        (f"GET / HTTP/1.1\r\nCookie: {'a' * 20_000}", (431, "headers-too-large")),
+        ("GET /image/..%2F..%2Fetc HTTP/1.1", (404, "not-found")),
+        ("GET /.problem HTTP/1.1", (404, "not-found")),
+    ],
+    ids=lambda value: str(value)[:20],
+)
+def test_its_own_errors_are_problems(nginx, head, problem):
+    assert problem_of(sent(nginx.port, head)) == problem
+
+
+def test_a_gateway_that_is_away_is_a_503_and_no_secret_is_logged(tmp_path):
+    paths = ["/i/secret/id/resize:1", "/t/secret", "/t/secret/images/1", "//t/secret", "/%74/secret", "/?code=secret"]
+    with nginx_before(free_port(), tmp_path) as nginx:
+        answers = [sent(nginx.port, f"GET {path} HTTP/1.1\r\nReferer: /t/secret\r\nX-Request-ID: mine") for path in paths]
+        sent(nginx.port, "GET /t/secret%zz HTTP/1.1")
+
+    assert {(*problem_of(answer), answer.headers["Retry-After"]) for answer in answers} == {(503, "unavailable", "2")}
+    log = nginx.process.log.read_text()
+    assert [json.loads(line)["request_id"] for line in log.splitlines()].count("mine") == len(paths)
+    assert "secret" not in log
+
+
+@pytest.mark.parametrize("path", ["/metrics", "/health/ready", "/%6detrics"])
+def test_what_is_for_operators_is_hidden_from_strangers(nginx, path):
+    assert client.get(nginx.url + path).status_code == 200
+    assert problem_of(client.get(nginx.url + path, headers=STRANGER)) == (404, "not-found")
+
+
+@pytest.mark.parametrize(
+    ("trusted", "seen"),
+    [("", "192.0.2.1"), ("None", "127.0.0.1"), ("10.0.0.0/8, ::1", "127.0.0.1"), ('["127.0.0.1"]', "192.0.2.1")],
+)
+def test_only_a_trusted_proxy_may_name_the_client(gateway, tmp_path, trusted, seen):
+    with nginx_before(gateway, tmp_path, TRUSTED_PROXIES=trusted) as nginx:
+        for path in ("/", "/i/a"):
+            assert client.get(nginx.url + path, headers={"X-Forwarded-For": "10.0.0.1, 192.0.2.1"}).json()["client"] == [seen]
+
+
+def test_one_address_meets_the_rate_and_others_go_on(gateway, tmp_path):
+    with nginx_before(gateway, tmp_path, PROXY_REQUESTS_PER_SECOND="1") as nginx:
+        refused = next(answer for _ in range(50) if (answer := client.get(nginx.url, headers=STRANGER)).is_error)
+
+        assert (*problem_of(refused), refused.headers["Retry-After"]) == (429, "rate-limited", "1")
+        assert client.get(nginx.url).status_code == 200
+
+
+def test_a_busy_backend_meets_no_limit_until_its_connections_are_used_up(tmp_path):
+    with ExitStack() as opened:
+        silent = opened.enter_context(socket.create_server(("127.0.0.1", 0)))
+        silent.settimeout(10)
+        nginx = opened.enter_context(nginx_before(silent.getsockname()[1], tmp_path, PROXY_CONNECTIONS="300"))
+        for _ in range(300):
+            opened.enter_context(socket.create_connection(("127.0.0.1", nginx.port))).sendall(b"GET / HTTP/1.0\r\n\r\n")
+            opened.enter_context(silent.accept()[0])
+
+        assert problem_of(client.get(nginx.url)) == (429, "rate-limited")
+
+
+def test_links_are_not_cached_by_default(gateway, tmp_path):
+    with nginx_before(gateway, tmp_path) as nginx:
+        assert client.get(f"{nginx.url}/i/a").text != client.get(f"{nginx.url}/i/a").text
+
+
+def test_a_cached_link_ends_after_the_seconds_that_are_set(gateway, tmp_path):
+    with nginx_before(gateway, tmp_path, LINK_CACHE_SECONDS="1") as nginx:
+        first = client.get(f"{nginx.url}/i/a").text
+        wait_until(lambda: client.get(f"{nginx.url}/i/a").text != first, "a new answer", 10)
+
+
+def test_queries_and_made_up_accept_headers_share_one_copy(nginx):
+    link = f"{nginx.url}/i/shared/format:auto"
+    answers = [client.get(f"{link}?{number}", headers={"Accept": f"{CHROME},made/up{number}"}) for number in range(3)]
+
+    assert {(answer.text, answer.headers["Vary"]) for answer in answers} == {(answers[0].text, "Accept")}
+    assert client.get(link, headers={"Accept": CHROME, "Range": "bytes=12-19"}).content == answers[0].content[12:20]
+    assert problem_of(client.get(link, headers={"Accept": CHROME, "Range": "bytes=9999-"})) == (416, "range-not-satisfiable")
+
+
+@pytest.mark.parametrize("step", ["format:auto", "Format%3A%41uto"])
+def test_the_cache_gives_each_client_the_format_that_the_gateway_would(nginx, step):
+    usual = [CHROME, "image/webp,*/*", "*/*", "IMAGE/WEBP, */*", "image/webp", "image/avif-sequence,*/*"]
+    weighed = ["image/avif;q=0,*/*", "image/avif;q=0.5,image/webp,*/*", "image/jpeg;q=0,image/webp,*/*"]
+    for accept in (usual + weighed) * 2:
+        answer = client.get(f"{nginx.url}/i/a/{step}", headers={"Accept": accept})
+        assert answer.json()["formats"] == picture_formats(accept, Format.JPEG), accept
+
+
+@pytest.mark.parametrize("path", ["/i/a/expires:1", "/i/a/%45xpires%3A1", "/i/missing", "/api/v1/images"])
+def test_links_with_an_end_errors_and_the_api_are_never_cached(nginx, path):
+    assert client.get(nginx.url + path).text != client.get(nginx.url + path).text
+
+
+def test_a_certificate_turns_tls_on_with_only_the_usual_key_exchanges(gateway, program, tmp_path):
+    authority, trust = trustme.CA(), ssl.create_default_context()
+    authority.configure_trust(trust)
+    authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(tmp_path / "a & b.pem")
+    variables = {"TLS_CERT_FILE": str(tmp_path / "a & b.pem"), "KEYCLOAK_ADDRESS": f"127.0.0.1:{gateway}"}
+
+    with nginx_before(gateway, tmp_path, NGINX_PROGRAM=program, **variables) as nginx:
+        for port in (nginx.port, nginx.keycloak_port):
+            assert httpx.get(f"https://127.0.0.1:{port}", verify=trust).status_code == 200
+            assert problem_of(client.get(f"http://127.0.0.1:{port}")) == (400, "bad-request")
+        # ffdhe8192 is the most costly by far, but Python can't ask for it everywhere.
+        trust.minimum_version = ssl.TLSVersion.TLSv1_3
+        trust.set_ecdh_curve("secp521r1")
+        with pytest.raises(httpx.ConnectError, match="HANDSHAKE_FAILURE"):
+            httpx.get(f"https://127.0.0.1:{nginx.port}", verify=trust)
+
+
+def test_it_finds_a_new_gateway_and_passes_over_one_that_has_gone(gateway, program, tmp_path):
+    with serving(UDPServer(("127.0.0.1", 0), Names)) as names:
+        names.addresses = ["127.0.0.1"]
+        variables = {"GATEWAY_ADDRESS": f"gateway:{gateway}", "PROXY_RESOLVER": f"127.0.0.1:{names.server_address[1]}"}
+        with nginx_before(gateway, tmp_path, NGINX_PROGRAM=program, **variables) as nginx:
+            wait_until(lambda: client.get(nginx.url).is_success, "the first gateway")
+            with serving(ThreadingHTTPServer(("127.0.0.2", gateway), Echo)):
+                names.addresses = ["127.0.0.1", "127.0.0.2"]
+                wait_until(lambda: client.get(nginx.url).json()["server"] == "127.0.0.2", "the second gateway")
+
+            assert {client.get(nginx.url).status_code for _ in range(10)} == {200}
+
+
+@pytest.mark.parametrize("name", ["LINK_CACHE_SECONDS", "PROXY_CONNECTIONS", "TRUSTED_PROXIES", "TLS_KEY_FILE"])
+def test_a_wrong_variable_is_named(name, tmp_path):
+    variables = {name: "many", "PROXY_DIR": str(tmp_path), "NGINX_PROGRAM": "false"}
+    ended = subprocess.run([START], env=os.environ | variables, capture_output=True, text=True, timeout=30)
+
+    assert (ended.returncode, ended.stderr.split(": ")[1]) == (2, name)
