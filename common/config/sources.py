@@ -75,7 +75,11 @@ def warn_of_misspellings(
 ) -> None:
     """Warns of variables that resemble a setting. Most of the environment belongs to others, so it needs a closer likeness."""
     known = frozenset(settings_cls.model_fields)
-    for source, place, likeness in ((environment, "the environment", 0.9), (dotenv, ".env", 0.75)):
+    # The production stack sets this. There, the environment is little more than `.env`.
+    overridden = os.environ.get("STACK_OVERRIDES")
+    for name in (overridden or "").split():
+        warn_once(f"{name} in .env or the shell has no effect, because docker-compose.prod.yml sets it. Remove it.")
+    for source, place, likeness in ((environment, "the environment", 0.9 if overridden is None else 0.75), (dotenv, ".env", 0.75)):
         for name in source.env_vars if isinstance(source, EnvSettingsSource) else ():
             if not {name, name.removesuffix("_file")} & known and not _OF_OTHERS.fullmatch(name):
                 _name_nearest(name, known, place, likeness)
