@@ -5,11 +5,11 @@ from typing import Annotated
 
 import typer
 
+from bench import brokers, installed
 from bench import costs as each
 from bench import engine as engines
 from bench import events as event_streams
 from bench import gateway as gateways
-from bench import installed
 from bench import links as servers
 from bench import pipeline as pipelines
 from bench import pool as pools
@@ -51,13 +51,19 @@ def engine(
 
 @app.command()
 def pipeline(
+    broker: Annotated[
+        list[brokers.Choice] | None, typer.Option(help="compare this broker with RabbitMQ instead; may be given again")
+    ] = None,
     quick: Annotated[
         bool, typer.Option("--quick", help="one small picture, one turn each: whether it works, not how fast")
     ] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """CPU time of each process an image and time to completed, on the real services; the same job with Celery beside it."""
-    pipelines.run(out, quick=quick)
+    if broker:
+        brokers.run(out, broker, quick=quick)
+    else:
+        pipelines.run(out, quick=quick)
 
 
 @app.command()
