@@ -10,7 +10,8 @@ from typing import Any, Literal, TextIO, TypeVar
 import structlog
 from prometheus_client import Counter, Gauge, Histogram
 
-from common.domain.image import Image, Priority
+from common.domain.image import Priority
+from common.domain.job import Job
 from common.domain.rendition import FailureCode, ImageStatus
 from common.observability import tracing
 
@@ -248,9 +249,9 @@ class _Lines:
     debug = info = warning = error = critical = msg
 
 
-def about(image: Image) -> AbstractContextManager[None]:
+def about(job: Job) -> AbstractContextManager[None]:
     """Adds the image's id, and that of the request that uploaded it, to every log line inside the `with` block."""
-    return structlog.contextvars.bound_contextvars(request_id=image.request_id, image_id=str(image.image_id))
+    return structlog.contextvars.bound_contextvars(request_id=job.request_id, image_id=str(job.image_id))
 
 
 def _add_trace(_: Any, __: str, event: structlog.typing.EventDict) -> structlog.typing.EventDict:

@@ -7,7 +7,8 @@ It may lose a message, deliver it twice, or change the order. Every broker is a 
 from collections.abc import AsyncGenerator
 from typing import Protocol, runtime_checkable
 
-from common.domain.image import Image, Priority
+from common.domain.image import Priority
+from common.domain.job import Job
 from common.domain.message import JobMessage
 
 
@@ -80,7 +81,7 @@ class QueueGauge(Protocol):
 class DeadLetters(Protocol):
     """For a broker in whose console people look for failures. Tools go by the rows."""
 
-    async def publish_dead(self, image: Image) -> None:
+    async def publish_dead(self, failed: Job) -> None:
         """Puts a failed image's message into the dead-letter queue. Its headers say why it failed: `x-failure-code`,
         `x-failure-detail`, `x-attempts`, `x-failed-at`, and `x-first-error`, `x-first-error-at`, `x-last-error`, `x-last-error-at`
         of the attempts before."""

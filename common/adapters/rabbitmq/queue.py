@@ -21,7 +21,8 @@ from common.adapters.rabbitmq.connection import Link, broker_at, open_link, tran
 from common.adapters.rabbitmq.consumer import Consumer
 from common.adapters.rabbitmq.topology import DEAD_LETTERS, DEAD_QUEUE, JOBS, queue_name
 from common.domain.ids import uuid7
-from common.domain.image import Image, Priority
+from common.domain.image import Priority
+from common.domain.job import Job
 from common.domain.message import TRACEPARENT, JobMessage, dead_letter_headers, encode
 from common.errors import Full, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
@@ -57,9 +58,9 @@ class RabbitMqQueue:
     async def publish(self, job: JobMessage, priority: Priority) -> None:
         await self._publish(JOBS, priority, _message(job, {TRACEPARENT: job.traceparent} if job.traceparent else {}))
 
-    async def publish_dead(self, image: Image) -> None:
-        job = JobMessage(image_id=image.id, request_id=image.request_id)
-        message = _message(job, dead_letter_headers(image))
+    async def publish_dead(self, failed: Job) -> None:
+        job = JobMessage(image_id=failed.id, request_id=failed.request_id)
+        message = _message(job, dead_letter_headers(failed))
         message.expiration = DEAD_LETTERS_KEPT
         await self._publish(DEAD_LETTERS, "", message)
 

@@ -1,4 +1,4 @@
-"""Stores webhooks and deliveries: see WebhookStore in common/ports/webhook_store.py. A trigger on `events` writes the deliveries."""
+"""Stores webhooks and deliveries: see common/ports/webhook_store.py. A trigger on `events` writes the deliveries."""
 
 import json
 from collections.abc import Collection, Sequence
