@@ -10,7 +10,7 @@ groups:
           summary: No worker publishes due images
           description: >-
             The most overdue image has been due for {{ $value | humanizeDuration }}. Run `image-processor doctor` where a worker runs: it
-            says whether the worker reaches the database and RabbitMQ.
+            says whether the worker reaches the database and the broker.
           runbook: docs/operations/runbook.md#the-whole-system
       - alert: NobodyMeasures
         expr: absent(image_processor_backlog{status="queued"} >= 0)
@@ -58,7 +58,8 @@ groups:
           summary: "The queue images.dead holds {{ $value | humanize }} messages"
           description: >-
             Each message is about a failed image, most often a damaged file. `image-processor failed list` shows these images. Nothing
-            needs the messages: purge the queue in RabbitMQ's console, or with `rabbitmqctl purge_queue images.dead`.
+            needs the messages: purge the queue in RabbitMQ's console, or with `rabbitmqctl purge_queue images.dead`. On Kafka and
+            Redis, these are messages that no worker could read: see docs/operations/brokers.md.
           runbook: docs/operations/runbook.md#the-whole-system
       - alert: WorkersDoNothing
         expr: |
@@ -77,11 +78,11 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "RabbitMQ doesn't accept messages: {{ $labels.result }}"
+          summary: "The broker doesn't accept messages: {{ $labels.result }}"
           description: >-
-            Uploads go on, but their images start later. `blocked`: RabbitMQ's memory or disk alarm. `refused`: a queue has reached its
-            maximum length. `unroutable`: a queue or binding was deleted; restart a worker, which declares them. `timed-out`,
-            `unavailable`: RabbitMQ is away.
+            Uploads go on, but their images start later. `blocked`: its memory or disk is full. `refused`: a queue has reached its
+            maximum length, or Kafka's account may not write. `unroutable`: a queue, binding or topic was deleted; restart a worker, which
+            creates them. `timed-out`, `unavailable`: the broker is away.
           runbook: docs/operations/runbook.md#messages-and-upkeep
       - alert: LeasesLost
         expr: sum(increase(image_processor_leases_lost_total[15m])) > 0
@@ -110,8 +111,8 @@ groups:
         annotations:
           summary: Workers reject messages that they can't read
           description: >-
-            Another program writes to the queues. The messages are in `images.dead`, where RabbitMQ's console shows them. Check who has
-            the password of RabbitMQ's user.
+            Another program writes to the queues. docs/operations/brokers.md says where the messages are set aside. Check who has
+            the password of the broker's account.
           runbook: docs/operations/runbook.md#processing-worker
       - alert: RetriesRise
         expr: sum by (reason) (rate(image_processor_retries_total[15m])) / ignoring (reason) group_left sum(rate(image_processor_processed_total[15m])) > 0.1
