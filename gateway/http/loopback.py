@@ -13,7 +13,9 @@ from common.errors import Misdirected
 
 # Names that end in .localhost are this machine too (RFC 6761, section 6.3).
 _NAME = r"(?:(?:[a-z0-9-]+\.)*localhost\.?|127(?:\.[0-9]{1,3}){1,3}|\[::1\])(?::[0-9]{1,5})?"
-_HOST = re.compile(_NAME, re.IGNORECASE | re.ASCII)
+# Docker's and Podman's containers reach this machine by these. No web site can have them: .internal isn't in the public DNS.
+_FROM_CONTAINERS = r"host\.(?:docker|containers)\.internal\.?(?::[0-9]{1,5})?"
+_HOST = re.compile(f"{_NAME}|{_FROM_CONTAINERS}", re.IGNORECASE | re.ASCII)
 LOOPBACK_ORIGIN = f"https?://{_NAME}"
 
 

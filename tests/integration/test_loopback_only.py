@@ -34,6 +34,8 @@ async def answered(server: Server, request_line: str, *headers: str) -> tuple[in
         "app.localhost:3000",
         "127.0.0.1:3000",
         "127.8.9.10",
+        "host.docker.internal:3000",
+        "host.containers.internal",
         "[::1]:3000",
     ],
 )
@@ -49,6 +51,7 @@ async def test_by_its_own_names_it_answers(server: Server, host: str) -> None:
             "evil.example:3000",
             "localhost.evil.example",
             "evil-localhost",
+            "host.docker.internal.evil.example",
             "127.0.0.1.evil.example",
             "0.0.0.0:3000",
         ),
