@@ -17,6 +17,7 @@ from gateway.answers.reading import add_read
 from gateway.inputs.parameters import only_known_parameters
 from gateway.middleware import middleware
 from gateway.problems import DOCUMENTED, install_problems
+from gateway.routes.description import DescribedApi
 from gateway.routes.documentation import add_docs, security_schemes
 from gateway.routes.events import events_router
 from gateway.routes.images import images_router
@@ -41,7 +42,7 @@ def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None
     """Creates the application. Each one has its own routes and limits.
 
     `issuer`: the embedded mode's token issuer, which answers at Keycloak's addresses. `stopping`: set when the server stops."""
-    app = FastAPI(
+    app = DescribedApi(
         title="Image processor",
         version=version("image-processor"),
         description=DESCRIPTION,

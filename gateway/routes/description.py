@@ -70,6 +70,8 @@ class ReadinessReport(BaseModel):
 
 class DescribedApi(FastAPI):
     def openapi(self) -> Json:
+        if self.openapi_schema:
+            return self.openapi_schema
         document = super().openapi()
         paths, schemas = document["paths"], document["components"]["schemas"]
         for path, operations in paths.items():
@@ -82,6 +84,8 @@ class DescribedApi(FastAPI):
         ):
             schemas[model.__name__] = model.model_json_schema()
             paths[path]["get"]["responses"][status] = _answer(meaning, "application/json", model.__name__)
+        rendition = paths["/api/v1/images/{id}/renditions/{name}"]
+        rendition["get"]["responses"]["200"]["content"] |= rendition["put"]["responses"]["200"]["content"]
         return document
 
 

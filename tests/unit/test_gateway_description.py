@@ -49,7 +49,8 @@ async def test_a_lists_parameters_say_what_they_take(world: World) -> None:
 @pytest.mark.parametrize(
     ("path", "headers"),
     [
-        *((path, {"Prefer", "If-None-Match"}) for path in RESOURCES),
+        *((path, {"Prefer", "If-None-Match"}) for path in RESOURCES if "status" in path),
+        (f"{IMAGES}/{{}}", {"Prefer", "If-None-Match", "Range", "If-Range"}),
         *((path, {"If-None-Match", "Range", "If-Range"}) for path in (*CONTENTS, ORIGINAL)),
     ],
 )
