@@ -1,0 +1,68 @@
+"""Today's programs open what each release wrote, and answer as it did. See tests/data/released/README.md."""
+
+import asyncio
+import json
+import sqlite3
+import tarfile
+from contextlib import ExitStack, closing
+
+import pytest
+
+from tests.e2e.conftest import migrate, own_services
+from tests.support.commands import run_command
+from tests.support.databases import execute
+from tests.support.released.record import ENVIRONMENT, LINK_KEYS, PHOTO, RECORDS, answer_of, object_store
+from tests.support.stack import Stack
+
+pytestmark = pytest.mark.slow
+
+
+def restored(folder, settings, cleanup):
+    """Puts the dump and the objects on the services, and returns the programs' environment."""
+    services, store = cleanup.enter_context(own_services(settings)), object_store(settings)
+    asyncio.run(execute(services["POSTGRES_URL"], (folder / "database.sql").read_text(encoding="utf-8")))
+    # The unfinished image has no message here. This skips the minutes until it gets another.
+    asyncio.run(execute(services["POSTGRES_URL"], "UPDATE images SET due_at = now() WHERE due_at IS NOT NULL"))
+    migrate(services)
+    for bucket in (folder / "objects").iterdir():
+        if not store.bucket_exists(bucket.name):
+            store.make_bucket(bucket.name)
+        for file in (path for path in bucket.rglob("*") if path.is_file()):
+            store.fput_object(bucket.name, str(file.relative_to(bucket)), str(file))
+            cleanup.callback(store.remove_object, bucket.name, str(file.relative_to(bucket)))
+    return services | LINK_KEYS
+
+
+def cut_to(today, released):
+    """Returns today's answer without the fields that were added since."""
+    if isinstance(today, dict) and isinstance(released, dict):
+        return {name: cut_to(today[name], value) for name, value in released.items() if name in today}
+    return today
+
+
+def push_again(stack, notes):
+    with closing(sqlite3.connect(notes)) as database, database:  # they name the picture by its absolute path
+        database.execute("UPDATE results SET source = ?", (str(stack.folder / "cat.jpg"),))
+    ended = run_command("push", "cat.jpg", "--url", stack.url, "--out", "pushed", "--json", cwd=stack.folder)
+    return json.loads(ended.stdout.splitlines()[0])["status"]
+
+
+@pytest.mark.parametrize("archive", sorted(RECORDS.glob("*/*.tar.xz")), ids=lambda path: f"{path.parent.name}-{path.name}")
+def test_the_data_of_a_release_opens_whole(archive, settings, tmp_path):
+    with tarfile.open(archive) as packed:
+        packed.extractall(tmp_path, filter="data")
+    seen, is_embedded = json.loads((tmp_path / "seen.json").read_text()), (tmp_path / "data").exists()
+    with ExitStack() as cleanup:
+        services = {} if is_embedded else restored(tmp_path, settings, cleanup)
+        stack = cleanup.enter_context(closing(Stack(tmp_path, ENVIRONMENT | services, None if is_embedded else settings.issuer)))
+        stack.start()
+        # Each Keycloak has its own ids for the users.
+        user = stack.as_user("user" if is_embedded else "admin-user")
+
+        answers = {path: answer_of(stack, user, path) for path in seen["answers"]}
+        assert cut_to(answers, seen["answers"]) == seen["answers"]
+
+        assert stack.final(user, seen["unfinished"])["result"]["width"] == 30
+        assert stack.final(user, stack.upload(user, PHOTO).json()["id"])["status"] == "completed"
+        if (notes := tmp_path / "pushed/.image-processor/notes.db").exists():
+            assert push_again(stack, notes) == "done-before"

@@ -1,0 +1,137 @@
+"""Records what a release offers and the data that it writes: `python -m tests.support.released.record COMMIT`.
+
+It runs that commit's code with today's libraries, and needs the services of `scripts/services up` and `pg_dump`. Put libraries
+that only the release needs on PYTHONPATH: uuid6 for 0aa06b8.
+"""
+
+import hashlib
+import json
+import subprocess
+import sys
+import sysconfig
+import tarfile
+import tempfile
+import venv
+from contextlib import closing
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from minio import Minio
+
+from common.config.settings import load
+from tests.e2e.conftest import own_services
+from tests.support.pictures import photo_jpeg
+from tests.support.stack import Process, Stack
+
+RECORDS = Path(__file__).parents[2] / "data/released"
+OFFER = Path(__file__).with_name("offer.py")
+ENVIRONMENT = {"WORKER_PROCESSES": "1"}
+LINK_KEYS = {"LINK_KEYS": "5eed" * 16}
+PHOTO = photo_jpeg(96, 64)
+DAMAGED = PHOTO[: len(PHOTO) * 2 // 3] + PHOTO[-2:]
+
+
+def object_store(settings):
+    return Minio(settings.minio_endpoint, "minioadmin", "minioadmin", secure=False)
+
+
+def answer_of(stack, user, path):
+    """Returns what must stay the same in the answer to a GET."""
+    answer = stack.http.get(path, headers={} if path.startswith("/i/") else user)
+    if not answer.is_success:
+        return answer.status_code
+    if answer.headers["content-type"].startswith("image/"):
+        return [answer.headers["content-type"], answer.headers["etag"], hashlib.sha256(answer.content).hexdigest()]
+
+    def lasting(fields):
+        return {name: urlsplit(value).path if name == "url" else value for name, value in fields if name != "download_url"}
+
+    return answer.json(object_pairs_hook=lasting)
+
+
+def install(commit, folder):
+    """Returns a Python that imports the commit's code."""
+    venv.create(folder / "venv", symlinks=True)
+    subprocess.run(["tar", "-x", "-C", folder], input=subprocess.check_output(["git", "archive", commit]), check=True)
+    (packages,) = folder.glob("venv/lib/*/site-packages")
+    (packages / "release.pth").write_text(f"{folder}\n{folder / 'client'}\n{sysconfig.get_path('purelib')}\n")
+    return str(folder / "venv/bin/python")
+
+
+def use_links_and_webhooks(stack, user, image_id):
+    """Returns the paths that show what was stored."""
+    hook = stack.http.post("/api/v1/webhooks", headers=user, json={"url": f"{stack.url}/hook"}).json()["id"]
+    image, waiting = f"/api/v1/images/{image_id}", user | {"Prefer": "wait=30"}
+    thumb = stack.http.put(f"{image}/renditions/thumb", headers=waiting, json={"processing": "resize:16x16:fill|format:webp"})
+    link = stack.http.post(f"{image}/links", headers=user, json={"processing": "resize:24|format:png"})
+    stack.http.patch(f"/api/v1/webhooks/{hook}", headers=user, json={"enabled": False}).raise_for_status()
+    links = [urlsplit(url).path for url in (thumb.json()["result"]["url"], link.json()["url"])]
+    return [*links, f"{image}/renditions/thumb", f"/api/v1/webhooks/{hook}"]
+
+
+def use(stack, has_links):
+    """Leaves a completed, a failed, a deleted and an unfinished image, and `kill -9`s the service. Returns their ids."""
+    user = stack.as_user()
+    ids = [stack.upload(user, content, "Käse 猫.jpg", processing="resize:48").json()["id"] for content in (PHOTO, DAMAGED, PHOTO)]
+    assert [stack.final(user, each)["status"] for each in ids] == ["completed", "failed", "completed"]
+    stack.http.delete(f"/api/v1/images/{ids[2]}", headers=user).raise_for_status()
+    paths = use_links_and_webhooks(stack, user, ids[0]) if has_links else []
+    paths += [f"/api/v1/images/{each}{part}" for each in ids for part in ("", "/status", "/content", "/original")]
+    answers = {path: answer_of(stack, user, path) for path in paths}
+    for worker in stack.workers:
+        worker.stop()
+    unfinished = stack.upload(user, PHOTO, processing="resize:3000|blur:5|resize:30").json()["id"]
+    stack.kill()
+    (stack.folder / "seen.json").write_text(json.dumps({"answers": answers, "failed": ids[1], "unfinished": unfinished}, indent=1))
+    return [*ids, unfinished]
+
+
+def record_embedded(folder, program, has_links):
+    with closing(Stack(folder, ENVIRONMENT, None, program)) as stack:
+        stack.start()
+        (folder / "cat.jpg").write_bytes(PHOTO)
+        subprocess.run(["touch", "-t", "202601010000", folder / "cat.jpg"], check=True)  # archives lose nanoseconds
+        subprocess.run([*program, "push", "cat.jpg", "--url", stack.url, "--out", "pushed"], cwd=folder, check=True)
+        use(stack, has_links)
+
+
+def record_distributed(folder, program, has_links):
+    settings = load()
+    with own_services(settings) as services:
+        assert Process(["migrate"], services, folder / "migrate.log", program).wait() == 0
+        with closing(Stack(folder, services | ENVIRONMENT | LINK_KEYS, settings.issuer, program)) as stack:
+            stack.start()
+            ids = use(stack, has_links)
+        dump = subprocess.check_output(["pg_dump", "--inserts", "--no-owner", "--no-acl", services["POSTGRES_URL"]], text=True)
+    # Without psql's own commands, and a setting that older servers lack.
+    lines = [line for line in dump.splitlines() if not line.startswith(("\\", "SET transaction_timeout"))]
+    (folder / "database.sql").write_text("\n".join(lines))
+    store = object_store(settings)
+    for bucket in ("raw-images", "processed-images"):
+        for key in (found.object_name for found in store.list_objects(bucket, recursive=True)):
+            if any(each in key for each in ids):
+                store.fget_object(bucket, key, str(folder / "objects" / bucket / key))
+                store.remove_object(bucket, key)
+
+
+def packed(member):
+    return None if member.name.endswith(".log") else member.replace(uid=0, gid=0, uname="", gname="", deep=False)
+
+
+def record(commit, folder):
+    python, target = install(commit, folder), RECORDS / commit
+    target.mkdir(exist_ok=True)
+    (target / "offer.json").write_bytes(subprocess.check_output([python, OFFER], cwd=folder))
+    for example in ("config.example.yaml", ".env.example"):
+        (target / example).write_bytes((folder / example).read_bytes())
+    has_links = "/links" in (target / "offer.json").read_text()
+    for name, write in (("embedded", record_embedded), ("distributed", record_distributed)):
+        (folder / name).mkdir()
+        write(folder / name, (python, "-c", "from cli.main import main; main()"), has_links)
+        with tarfile.open(target / f"{name}.tar.xz", "w:xz") as archive:
+            archive.add(folder / name, ".", filter=packed)
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as temporary:
+        record(sys.argv[1], Path(temporary))
