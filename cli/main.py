@@ -13,7 +13,7 @@ from uuid import UUID
 import typer
 import uvloop
 
-from cli import failed, renditions, webhooks
+from cli import failed, released, renditions, webhooks
 from cli.errors import FORESEEN, last_words
 from cli.installation import DATA, settings_for
 from cli.scratch import scratch_folder
@@ -44,6 +44,7 @@ app = typer.Typer(
 app.add_typer(failed.app, name="failed")
 app.add_typer(renditions.app, name="renditions")
 app.add_typer(webhooks.app, name="webhooks")
+app.add_typer(released.app)
 
 
 def main() -> None:

@@ -1,0 +1,71 @@
+"""The programs' user on MinIO, and their buckets."""
+
+import json
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from minio import Minio
+from minio.credentials.providers import StaticProvider
+from minio.error import MinioAdminException
+from minio.minioadmin import MinioAdmin
+from urllib3 import PoolManager
+
+from common.adapters.accounts import Accounts, Login, rights, to_make
+from common.adapters.minio.store import FAILURES
+from common.errors import Unavailable, WrongConfiguration
+from common.runtime.tls import trusting
+
+POLICY = "image-processor"
+REFUSED = {"XMinioAdminInvalidAccessKey": "MINIO_ACCESS_KEY", "XMinioAdminInvalidSecretKey": "MINIO_SECRET_KEY"}
+
+
+class MinioAccounts(Accounts):
+    """`places`: where the programs keep objects, each as BUCKET or BUCKET/PREFIX."""
+
+    def __init__(
+        self, endpoint: str, region: str, admin: Login, app: Login, places: Collection[str], seconds: float, ca_file: Path | None
+    ) -> None:
+        self._app, self._places = to_make("MINIO_ACCESS_KEY", app, admin.name), [place.rstrip("/") for place in places]
+        self.in_use = app.name, admin.name
+        address, secure, keys = endpoint.rpartition("://")[2], endpoint.startswith("https:"), StaticProvider(*admin)
+        http = PoolManager(timeout=seconds, retries=False, ssl_context=trusting(ca_file) if secure else None)
+        try:
+            self._store = Minio(endpoint=address, credentials=keys, region=region, secure=secure, http_client=http)
+            self._admin = MinioAdmin(endpoint=address, credentials=keys, region=region, secure=secure, http_client=http)
+        except ValueError as error:
+            raise WrongConfiguration("MINIO_ENDPOINT", str(error)) from None
+
+    def _make(self) -> str:
+        policy, buckets = json.loads(rights("minio-policy.json")), sorted({place.partition("/")[0] for place in self._places})
+        of_buckets, of_objects = policy["Statement"]
+        of_buckets["Resource"] = [f"arn:aws:s3:::{bucket}" for bucket in buckets]
+        of_objects["Resource"] = [f"arn:aws:s3:::{place}/*" for place in self._places]
+        # An installation with other buckets must not change the policy of one that has the usual ones.
+        name = POLICY if self._places == ["raw-images", "processed-images"] else f"{POLICY}-{self._app.name}"
+        with _translated():
+            for bucket in buckets:
+                if not self._store.bucket_exists(bucket):
+                    self._store.make_bucket(bucket)
+            self._admin.policy_add(name, policy=policy)
+            self._admin.user_add(*self._app)
+            self._admin.policy_set(name, user=self._app.name)
+        return f"{self._app.name} puts, reads, lists and deletes objects in {' and '.join(self._places)} (policy {name})"
+
+    def _remove(self, name: str) -> bool:
+        with _translated():
+            if is_there := name in json.loads(self._admin.user_list()):
+                self._admin.user_remove(name)
+        return is_there
+
+
+@contextmanager
+def _translated() -> Iterator[None]:
+    try:
+        yield
+    except (MinioAdminException, *FAILURES) as error:
+        reason = " ".join(str(error).split())[:500]
+        for code, variable in REFUSED.items():
+            if code in reason:
+                raise WrongConfiguration(variable, f"MinIO refuses it: {reason}") from None
+        raise Unavailable("object store", reason) from error
