@@ -157,7 +157,6 @@ IN_PROGRESS = Gauge("image_processor_in_progress", "Images being processed now",
 DISPATCHED = _from_zero(
     Counter("image_processor_dispatched_total", "Due images by what the dispatcher did", ["outcome"]),
     "published",
-    "put-off",
     "given-up",
     "dead-letter",
     "unavailable",
@@ -212,6 +211,7 @@ LOOP_LAG_SECONDS = Histogram(
 
 # Series that dashboards of the first release name. `hand-back` counts the same as `requeue`. What the others counted can't happen.
 _from_zero(DELIVERIES, "hand-back", "defer")
+_from_zero(DISPATCHED, "put-off")
 _from_zero(RETRIES, FailureCode.TIME_LIMIT, FailureCode.MEMORY_LIMIT)
 
 # These libraries would repeat with a traceback what the adapters log in one line, or log the content of rows and pictures.
