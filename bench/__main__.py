@@ -9,6 +9,7 @@ from bench import brokers, installed
 from bench import costs as each
 from bench import engine as engines
 from bench import events as event_streams
+from bench import floods as flooding
 from bench import gateway as gateways
 from bench import links as servers
 from bench import pipeline as pipelines
@@ -112,6 +113,15 @@ def gateway(
 ) -> None:
     """Uploads and status reads per second of a gateway, beside an empty route; its memory under many large uploads."""
     gateways.run(out, quick=quick)
+
+
+@app.command()
+def floods(
+    quick: Annotated[bool, typer.Option("--quick", help="a twentieth of the load: whether it works, not how well")] = False,
+    out: Out = Path("bench-results"),
+) -> None:
+    """An honest client's errors and waits beside floods, with and without nginx, and beside another account's bursts."""
+    flooding.run(out, quick=quick)
 
 
 @app.command()

@@ -20,6 +20,13 @@ def rss_bytes(*roots: int) -> int:
     return sum(_resident_pages(pid) for pid in tree(*roots)) * PAGE_BYTES
 
 
+def socket_bytes(*roots: int) -> int:
+    """What waits in the buffers of their TCP connections. A container's limit counts it, too."""
+    own = {link for pid in tree(*roots) for link in _links(pid)}
+    rows = (line.split() for table in (PROC / "net").glob("tcp*") for line in table.read_text(encoding="ascii").splitlines()[1:])
+    return sum(int(size, 16) for row in rows if f"socket:[{row[9]}]" in own for size in row[4].split(":"))
+
+
 def tree(*roots: int) -> set[int]:
     """These processes and all below them."""
     children = defaultdict(list)

@@ -50,7 +50,7 @@ class Running:
         self.gateways: list[Program] = []
         self.workers: list[Program] = []
         self._http = httpx.Client(mounts=DIRECT, timeout=30)
-        self._token: tuple[float, str] | None = None
+        self._tokens: dict[str, tuple[float, str]] = {}
 
     @property
     def gateway_url(self) -> str:
@@ -63,14 +63,14 @@ class Running:
         """Returns once it receives messages."""
         return self._start("worker", self.workers)
 
-    def as_user(self) -> dict[str, str]:
+    def as_user(self, user: str = "user") -> dict[str, str]:
         """Headers with a token of Keycloak's that is good for a while."""
-        if self._token is None or time.monotonic() - self._token[0] > TOKEN_SECONDS:
+        if user not in self._tokens or time.monotonic() - self._tokens[user][0] > TOKEN_SECONDS:
             form = {"grant_type": "password", "client_id": self.settings.keycloak_client_id}
-            form |= {"username": "user", "password": "password"}
+            form |= {"username": user, "password": "password"}
             answer = self._http.post(f"{self.settings.issuer}/protocol/openid-connect/token", data=form).raise_for_status()
-            self._token = (time.monotonic(), answer.json()["access_token"])
-        return {"Authorization": f"Bearer {self._token[1]}"}
+            self._tokens[user] = (time.monotonic(), answer.json()["access_token"])
+        return {"Authorization": f"Bearer {self._tokens[user][1]}"}
 
     def stop(self) -> None:
         """All at once, in good order, and what does not end so by force."""

@@ -1,6 +1,7 @@
 """How much work one gateway process does at once. docs/operations/limits.md describes this for operators."""
 
 import asyncio
+import hashlib
 from collections import Counter, deque
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
@@ -115,9 +116,16 @@ class Limit:
     def _refusal(self, account: str, why: str) -> Unavailable:
         self._on_refusal()
         own = self._running.held[account] + self._queued.held[account]
-        busiest = "".join(f"; {name} has {count} of {self._size} slots" for name, count in self._running.held.most_common(1))
+        busiest = "".join(
+            f"; account {_pseudonym(name)} has {count} of {self._size} slots" for name, count in self._running.held.most_common(1)
+        )
         advice = f"Too many {self._what} are under way, {own} of them yours; try again soon."
         return Unavailable("gateway", f"too many {self._what}: {why}{busiest}", advice)
+
+
+def _pseudonym(account: str) -> str:
+    """The log never has a token's subject, which may be a mail address."""
+    return hashlib.sha256(account.encode()).hexdigest()[:12]
 
 
 class Limits:

@@ -26,17 +26,17 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
     max_concurrent_uploads: int = Field(
         200,
         ge=1,
-        description="maximum uploads at once in a gateway process; one caller gets at most half of them",
+        description="maximum uploads at once in a gateway process; twice as many may wait; one caller gets at most nine tenths",
     )
     max_connections_bytes: int = Field(
         384 << 20,
         ge=16 << 20,
-        description="memory for the requests and unread answers of a gateway process; whoever has most loses connections first",
+        description="memory for the connections of a gateway process; it accepts one connection for each 48 KiB",
     )
     max_concurrent_waits: int = Field(
         5000,
         ge=1,
-        description="maximum requests that wait (Prefer: wait) in a gateway process; one caller gets at most half of them",
+        description="maximum requests that wait (Prefer: wait) in a gateway process; one caller gets at most nine tenths",
     )
     rate_limit: str = Field(
         "6000/minute", description="maximum requests of a caller, as in 100/second; off: no limit, the default of the embedded mode"

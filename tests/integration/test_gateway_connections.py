@@ -1,7 +1,9 @@
 """Where a request ends, and how long a connection lasts. Behind a proxy, a mistake would give a client somebody else's answer."""
 
 import asyncio
+import logging
 import random
+from unittest.mock import patch
 
 import pytest
 
@@ -17,8 +19,11 @@ LAST = b"GET /nothing HTTP/1.1\r\nHost: gateway\r\nConnection: close\r\n\r\n"
 
 @pytest.fixture
 async def server():
-    async with serving() as server:
-        yield server
+    logger = logging.getLogger("uvicorn.error")
+    with patch.object(logger, "warning") as complaints, patch.object(logger, "error", complaints):
+        async with serving() as server:
+            yield server
+    complaints.assert_not_called()
 
 
 def post(body, *headers, chunked=False, trailer="X-Checksum: 1"):
@@ -42,13 +47,12 @@ async def statuses(server, *pieces):
 
 
 @pytest.mark.parametrize("chunked", [False, True])
-async def test_uploads_with_upgrade_are_served_wherever_the_packets_end(server, chunked, caplog):
+async def test_uploads_with_upgrade_are_served_wherever_the_packets_end(server, chunked):
     sent, dice = post(PART + PICTURE + HIDDEN + END, TOKEN, UPGRADE, chunked=chunked) * 2 + LAST, random.Random(1)
     for count in range(15):
         cuts = sorted(dice.sample(range(len(sent)), count))
 
         assert await statuses(server, *(sent[a:b] for a, b in zip([0, *cuts], [*cuts, None], strict=True))) == [202, 202, 404]
-    assert "Unsupported upgrade" not in caplog.text
 
 
 @pytest.mark.parametrize("chunked", [False, True])
@@ -82,9 +86,8 @@ async def test_a_trailer_changes_neither_the_connection_nor_the_headers(server, 
     ],
     ids=["length and chunks", "two lengths", "unknown coding", "space before colon", "CONNECT", "chunk too long"],
 )
-async def test_a_request_with_an_ambiguous_end_is_the_last(server, sent, caplog):
+async def test_a_request_with_an_ambiguous_end_is_the_last(server, sent):
     assert await statuses(server, sent + LAST) == [400]
-    assert "ASGI" not in caplog.text
 
 
 @pytest.mark.parametrize("sent", [b"\r\n" + HIDDEN, HIDDEN.replace(b"/health", b"http://gateway/health")])

@@ -51,7 +51,8 @@ async def test_a_full_queue_refuses_its_account_and_has_room_for_another():
 
     assert sorted(order) == ["alice"] * 9 + ["bob"]
     assert "10 of them yours" in refusal.detail
-    assert "alice has 1 of 1" in refusal.reason
+    assert "account 2bd806c97f0e has 1 of 1" in refusal.reason
+    assert "alice" not in refusal.reason
 
 
 async def test_a_wait_ends_at_the_deadline_and_names_nobody_else_to_the_client():
