@@ -58,7 +58,7 @@ def test_the_page_shows_a_refusal_then_logs_in_uploads_and_logs_out(page, gatewa
 def test_authorize_in_the_docs_gets_a_token_that_the_gateway_takes(page, gateway, issuer):
     page.goto(f"{gateway.url}/docs")
     page.get_by_role("button", name="Authorize", exact=True).click()
-    with page.expect_response(lambda answer: answer.url.endswith("/token") and answer.request.method == "POST") as granted:
+    with page.expect_response(lambda answer: "/token" in answer.url and answer.request.method == "POST") as granted:
         page.locator(".auth-container .auth-btn-wrapper .authorize").first.click()
 
     token = granted.value.json()["access_token"]
