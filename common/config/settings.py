@@ -90,11 +90,14 @@ class Settings(
 
     @model_validator(mode="after")
     def _schemes_and_passwords(self) -> Self:
+        unused = () if self.broker == "rabbitmq" else ("rabbitmq_url",)
         for name, schemes in (
             ("postgres_url", ("postgresql://", "postgres://")),
             ("redis_url", ("redis://", "rediss://")),
             ("rabbitmq_url", ("amqp://", "amqps://")),
         ):
+            if name in unused:
+                continue
             value: str = getattr(self, name).get_secret_value()
             if self.mode == "distributed" and not value.startswith(schemes):
                 raise WrongConfiguration(name.upper(), f"must begin with {' or '.join(schemes)}")
@@ -103,7 +106,7 @@ class Settings(
             if self.mode == "embedded":
                 raise WrongConfiguration("ENVIRONMENT", "the embedded mode is for development; it does not run in production")
             for name in SECRETS:
-                if getattr(self, name) is None or (name.startswith("minio") and not self.uses_minio_keys):
+                if name in unused or getattr(self, name) is None or (name.startswith("minio") and not self.uses_minio_keys):
                     continue
                 if any(default in getattr(self, name).get_secret_value() for default in DEVELOPMENT_PASSWORDS):
                     raise WrongConfiguration(name.upper(), "production refuses the development password; set another")
@@ -118,6 +121,7 @@ class Settings(
             ("oidc_(?!roles_claim).*", not is_embedded and not self.oidc_issuer, "without OIDC_ISSUER"),
             ("keycloak_client_id", bool(self.oidc_issuer), "with OIDC_ISSUER"),
             ("storage_path", not is_embedded and self.storage_type != "local", "without STORAGE_TYPE=local"),
+            ("kafka_.*", self.broker != "kafka", "without BROKER=kafka"),
             ("s3_.*", self.storage_type != "s3", "with local storage"),
         ):
             for name in sorted(self.model_fields_set):
