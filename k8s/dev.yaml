@@ -405,7 +405,7 @@ spec:
         envFrom:
         - configMapRef:
             name: settings-6m89fh7fdd
-        image: image-processor-api:0.1.0
+        image: image-processor-api:0.2.0
         lifecycle:
           preStop:
             exec:
@@ -522,7 +522,7 @@ spec:
         envFrom:
         - configMapRef:
             name: settings-6m89fh7fdd
-        image: image-processor-worker:0.1.0
+        image: image-processor-worker:0.2.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -638,7 +638,7 @@ spec:
           value: "true"
         - name: JAVA_OPTS_KC_HEAP
           value: -Xms128m -Xmx512m
-        image: quay.io/keycloak/keycloak:26.4
+        image: quay.io/keycloak/keycloak:26.8
         name: keycloak
         ports:
         - containerPort: 8080
@@ -682,7 +682,7 @@ spec:
         - -R
         - /opt/keycloak/lib/quarkus/.
         - /quarkus/
-        image: quay.io/keycloak/keycloak:26.4
+        image: quay.io/keycloak/keycloak:26.8
         name: copy-build
         resources:
           limits:
@@ -774,7 +774,7 @@ spec:
             secretKeyRef:
               key: minio_password
               name: infrastructure
-        image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
+        image: pgsty/silo:RELEASE.2026-10-26T00-00-00Z
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -971,7 +971,7 @@ spec:
             secretKeyRef:
               key: rabbitmq_password
               name: infrastructure
-        image: rabbitmq:4-management
+        image: rabbitmq:4.4-management
         name: rabbitmq
         ports:
         - containerPort: 5672
@@ -1146,7 +1146,7 @@ metadata:
   labels:
     app.kubernetes.io/name: migrate
     app.kubernetes.io/part-of: image-processor
-  name: migrate-0-1-0
+  name: migrate-0-2-0
   namespace: image-processor-dev
 spec:
   backoffLimit: 20
@@ -1163,7 +1163,7 @@ spec:
         env:
         - name: POSTGRES_URL_FILE
           value: /run/secrets/image-processor-migrate/postgres_url
-        image: image-processor-api:0.1.0
+        image: image-processor-api:0.2.0
         name: migrate
         resources:
           limits:

@@ -1,5 +1,6 @@
-"""scripts/backup and scripts/restore, on the production stack with three workers."""
+"""scripts/backup and scripts/restore, on the production stack with three workers. TEST_PHOTO names a JPEG of your own."""
 
+import os
 import shutil
 from types import SimpleNamespace
 
@@ -11,7 +12,7 @@ from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.timeout(1200)
 
-PHOTO = (ROOT / "samples/sample.jpg").read_bytes()
+PHOTO = (ROOT / os.environ.get("TEST_PHOTO", "samples/sample.jpg")).read_bytes()
 
 
 def succeeds(ended):

@@ -13,7 +13,11 @@ FLOWS = {(program, *service) for program in PROGRAMS for service in SERVICES} | 
     ("migrate", "postgres", 5432),
     ("gateway", "keycloak", 8080),
 }
-EXPECTED = {"dev": FLOWS | {(program, "minio", 9000) for program in PROGRAMS}, "pvc": FLOWS}
+EXPECTED = {
+    "dev": FLOWS | {(program, "minio", 9000) for program in PROGRAMS},
+    "pvc": FLOWS,
+    "small": {flow for flow in FLOWS if "rabbitmq" not in flow},
+}
 
 
 def rules(name: str, pods: Pods, direction: str) -> Iterator[Any]:
@@ -47,7 +51,7 @@ def flows(name: str) -> set[tuple[str, str, int]]:
     }
 
 
-@pytest.mark.parametrize("name", ["dev", "pvc"])
+@pytest.mark.parametrize("name", EXPECTED)
 def test_pods_speak_with_those_they_need_and_with_no_other(name: str) -> None:
     assert flows(name) == EXPECTED[name]
 
@@ -93,7 +97,8 @@ def test_clients_reach_the_gateway_and_the_worker_is_reached_by_nobody_else(name
     assert 3000 in {each["port"] for each in clients["ports"]}
     if name.startswith("prod"):
         # through the ingress alone
-        assert clients["from"] == [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "ingress-nginx"}}}]
+        proxies = "gateway-system" if "gateway-api" in name else "ingress-nginx"
+        assert clients["from"] == [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": proxies}}}]
     else:
         # from any address, as node ports have it
         assert "from" not in clients
@@ -108,5 +113,5 @@ def test_production_reaches_the_ports_of_its_services_and_no_other(name: str) ->
 
     # PostgreSQL, Redis and RabbitMQ over TLS, MinIO and Keycloak over HTTPS: the ports in secrets.example.yaml and the settings
     traces = {4318} if name == "prod with tracing" else set()
-    assert reached("gateway") == reached("worker") == {5432, 6379, 5671, 443} | traces
+    assert reached("gateway") == reached("worker") == {5432, 6379, 9093 if "kafka" in name else 5671, 443} | traces
     assert reached("migrate") == {5432}

@@ -221,7 +221,7 @@ def test_every_volume_config_map_secret_and_key_that_a_pod_names_is_there(name: 
             assert reference["key"] in config_maps_of(name)[reference["name"]]
 
 
-@pytest.mark.parametrize("name", ["pvc", "prod with volume"])
+@pytest.mark.parametrize("name", ["pvc", "small", "prod with volume"])
 def test_gateways_and_workers_share_a_volume_that_their_user_may_write_to(name: str) -> None:
     documents = rendered(name)
 

@@ -8,6 +8,8 @@ import pytest
 import yaml
 
 from common.adapters.rabbitmq.topology import DEAD_QUEUE, queue_name
+from common.adapters.redis_streams.streams import key_of
+from common.config.settings import Settings
 from common.domain.image import Priority
 from common.domain.rendition import ImageStatus
 from common.observability.telemetry import BACKLOG
@@ -64,6 +66,28 @@ def test_the_queues_that_keda_counts_are_those_that_workers_consume() -> None:
     assert {name for name in (*queues, DEAD_QUEUE, "images.highest", "other.images.high") if counted.search(name)} == queues
     assert (trigger["protocol"], trigger["useRegex"], trigger["operation"]) == ("http", "true", "sum")
     assert "excludeUnacknowledged" not in trigger
+
+
+def triggers_of(name: str) -> list[Document]:
+    triggers = autoscalers(name)["worker"][0]["spec"]["triggers"]
+    [authentication] = of_kind(rendered(name), "TriggerAuthentication")
+    assert {trigger["authenticationRef"]["name"] for trigger in triggers} == {name_of(authentication)}
+    return [trigger["metadata"] for trigger in triggers]
+
+
+def test_keda_counts_the_streams_that_workers_read() -> None:
+    triggers = triggers_of("prod with redis-broker and gateway-api")
+
+    assert {trigger["stream"] for trigger in triggers} == {key_of(priority) for priority in Priority}
+    # With a group, it would count only what workers hold.
+    assert not [trigger for trigger in triggers if "consumerGroup" in trigger]
+
+
+def test_keda_counts_the_lag_of_the_workers_group_in_each_topic() -> None:
+    topic, group = (Settings.model_fields[name].default for name in ("kafka_topic", "kafka_group_id"))
+
+    counted = {(trigger["topic"], trigger["consumerGroup"]) for trigger in triggers_of("prod with kafka-broker")}
+    assert counted == {(f"{topic}.{priority}", group) for priority in Priority}
 
 
 def test_the_backlog_that_the_plain_autoscaler_reads_is_the_one_that_workers_export() -> None:

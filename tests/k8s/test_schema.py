@@ -1,7 +1,9 @@
 """Every overlay and every choice is what Kubernetes accepts, by its published schemas; and the flat file is current."""
 
+import json
 import shutil
 import subprocess
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +20,7 @@ VERSIONS = ("1.27", "1.34")
 
 def built_in(document: dict[str, Any]) -> bool:
     group = document["apiVersion"].rpartition("/")[0]
-    return "." not in group or group.endswith(".k8s.io")
+    return "." not in group or (group.endswith(".k8s.io") and group != "gateway.networking.k8s.io")
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -26,7 +28,13 @@ def built_in(document: dict[str, Any]) -> bool:
 def test_every_document_is_valid_and_has_no_unknown_field(name: str, version: str) -> None:
     for document in rendered(name):
         if built_in(document):
-            kubernetes_validate.validate(document, version, strict=True)
+            _validate(json.dumps(document), version)
+
+
+@cache
+def _validate(document: str, version: str) -> None:
+    """Cached, because most documents are the same in every choice."""
+    kubernetes_validate.validate(json.loads(document), version, strict=True)
 
 
 def test_an_unknown_field_would_be_found() -> None:

@@ -30,8 +30,23 @@ from tests.unit.test_access_matrix import OPEN, guarded
 KNOWN = {
     "postgres": {"POSTGRES_USER", "POSTGRES_DB", "POSTGRES_PASSWORD", "POSTGRES_PASSWORD_FILE", "POSTGRES_INITDB_ARGS", "PGDATA"},
     "redis": set(),
+    "nginx": set(re.findall(r"\$\{(\w+)", (ROOT / "nginx/start").read_text())),
+    "apache/kafka": {
+        "KAFKA_ADVERTISED_LISTENERS",
+        "KAFKA_AUTO_CREATE_TOPICS_ENABLE",
+        "KAFKA_CONTROLLER_LISTENER_NAMES",
+        "KAFKA_CONTROLLER_QUORUM_VOTERS",
+        "KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS",
+        "KAFKA_HEAP_OPTS",
+        "KAFKA_LISTENERS",
+        "KAFKA_LOG_DIRS",
+        "KAFKA_NODE_ID",
+        "KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS",
+        "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR",
+        "KAFKA_PROCESS_ROLES",
+    },
     "rabbitmq": {"RABBITMQ_DEFAULT_USER", "RABBITMQ_DEFAULT_PASS"},
-    "quay.io/minio/minio": {
+    "pgsty/silo": {
         "MINIO_API_DELETE_CLEANUP_INTERVAL",
         "MINIO_ROOT_USER",
         "MINIO_ROOT_PASSWORD",
@@ -59,6 +74,7 @@ KNOWN = {
         "KC_HEALTH_ENABLED",
         "KC_HTTP_ENABLED",
         "KC_CACHE",
+        "KC_PROXY_HEADERS",
         "KC_SPI_AUTHENTICATION_SESSIONS__INFINISPAN__AUTH_SESSIONS_LIMIT",
         "KC_SPI_LOGIN_PROTOCOL__OPENID_CONNECT__ADD_REQ_PARAMS_MAX_NUMBER",
         "KC_DB",
@@ -72,7 +88,7 @@ SETTINGS = {name.upper() for name in Settings.model_fields} | {f"{name.upper()}_
 
 
 def known(image: str) -> set[str]:
-    return SETTINGS if is_ours(image) else KNOWN[re.sub(r"(:[^:/]+)?$", "", image)]
+    return SETTINGS | {"STACK_OVERRIDES"} if is_ours(image) else KNOWN[re.sub(r"(:[^:/]+)?$", "", image)]
 
 
 def unknown(image: str, variables: set[str]) -> set[str]:
@@ -97,6 +113,18 @@ def test_every_variable_of_a_compose_file_is_one_that_its_program_reads() -> Non
         else:
             assert not unknown(service["image"], set(variables)), name
     assert looked_at > 50
+
+
+def test_the_production_stack_names_every_setting_that_it_overrides() -> None:
+    services = dict(composed("docker-compose.prod.yml"))
+    for program in ("gateway", "worker"):
+        variables = services[program]["environment"]
+        said = set(re.findall(r"\$\{(\w+):\+\1\}", variables.pop("STACK_OVERRIDES")))
+        fixed = {name for name, value in variables.items() if value is not None and f"${{{name}:-" not in str(value)}
+
+        assert services[program]["env_file"]
+        # That one takes effect at nginx.
+        assert said == fixed - {"GATEWAY_PORT"}
 
 
 def test_minio_frees_the_room_of_deleted_objects_within_seconds() -> None:
@@ -147,7 +175,14 @@ def test_a_program_starts_with_what_it_is_given(name: str, program: str, tmp_pat
 
     # every secret that it uses comes from a file, and so from a Secret
     given = set(variables_of(name, pods_named(rendered(name), program).main))
-    used = {"postgres_url"} if program == "migrate" else {s for s in SECRETS if settings.storage_type == "s3" or "minio" not in s}
+    used = {"postgres_url"}
+    if program != "migrate":
+        used |= {
+            "redis_url",
+            "link_keys",
+            {"rabbitmq": "rabbitmq_url", "kafka": "kafka_password", "redis": "redis_url"}[settings.broker],
+        }
+        used |= {"minio_access_key", "minio_secret_key"} if settings.storage_type == "s3" else set()
     assert {f"{secret.upper()}_FILE" for secret in used} == {
         variable for variable in given if variable.endswith("_FILE") and variable != "TLS_CA_FILE"
     }
@@ -201,14 +236,15 @@ def test_in_production_every_service_is_spoken_to_over_tls(name: str, tmp_path: 
         assert each.postgres_url.get_secret_value().endswith("?sslmode=verify-full")
     assert settings.postgres_url != migrations.postgres_url
     assert settings.redis_url.get_secret_value().startswith("rediss://")
-    assert settings.rabbitmq_url.get_secret_value().startswith("amqps://")
+    assert settings.broker != "kafka" or settings.kafka_tls
+    assert settings.broker != "rabbitmq" or settings.rabbitmq_url.get_secret_value().startswith("amqps://")
     if settings.storage_type == "s3":
         assert settings.minio_endpoint.startswith("https://")
     assert settings.keycloak_url.startswith("https://")
     assert settings.issuer.startswith("https://")
 
 
-@pytest.mark.parametrize("name", ["dev", "pvc"])
+@pytest.mark.parametrize("name", ["dev", "pvc", "small"])
 def test_the_issuer_is_where_clients_outside_reach_keycloak(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     settings = settings_in(name, "gateway", tmp_path, monkeypatch)
     documents = rendered(name)
@@ -233,6 +269,18 @@ def test_the_ingress_lets_through_what_the_gateway_takes_and_waits_as_long(tmp_p
     assert int(nginx["proxy-body-size"].removesuffix("m")) << 20 > settings.max_upload_bytes + (1 << 20)
     for timeout in ("proxy-read-timeout", "proxy-send-timeout"):
         assert int(nginx[timeout]) > LONGEST_WAIT_SECONDS
+
+
+def test_the_http_route_takes_the_place_of_the_ingress_with_the_same_paths() -> None:
+    documents = rendered("prod with redis-broker and gateway-api")
+    [route] = of_kind(documents, "HTTPRoute", "Ingress")
+    [rule] = route["spec"]["rules"]
+    paths = of_kind(rendered("prod"), "Ingress")[0]["spec"]["rules"][0]["http"]["paths"]
+
+    matched = {(match["path"]["type"].removeprefix("Path"), match["path"]["value"]) for match in rule["matches"]}
+    assert matched == {(each["pathType"], each["path"]) for each in paths}
+    assert rule["backendRefs"] == [{"name": "gateway", "port": named(documents, "Service", "gateway")["spec"]["ports"][0]["port"]}]
+    assert rule["timeouts"] == {"request": "0s"}
 
 
 def test_the_ingress_has_every_path_of_the_api_and_nothing_of_its_operators() -> None:

@@ -8,6 +8,7 @@ import pytest
 from tests.support.manifests import ALL, ROOT, composed, is_ours, name_of, named, of_kind, pods_of, rendered
 
 VERSION: str = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
+COMPOSE_FILES = ("docker-compose.dev.yml", "docker-compose.prod.yml", "compose/kafka.yml")
 
 
 def split(image: str) -> tuple[str, str]:
@@ -16,7 +17,7 @@ def split(image: str) -> tuple[str, str]:
 
 
 def test_an_image_of_somebody_else_has_one_tag_everywhere() -> None:
-    images = [service["image"] for _, service in composed() if "image" in service]
+    images = [service["image"] for _, service in composed(*COMPOSE_FILES) if "image" in service]
     images += [container["image"] for name in ALL for pods in pods_of(rendered(name)) for container in pods.containers]
     for dockerfile in ROOT.glob("Dockerfile.*"):
         images += re.findall(r"^FROM (\S+)", dockerfile.read_text(), re.MULTILINE)
@@ -25,7 +26,7 @@ def test_an_image_of_somebody_else_has_one_tag_everywhere() -> None:
         if not is_ours(repository):
             tags.setdefault(repository, set()).add(tag)
 
-    assert {"postgres", "redis", "rabbitmq", "quay.io/minio/minio", "quay.io/keycloak/keycloak", "python"} <= set(tags)
+    assert {"postgres", "redis", "rabbitmq", "pgsty/silo", "quay.io/keycloak/keycloak", "python"} <= set(tags)
     assert not {repository: found for repository, found in tags.items() if len(found) != 1 or found & {"", "latest"}}
 
 
@@ -46,6 +47,13 @@ def test_each_version_has_a_migration_job_of_its_own(name: str) -> None:
     made = {name_of(document) for document in of_kind(rendered(name), "ConfigMap")}
     assert not [each for each in made if f"'{each}'" in str(job["spec"])]
     assert job["spec"]["ttlSecondsAfterFinished"] > 0
+
+
+@pytest.mark.parametrize("file", COMPOSE_FILES)
+def test_every_image_of_a_compose_file_has_a_variable_and_rabbitmq_a_minor_version(file: str) -> None:
+    for image in re.findall(r"^ +image: (.*)", (ROOT / file).read_text(), re.MULTILINE):
+        assert re.fullmatch(r"\$\{[A-Z]+_IMAGE:-.+\}", image)
+        assert "rabbitmq" not in image or re.search(r":\d+\.\d+-", image)
 
 
 def test_the_images_have_the_names_that_the_compose_file_gives_them() -> None:

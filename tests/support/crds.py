@@ -6,6 +6,7 @@ import shutil
 import subprocess
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ import pytest
 import yaml
 
 MODULES = {
+    "sigs.k8s.io/gateway-api@v1.2.1": ("config/crd/standard/gateway.networking.k8s.io_httproutes.yaml",),
     "github.com/kedacore/keda/v2@v2.18.0": (
         "config/crd/bases/keda.sh_scaledobjects.yaml",
         "config/crd/bases/keda.sh_triggerauthentications.yaml",
@@ -35,7 +37,7 @@ class CustomResources:
         """Raises AssertionError where a field is wrong or unknown."""
         group, _, version = document["apiVersion"].partition("/")
         for path in self.files:
-            definition = yaml.safe_load(path.read_text())["spec"]
+            definition = _definition(path)
             if (definition["group"], definition["names"]["kind"]) == (group, document["kind"]):
                 schemas = [each["schema"]["openAPIV3Schema"] for each in definition["versions"] if each["name"] == version]
                 schema = _closed({name: value for name, value in schemas[0]["properties"].items() if name == "spec"})
@@ -43,6 +45,11 @@ class CustomResources:
                 assert not errors, f"{document['kind']} {document['metadata']['name']}: {errors[0].message}"
                 return
         raise AssertionError(f"no definition of {document['apiVersion']} {document['kind']}")
+
+
+@cache
+def _definition(path: Path) -> Any:
+    return yaml.safe_load(path.read_text())["spec"]
 
 
 def _closed(properties: dict[str, Any]) -> dict[str, Any]:

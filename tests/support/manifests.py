@@ -23,13 +23,15 @@ RENDER = ROOT / "scripts" / "render_k8s"
 KEDA = "../../components/keda"
 CHOICES = {
     "prod with backlog-hpa": ("../../components/backlog-hpa",),
+    "prod with kafka-broker": (KEDA, "../../components/kafka-broker"),
+    "prod with redis-broker and gateway-api": (KEDA, "../../components/redis-broker", "../../components/gateway-api"),
     "prod with monitoring": (KEDA, "../../components/monitoring"),
     "prod with volume": (KEDA, "../../components/volume"),
     "prod with tracing": (KEDA, "../../components/tracing"),
     "prod with private-ca": (KEDA, "../../components/private-ca"),
     "prod with backlog-hpa and private-ca": ("../../components/backlog-hpa", "../../components/private-ca"),
 }
-OVERLAYS = ("dev", "pvc", "prod")
+OVERLAYS = ("dev", "pvc", "small", "prod")
 ALL = (*OVERLAYS, *CHOICES)
 OURS = ("gateway", "worker", "migrate")
 
@@ -206,4 +208,5 @@ def is_ours(image: str) -> bool:
 def composed(*files: str) -> Iterator[tuple[str, Document]]:
     """→ the services of compose files with their names."""
     for file in files or sorted(path.name for path in ROOT.glob("docker-compose*.yml")):
-        yield from yaml.safe_load((ROOT / file).read_text())["services"].items()
+        with_default_images = re.sub(r"\$\{\w+_IMAGE:-(.*)\}", r"\1", (ROOT / file).read_text())
+        yield from yaml.safe_load(with_default_images)["services"].items()

@@ -42,7 +42,7 @@ spec:
       initContainers:
         # Keycloak builds itself for its options at the first start, into this folder of its own.
         - name: copy-build
-          image: quay.io/keycloak/keycloak:26.4
+          image: quay.io/keycloak/keycloak:26.8
           command: [cp, -R, /opt/keycloak/lib/quarkus/., /quarkus/]
           securityContext: &container
             allowPrivilegeEscalation: false
@@ -55,7 +55,7 @@ spec:
             - { name: build, mountPath: /quarkus }
       containers:
         - name: keycloak
-          image: quay.io/keycloak/keycloak:26.4
+          image: quay.io/keycloak/keycloak:26.8
           args: [start-dev, --import-realm]
           env:
             - { name: KC_BOOTSTRAP_ADMIN_USERNAME, value: admin }

@@ -43,7 +43,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: rabbitmq
-          image: rabbitmq:4-management
+          image: rabbitmq:4.4-management
           # Erlang reserves memory for as many files as it may open, and nodes often allow a billion.
           command: [sh, -c, ulimit -n 16384 && exec docker-entrypoint.sh rabbitmq-server]
           env:

@@ -14,6 +14,8 @@ stringData:
   minio_secret_key: PASSWORD
   # As `openssl rand -hex 32` makes it.
   link_keys: KEY
+  # With components/kafka-broker, in place of rabbitmq_url.
+  kafka_password: PASSWORD
 ---
 apiVersion: v1
 kind: Secret
@@ -31,3 +33,13 @@ metadata:
   namespace: image-processor
 stringData:
   rabbitmq_management_url: https://image_processor_monitor:PASSWORD@rabbitmq.example.com:15671/%2F
+  # Or, with components/redis-broker:
+  redis_address: redis.example.com:6379
+  redis_username: image_processor_monitor
+  redis_password: PASSWORD
+  redis_tls: enable
+  # Or, with components/kafka-broker:
+  kafka_sasl: scram_sha512
+  kafka_username: image_processor_monitor
+  kafka_password: PASSWORD
+  kafka_tls: enable
