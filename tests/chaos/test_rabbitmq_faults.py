@@ -51,10 +51,6 @@ def test_stopped_with_messages_in_the_queues_and_during_uploads(system: System) 
 
 
 def test_killed_with_messages_in_flight(system: System) -> None:
-    accept_some(system, 1)
-    # RabbitMQ 3.10 saves the list of its queues half a second after it made the last one. If it is killed before, it loses that
-    # queue for good.
-    time.sleep(2)
     accept_some(system, 12)
     system.servers.rabbitmq.kill()
     system.servers.rabbitmq.start()

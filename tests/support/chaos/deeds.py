@@ -17,6 +17,7 @@ import redis
 from common.domain.image import Priority
 from common.domain.message import JobMessage
 from common.ports import Ports
+from tests.support.brokers import KafkaQueues, RedisQueues
 from tests.support.chaos.faulty import faulty
 from tests.support.chaos.proxy import Proxy
 from tests.support.chaos.servers import Server
@@ -214,7 +215,29 @@ def duplicate_messages(system: System, dice: random.Random) -> End:
     return _no_end
 
 
+# ---------------------------------------------------------------- Kafka
+def wipe_kafka(system: System, dice: random.Random) -> End:
+    broker = system.servers.kafka
+    broker.kill()
+    broker.wipe()
+    return broker.start
+
+
+def delete_topics(system: System, dice: random.Random) -> End:
+    asyncio.run(KafkaQueues(system.servers.kafka.url, system.settings.kafka_topic).wipe())
+    return _no_end
+
+
 # ---------------------------------------------------------------- Redis and PostgreSQL
+def redis_full(policy: str) -> Begin:
+    def begin(system: System, dice: random.Random) -> End:
+        server = RedisQueues(system.servers.redis.url)
+        server.command("CONFIG", "SET", "maxmemory-policy", policy, "maxmemory", 1)
+        return lambda: server.command("CONFIG", "SET", "maxmemory", 0)
+
+    return begin
+
+
 def flush_redis(system: System, dice: random.Random) -> End:
     with redis.Redis.from_url(system.servers.redis.url) as cache:
         cache.flushall()

@@ -22,9 +22,6 @@ FIRST_AT = 3.0
 CALM_SECONDS = 8.0
 
 ONCE, SHORT, LONG = (0.0, 0.0), (1.0, 4.0), (4.0, 8.0)
-# RabbitMQ 3.10 can lose a queue for good if it is killed soon after the queue was declared (see the runbook). So nothing else
-# befalls it until the workers have declared the queues again, and these are on the disk.
-DECLARED_AGAIN = (20.0, 25.0)
 SLOW_SECONDS, SLOW_BYTES = 0.25, 100_000.0
 
 
@@ -81,7 +78,7 @@ FAULTS = [
             ("RabbitMQ's disk alarm", LONG, deeds.alarm("set_disk_free_limit", "1000000GB", deeds.DISK_LIMIT)),
             ("RabbitMQ's memory alarm", LONG, deeds.alarm("set_vm_memory_high_watermark", "0", deeds.MEMORY_LIMIT)),
             ("queues purged", ONCE, deeds.each_queue("purge_queue")),
-            ("queues deleted, consumers cancelled", DECLARED_AGAIN, deeds.each_queue("delete_queue")),
+            ("queues deleted, consumers cancelled", ONCE, deeds.each_queue("delete_queue")),
             ("connections to RabbitMQ closed by an operator", ONCE, deeds.close_rabbitmq_connections),
             ("messages duplicated", ONCE, deeds.duplicate_messages),
             ("RabbitMQ cut off", LONG, way("rabbitmq", Proxy.cut)),
@@ -89,6 +86,19 @@ FAULTS = [
             ("RabbitMQ silent", LONG, way("rabbitmq", Proxy.freeze)),
             ("RabbitMQ's confirms lost", SHORT, answers_lost("rabbitmq")),
             ("RabbitMQ slow", LONG, way("rabbitmq", _slow)),
+        ],
+        "kafka": [
+            ("Kafka restarted", SHORT, server("kafka", Server.stop)),
+            ("Kafka killed", SHORT, server("kafka", Server.kill)),
+            ("Kafka paused", LONG, server_paused("kafka")),
+            ("Kafka wiped", SHORT, deeds.wipe_kafka),
+            ("topics deleted", ONCE, deeds.delete_topics),
+            ("messages duplicated", ONCE, deeds.duplicate_messages),
+            ("Kafka cut off", LONG, way("kafka", Proxy.cut)),
+            ("connections to Kafka reset", ONCE, way("kafka", Proxy.reset)),
+            ("Kafka silent", LONG, way("kafka", Proxy.freeze)),
+            ("Kafka's answers lost", SHORT, answers_lost("kafka")),
+            ("Kafka slow", LONG, way("kafka", _slow)),
         ],
         "redis": [
             ("Redis restarted", SHORT, server("redis", Server.stop)),
@@ -128,16 +138,33 @@ FAULTS = [
     }.items()
     for name, seconds, begin in of_part
 ]
+OF_REDIS_AS_BROKER = [
+    Fault(name=name, part="redis", seconds=seconds, begin=begin)
+    for name, seconds, begin in [
+        ("Redis paused", LONG, server_paused("redis")),
+        ("Redis evicts everything", LONG, deeds.redis_full("allkeys-lru")),
+        ("Redis full", LONG, deeds.redis_full("noeviction")),
+        ("messages duplicated", ONCE, deeds.duplicate_messages),
+        ("connections to Redis reset", ONCE, way("redis", Proxy.reset)),
+        ("Redis's answers lost", SHORT, answers_lost("redis")),
+    ]
+]
 
 
-def make_schedule(seed: int, seconds: float) -> Iterator[Planned]:
+def faults_with(broker: str, *, only_broker: bool) -> list[Fault]:
+    unused = {"rabbitmq", "kafka"} - {broker}
+    faults = FAULTS + (OF_REDIS_AS_BROKER if broker == "redis" else [])
+    return [fault for fault in faults if (fault.part == broker if only_broker else fault.part not in unused)]
+
+
+def make_schedule(seed: int, seconds: float, faults: list[Fault]) -> Iterator[Planned]:
     """Every kind once, in random order, and again from the beginning."""
     dice = random.Random(f"faults {seed}")
     at = FIRST_AT
     deck: list[Fault] = []
     while at < seconds - CALM_SECONDS:
         if not deck:
-            deck = dice.sample(FAULTS, len(FAULTS))
+            deck = dice.sample(faults, len(faults))
         fault = deck.pop()
         yield Planned(at=at, seconds=dice.uniform(*fault.seconds), fault=fault, seed=dice.randrange(1 << 32))
         at += dice.uniform(*(PAIR_PAUSE if dice.random() < PAIRED else PAUSE))

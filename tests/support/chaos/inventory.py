@@ -5,9 +5,7 @@ from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from typing import TypeVar
 
-import aio_pika
 import asyncpg
-from aio_pika.abc import AbstractChannel
 
 from common.config.settings import Settings
 from common.ports import Ports
@@ -20,7 +18,6 @@ from tests.support.chaos.servers import Servers
 T = TypeVar("T")
 OTHER_SESSIONS = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
 DEAD_LETTERS = "images.dead"
-QUEUES = ("images.high", "images.normal", "images.low", DEAD_LETTERS)
 ROWS = """
     SELECT id, filename, status, failure_code, result_key, result_sha256, result_width, result_height, attempts, deleted,
            due_at, created_at, updated_at, upload_id, processing
@@ -75,16 +72,8 @@ class Inventory:
 
     def messages(self) -> dict[str, int]:
         """By queue, those that are in nobody's hands. (What rabbitmqctl says of them is seconds old.)"""
-
-        async def count(channel: AbstractChannel, queue: str) -> int:
-            return (await channel.declare_queue(queue, passive=True)).declaration_result.message_count or 0
-
-        async def read() -> dict[str, int]:
-            url = self._settings.rabbitmq_url.get_secret_value()
-            async with await aio_pika.connect(url) as connection, connection.channel() as channel:
-                return {queue: await count(channel, queue) for queue in QUEUES}
-
-        return asyncio.run(read())
+        depths = self.with_ports(lambda ports: ports.gauge.depths())
+        return {f"images.{queue}": count for queue, count in depths.items()}
 
     def connections(self) -> dict[str, int]:
         """As the services count them."""

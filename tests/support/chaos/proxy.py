@@ -181,12 +181,23 @@ class Proxy:
             if self._passing is not None:
                 await self._passing.wait()
             if self._lost != direction:
-                target.write(chunk)
+                target.write(self._passed(chunk))
                 await target.drain()
         if self._passing is not None:
             await self._passing.wait()
         if target.can_write_eof():
             target.write_eof()
+
+    def _passed(self, chunk: bytes) -> bytes:
+        return chunk
+
+
+class KafkaProxy(Proxy):
+    """Kafka's answers tell clients its address. This puts the proxy's port there, so that they don't go around it."""
+
+    def _passed(self, chunk: bytes) -> bytes:
+        host, port = self._upstream
+        return chunk.replace(host.encode() + port.to_bytes(4), host.encode() + self.port.to_bytes(4))
 
 
 def _send_reset(writer: asyncio.StreamWriter) -> None:

@@ -49,6 +49,8 @@ class Report:
     minutes: float
     rate: float
     workers: int
+    broker: str
+    only_broker: bool
     versions: Mapping[str, str]
     uploads: int
     judgement: Judgement
@@ -129,9 +131,10 @@ class Report:
 
     def markdown(self) -> str:
         versions = ", ".join(f"{name} {version}" for name, version in self.versions.items())
+        broker = f"--broker {self.broker}" + (" --only-broker" if self.only_broker else "")
         workers = f"{self.rate:g} uploads a second, 2 gateways, {self.workers} workers"
         lines = [
-            f"`scripts/chaos --minutes {self.minutes:g} --seed {self.seed}`: {workers}.",
+            f"`scripts/chaos --minutes {self.minutes:g} --seed {self.seed} {broker}`: {workers}.",
             f"Versions: {versions}.",
             "",
             "| | |",

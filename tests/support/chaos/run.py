@@ -10,14 +10,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Literal
 
 import httpx
 import typer
 from rich.console import Console
 
 from common.observability.telemetry import configure_logging
-from tests.support.chaos.faults import make_schedule
+from tests.support.chaos.faults import faults_with, make_schedule
 from tests.support.chaos.injection import Injection
 from tests.support.chaos.ledger import FINAL, Row, judge
 from tests.support.chaos.leftovers import Leftovers
@@ -46,6 +46,7 @@ class Options:
     seed: int
     rate: float
     workers: int
+    only_broker: bool = False
 
     @property
     def seconds(self) -> float:
@@ -91,6 +92,8 @@ class Run:
             minutes=round(minutes, 1) if self.stopped.is_set() else self.options.minutes,
             rate=self.options.rate,
             workers=self.options.workers,
+            broker=self.system.servers.broker,
+            only_broker=self.options.only_broker,
             versions=services,
             uploads=load.sent,
             judgement=judge(list(ledger.accepted.values()), rows, ledger.wrong_answers),
@@ -115,8 +118,9 @@ class Run:
         orders = make_orders(self.options.seed, self.options.rate, self.options.seconds, self.samples)
         load.authorization = await asyncio.to_thread(self.system.as_user)
         watching = asyncio.create_task(self._watch(load))
+        faults = faults_with(self.system.servers.broker, only_broker=self.options.only_broker)
         injecting = asyncio.create_task(
-            asyncio.to_thread(self.injection.run, make_schedule(self.options.seed, self.options.seconds))
+            asyncio.to_thread(self.injection.run, make_schedule(self.options.seed, self.options.seconds, faults))
         )
         clients = asyncio.create_task(load.run(orders))
         stopping = asyncio.create_task(self.stopped.wait())
@@ -224,6 +228,8 @@ def main(
     seed: Annotated[int | None, typer.Option(help="of faults and pictures: the same for the same; default: by the clock")] = None,
     rate: Annotated[float, typer.Option(min=0.1, help="uploads a second, on average")] = 6,
     workers: Annotated[int, typer.Option(min=1, help="worker processes")] = 2,
+    broker: Annotated[Literal["rabbitmq", "kafka", "redis"], typer.Option(help="no other is started")] = "rabbitmq",
+    only_broker: Annotated[bool, typer.Option("--only-broker", help="no faults but the broker's")] = False,
     report: Annotated[
         Path | None, typer.Option(metavar="FILE.md", help="write the outcome as markdown, into a page's place for it")
     ] = None,
@@ -237,11 +243,13 @@ def main(
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     console = Console(width=None if sys.stdout.isatty() else 180)
     configure_logging("error", "text")
-    options = Options(minutes=minutes, seed=int(time.time()) if seed is None else seed, rate=rate, workers=workers)
-    folder = logs or ROOT / "chaos-results" / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-seed-{options.seed}"
+    options = Options(
+        minutes=minutes, seed=int(time.time()) if seed is None else seed, rate=rate, workers=workers, only_broker=only_broker
+    )
+    folder = logs or ROOT / "chaos-results" / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{broker}-seed-{options.seed}"
     folder.mkdir(parents=True)
     console.print(f"seed {options.seed}; logs in {folder}", markup=False, highlight=False, soft_wrap=True)
-    with running_servers() as servers:
+    with running_servers(broker) as servers:
         outcome = chaos(options, servers, folder, console)
     outcome.print_to(console)
     if report is not None:

@@ -22,7 +22,7 @@ from tests.support.programs import services_path
 ROOT = Path(__file__).parents[3]
 NUMBERS = (1, 2, 3)
 # Of the usual set; those of another are higher by its number times this.
-USUAL_PORTS = {"postgres": 5432, "redis": 6379, "rabbitmq": 5672, "minio": 9000, "console": 15672, "epmd": 4369}
+USUAL_PORTS = {"postgres": 5432, "redis": 6379, "rabbitmq": 5672, "kafka": 9092, "minio": 9000, "console": 15672, "epmd": 4369}
 SHIFT = 1000
 
 
@@ -164,31 +164,37 @@ class Servers:
     postgres: Server
     redis: Server
     rabbitmq: RabbitMqServer
+    kafka: Server
     minio: Server
+    broker: str
 
     @property
     def all(self) -> tuple[Server, ...]:
-        return (self.postgres, self.redis, self.rabbitmq, self.minio)
+        """Those in use."""
+        brokers = [server for server in (self.rabbitmq, self.kafka) if server.name == self.broker]
+        return (self.postgres, self.redis, *brokers, self.minio)
 
     def named(self, name: str) -> Server:
         return next(server for server in self.all if server.name == name)
 
 
 @contextmanager
-def running_servers() -> Iterator[Servers]:
+def running_servers(broker: str = "rabbitmq") -> Iterator[Servers]:
     """All up, with nothing in them but the tables; all stopped at the end, whatever happened to them. Their data and logs stay
     until the next start."""
-    with _free_set() as taken:
+    with free_set() as taken:
         at = {name: f"127.0.0.1:{taken.port(name)}" for name in USUAL_PORTS}
         servers = Servers(
             postgres=Server(taken, "postgres", f"postgresql://image_processor:image_processor@{at['postgres']}/image_processor"),
             redis=Server(taken, "redis", f"redis://{at['redis']}/0"),
             rabbitmq=RabbitMqServer(taken, "rabbitmq", f"amqp://guest:guest@{at['rabbitmq']}/"),
             minio=Server(taken, "minio", at["minio"]),
+            kafka=Server(taken, "kafka", at["kafka"]),
+            broker=broker,
         )
         _stop(servers, "--purge")
         try:
-            taken.do("up")
+            taken.do("up", *(server.name for server in servers.all))
             upgrade(servers.postgres.url)
             yield servers
         finally:
@@ -196,7 +202,7 @@ def running_servers() -> Iterator[Servers]:
 
 
 @contextmanager
-def _free_set() -> Iterator[Set]:
+def free_set() -> Iterator[Set]:
     """Held by a lock, which ends with the process that has it."""
     with ExitStack() as locks:
         for number in itertools.cycle(NUMBERS):

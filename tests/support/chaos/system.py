@@ -22,7 +22,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from common.config.settings import Settings, load
 from tests.support.chaos.inventory import DEAD_LETTERS, Inventory
 from tests.support.chaos.ledger import Accepted, Ledger, Row, judge, why_stuck
-from tests.support.chaos.proxy import Proxy
+from tests.support.chaos.proxy import KafkaProxy, Proxy
 from tests.support.chaos.samples import Sample
 from tests.support.chaos.servers import Servers
 from tests.support.databases import execute
@@ -233,17 +233,19 @@ def running_system(folder: Path, servers: Servers, *, gateways: int = 1, workers
     with ExitStack() as stack:
         keycloak = urlsplit(usual.keycloak_url)
         upstream = {server.name: server.port for server in servers.all} | {"keycloak": keycloak.port or 8080}
-        proxies = {service: stack.enter_context(Proxy(port)) for service, port in upstream.items()}
-        direct = {
-            "postgres_url": servers.postgres.url.rpartition("/")[0] + f"/{name}",
-            "redis_url": servers.redis.url,
-            "rabbitmq_url": servers.rabbitmq.url + name,
-            "minio_endpoint": servers.minio.url,
+        proxies = {each: stack.enter_context((KafkaProxy if each == "kafka" else Proxy)(port)) for each, port in upstream.items()}
+        addresses = {
+            "postgres": ("postgres_url", servers.postgres.url.rpartition("/")[0] + f"/{name}"),
+            "redis": ("redis_url", servers.redis.url),
+            "rabbitmq": ("rabbitmq_url", servers.rabbitmq.url + name),
+            "kafka": ("kafka_brokers", servers.kafka.url),
+            "minio": ("minio_endpoint", servers.minio.url),
         }
-        environment = {
-            variable.upper(): url.replace(f":{server.port}", f":{proxies[server.name].port}")
-            for (variable, url), server in zip(direct.items(), servers.all, strict=True)
-        }
+        direct, environment = {"broker": servers.broker}, {"BROKER": servers.broker}
+        for server in servers.all:
+            variable, url = addresses[server.name]
+            direct[variable] = url
+            environment[variable.upper()] = url.replace(f":{server.port}", f":{proxies[server.name].port}")
         environment |= {"KEYCLOAK_URL": f"http://127.0.0.1:{proxies['keycloak'].port}", "KEYCLOAK_PUBLIC_URL": usual.keycloak_url}
         system = System(folder, servers, proxies, SHORT | environment | settings, load(**direct))
         stack.callback(system.close)
@@ -257,7 +259,8 @@ def _prepare(system: System, name: str) -> None:
     servers = system.servers
     migrated = urlsplit(servers.postgres.url).path[1:]
     asyncio.run(execute(servers.postgres.url, f"CREATE DATABASE {name} TEMPLATE {migrated}"))
-    system.add_vhost()
+    if servers.broker == "rabbitmq":
+        system.add_vhost()
     with redis.Redis.from_url(servers.redis.url) as cache:
         cache.flushall()
     system.inventory.empty()

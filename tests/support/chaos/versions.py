@@ -9,7 +9,7 @@ import asyncpg
 import httpx
 import redis
 
-from tests.support.chaos.servers import ROOT, Server
+from tests.support.chaos.servers import ROOT, Server, Servers
 from tests.support.chaos.system import System
 
 
@@ -21,11 +21,17 @@ def versions(system: System) -> dict[str, str]:
         "revision": _revision(),
         "Python": platform.python_version(),
         "PostgreSQL": asyncio.run(_postgres(servers.postgres.url)),
-        "RabbitMQ": servers.rabbitmq.ctl("version").strip(),
+        **_broker(servers),
         "Redis": redis_version,
         "MinIO": _minio(servers.minio),
         "Keycloak": _keycloak(system.settings.keycloak_url),
     }
+
+
+def _broker(servers: Servers) -> dict[str, str]:
+    if servers.broker == "kafka":
+        return {"Kafka": servers.kafka.log.read_text().partition("Kafka version: ")[2].split()[0]}
+    return {"RabbitMQ": servers.rabbitmq.ctl("version").strip()} if servers.broker == "rabbitmq" else {}
 
 
 def _revision() -> str:
