@@ -32,7 +32,7 @@ POM
 )
 
 launch_kafka() {
-  local dir=$STATE/kafka
+  local dir=$STATE/kafka options
   # The first compiler stage alone and the simple collector: a quicker start, and less memory.
   local java=("${JAVA_HOME:+$JAVA_HOME/bin/}java" -Xms128m -Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$KAFKA/*")
   cat > "$dir/server.properties" << CONF
@@ -50,7 +50,9 @@ group.initial.rebalance.delay.ms=0
 ${KAFKA_PROPERTIES:-}
 CONF
   if [ ! -f "$dir/data/meta.properties" ]; then
-    "${java[@]}" kafka.tools.StorageTool format -t aW1hZ2UtcHJvY2Vzc29yIQ -c "$dir/server.properties" > "$dir/format.log" 2>&1 9>&- || {
+    read -ra options <<< "${KAFKA_FORMAT_OPTIONS:-}"
+    "${java[@]}" kafka.tools.StorageTool format -t aW1hZ2UtcHJvY2Vzc29yIQ -c "$dir/server.properties" "${options[@]}" \
+      > "$dir/format.log" 2>&1 9>&- || {
       log_end "$dir/format.log" >&2
       die "kafka: its folder could not be formatted: see $dir/format.log"
     }

@@ -1,0 +1,166 @@
+"""What only Kafka has: partitions, a group that drops members, TLS, SASL and rights on topics."""
+
+import asyncio
+import os
+from contextlib import aclosing
+from unittest.mock import patch
+
+import pytest
+import trustme
+from aiokafka.admin import NewTopic
+from cryptography.hazmat.primitives import serialization
+
+from common.adapters.kafka import consumer
+from common.errors import Unavailable, WrongConfiguration
+from tests.support.brokers import QUEUES, KafkaQueues, own_queues
+from tests.support.chaos.servers import free_set
+from tests.support.deliveries import consuming, job_of, send, take, until, until_depths
+from tests.support.sockets import free_port
+
+PASSWORD = "secret"
+
+
+@pytest.fixture
+async def queues(settings):
+    async with own_queues("kafka", settings) as own:
+        yield own
+
+
+async def test_a_worker_without_a_partition_helps_with_a_backlog(queues):
+    async with queues.admin() as admin:
+        await admin.create_topics([NewTopic(f"{queues.name}.{queue}", 1, 1) for queue in QUEUES])
+    workers = [queues.open() for _ in range(4)]
+    streams = [worker.deliveries(1) for worker in workers]
+    taking = asyncio.gather(*map(take, streams))
+    try:
+        await until(lambda: all(worker.is_receiving for worker in workers), "all to join")
+        jobs = await send(workers[0], count=20)
+        assert {job_of(delivery) for delivery in await taking} <= set(jobs)
+    finally:
+        await asyncio.gather(*(stream.aclose() for stream in streams))
+
+
+async def test_a_long_render_neither_ends_the_membership_nor_fetches_the_whole_backlog(queues, monkeypatch):
+    monkeypatch.setattr(consumer, "LOOK_SECONDS", 600)
+    monkeypatch.setitem(consumer.MEMBERSHIP, "max_poll_interval_ms", 1000)
+    queue = queues.open()
+    jobs = set(await send(queue, count=3000))
+
+    async def members():
+        async with queues.admin() as admin:
+            [answer] = await admin.describe_consumer_groups([queues.name])
+        return [member["member_id"] for member in answer.to_object()["groups"][0]["members"]]
+
+    async with aclosing(queue.deliveries(1)) as deliveries:
+        jobs.remove(job_of(await take(deliveries)))
+        [member_id] = await members()
+        await asyncio.sleep(3)  # the render
+        assert await members() == [member_id]
+        [member] = queue._members
+        assert member._fetched.lengths()["normal"] < 2500
+        while jobs:
+            jobs.remove(job_of(await take(deliveries)))
+
+
+@pytest.fixture(scope="module")
+def secured(tmp_path_factory):
+    """A Kafka of its own, on which the account `app` may do everything, and `guest` nothing. Yields settings by protocol."""
+    folder, ca = tmp_path_factory.mktemp("kafka"), trustme.CA()
+    ca.cert_pem.write_to_path(folder / "ca.pem")
+    certificate = ca.issue_cert("127.0.0.1")
+    key = serialization.load_pem_private_key(certificate.private_key_pem.bytes(), None)
+    pkcs8 = key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    (folder / "server.pem").write_bytes(pkcs8 + certificate.cert_chain_pems[0].bytes())
+    with free_set() as taken:
+        ports = {"PLAINTEXT": taken.port("kafka"), "CONTROLLER": taken.port("kafka") + 1}
+        ports |= {protocol: free_port() for protocol in ("SSL", "SASL_SSL", "SASL_PLAINTEXT")}
+        taken.do("down", "--purge", "kafka")
+        accounts = " ".join(f"--add-scram SCRAM-SHA-{bits}=[name=app,password=secret]" for bits in (256, 512))
+        try:
+            with patch.dict(os.environ, KAFKA_PROPERTIES=properties(ports, folder), KAFKA_FORMAT_OPTIONS=accounts):
+                taken.do("up", "kafka")
+            yield {
+                protocol: {"kafka_brokers": f"127.0.0.1:{port}", "kafka_tls": "SSL" in protocol, "tls_ca_file": folder / "ca.pem"}
+                for protocol, port in ports.items()
+            }
+        finally:
+            taken.do("down", "--purge", "kafka")
+
+
+def properties(ports, folder):
+    lines = [
+        "listeners=" + ",".join(f"{protocol}://127.0.0.1:{port}" for protocol, port in ports.items()),
+        "listener.security.protocol.map=" + ",".join(f"{name}:{name.replace('CONTROLLER', 'PLAINTEXT')}" for name in ports),
+        "ssl.keystore.type=PEM",
+        f"ssl.keystore.location={folder / 'server.pem'}",
+        "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:ANONYMOUS;User:app",
+    ]
+    modules = dict.fromkeys(("scram-sha-256", "scram-sha-512"), "scram.ScramLoginModule required")
+    modules["plain"] = 'plain.PlainLoginModule required user_app="secret" user_guest="secret"'
+    lines += [
+        f"listener.name.{listener}.{mechanism}.sasl.jaas.config=org.apache.kafka.common.security.{module};"
+        for listener in ("sasl_ssl", "sasl_plaintext")
+        for mechanism, module in modules.items()
+    ]
+    return "\n".join(lines)
+
+
+@pytest.fixture
+async def connect(secured):
+    queues = KafkaQueues(secured["PLAINTEXT"]["kafka_brokers"], "images")
+    yield lambda protocol, **settings: queues.open(**secured[protocol] | settings)
+    await queues.close()
+
+
+def account(mechanism="PLAIN", name="app", password=PASSWORD):
+    return {"kafka_username": name, "kafka_password": password, "kafka_sasl_mechanism": mechanism}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("protocol", "given"),
+    [("SSL", {}), ("SASL_SSL", account()), ("SASL_SSL", account("SCRAM-SHA-512")), ("SASL_PLAINTEXT", account("SCRAM-SHA-256"))],
+)
+async def test_a_job_arrives_with_tls_and_sasl(connect, protocol, given):
+    queue = connect(protocol, **given)
+    async with consuming(queue) as arrived:
+        jobs = await send(queue)
+        await until(lambda: jobs[0] in arrived, "the job")
+    await until_depths(queue)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("protocol", "given", "words"),
+    [
+        ("SSL", {"tls_ca_file": None}, "CERTIFICATE_VERIFY_FAILED"),
+        ("SSL", {"kafka_tls": False}, "KafkaConnectionError"),
+        ("SASL_SSL", {}, "KafkaConnectionError"),
+        ("SASL_SSL", account(password="not-to-be-told"), "Authentication failed"),
+        ("SASL_SSL", account("SCRAM-SHA-256", password="not-to-be-told"), "Authentication failed"),
+    ],
+)
+async def test_a_refused_connection_says_why(connect, protocol, given, words):
+    with pytest.raises(Unavailable) as caught:
+        await connect(protocol, **given).check()
+    assert words in caught.value.reason
+    assert "not-to-be-told" not in caught.value.reason
+
+
+@pytest.mark.slow
+async def test_a_certificate_for_another_host_is_refused(connect, secured):
+    with pytest.raises(Unavailable) as caught:
+        await connect("SSL", kafka_brokers=secured["SSL"]["kafka_brokers"].replace("127.0.0.1", "localhost")).check()
+    assert "Hostname mismatch" in caught.value.reason
+
+
+@pytest.mark.slow
+async def test_topics_that_may_not_be_created_are_named(connect):
+    queue = connect("SASL_SSL", kafka_topic="thumbs", **account(name="guest"))
+    for call in (queue.check, lambda: take(queue.deliveries(1))):
+        with pytest.raises(WrongConfiguration, match=r"KAFKA_TOPIC: .* thumbs.dead, thumbs.high, thumbs.low, thumbs.normal"):
+            await call()
+    with pytest.raises(Unavailable):
+        await send(queue)
