@@ -21,9 +21,9 @@ def restored(folder, settings, cleanup):
     """Puts the dump and the objects on the services, and returns the programs' environment."""
     services, store = cleanup.enter_context(own_services(settings)), object_store(settings)
     asyncio.run(execute(services["POSTGRES_URL"], (folder / "database.sql").read_text(encoding="utf-8")))
+    migrate(services)
     # The unfinished image has no message here. This skips the minutes until it gets another.
     asyncio.run(execute(services["POSTGRES_URL"], "UPDATE images SET due_at = now() WHERE due_at IS NOT NULL"))
-    migrate(services)
     for bucket in (folder / "objects").iterdir():
         if not store.bucket_exists(bucket.name):
             store.make_bucket(bucket.name)
@@ -56,8 +56,7 @@ def test_the_data_of_a_release_opens_whole(archive, settings, tmp_path):
         services = {} if is_embedded else restored(tmp_path, settings, cleanup)
         stack = cleanup.enter_context(closing(Stack(tmp_path, ENVIRONMENT | services, None if is_embedded else settings.issuer)))
         stack.start()
-        # Each Keycloak has its own ids for the users.
-        user = stack.as_user("user" if is_embedded else "admin-user")
+        user = stack.as_user()
 
         answers = {path: answer_of(stack, user, path) for path in seen["answers"]}
         assert cut_to(answers, seen["answers"]) == seen["answers"]

@@ -87,7 +87,7 @@ def test_every_command_of_the_page_is_one(line: str) -> None:
     [
         ("processed_total", {"completed", "retried", "fenced", "not-claimed", *FailureCode}),
         ("dead_letters_total", set(FailureCode)),
-        ("deliveries_total", set(Outcome)),
+        ("deliveries_total", {*Outcome, "hand-back", "defer"}),
         ("process_seconds_count", {"fetch", "render", "put", "complete"}),
         ("attempts_count", {status for status in ImageStatus if status.is_final}),
         ("cache_reads_total", {"hit", "miss", "unavailable"}),
