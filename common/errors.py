@@ -75,13 +75,11 @@ class Misdirected(ImageProcessorError):
 class Unauthorized(ImageProcessorError):
     """No token, or one that isn't valid.
 
-    `token_given` is False if the request had no token at all. Then the answer asks for one, and names no error (RFC 6750).
-    `subject`: whose token it is, if it is genuine and has only expired."""
+    `token_given` is False if the request had no token at all. Then the answer asks for one, and names no error (RFC 6750)."""
 
-    def __init__(self, detail: str, *, token_given: bool = True, subject: str | None = None) -> None:
+    def __init__(self, detail: str, *, token_given: bool = True) -> None:
         super().__init__(detail)
         self.token_given = token_given
-        self.subject = subject
 
 
 class Forbidden(ImageProcessorError):

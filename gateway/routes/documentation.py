@@ -26,7 +26,7 @@ ASSETS = f"{DOCS}/assets"
 
 
 def security_schemes(settings: Settings) -> list[OAuth2 | HTTPBearer]:
-    """For the description only. `dependencies.caller_of` checks the tokens."""
+    """For the description only. `auth.caller_of` checks the tokens."""
     flows = OAuthFlows.model_validate(_flows(settings, Endpoints.of_realm(settings.issuer)))
     return [
         OAuth2(flows=flows, scheme_name="realm", description="A user or a backend", auto_error=False),

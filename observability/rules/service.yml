@@ -19,7 +19,7 @@ groups:
         annotations:
           summary: Gateways refuse uploads because too many are running
           description: >-
-            {{ $value | humanize }} a second. Either MAX_CONCURRENT_UPLOADS are running, or one caller has half of them. If the object
+            {{ $value | humanize }} a second. The queue behind MAX_CONCURRENT_UPLOADS is full, or too slow. If the object
             store is slow (see SlowUploads), correct that first; otherwise start more gateways.
           runbook: docs/operations/runbook.md#requests-gateway
       - alert: InternalErrors

@@ -89,10 +89,10 @@ async def test_no_address_answers_by_another_name(server: Server, method: str, p
 
 
 async def test_odd_requests(server: Server) -> None:
-    """Two names; none, which no browser sends."""
+    """Two names (RFC 9112, section 3.2); none, which no browser sends."""
     asked = {
-        "GET /health HTTP/1.1|Host: localhost|Host: evil.example": 421,
-        "GET /health HTTP/1.1|Host: localhost|Host: localhost": 421,
+        "GET /health HTTP/1.1|Host: localhost|Host: evil.example": 400,
+        "GET /health HTTP/1.1|Host: localhost|Host: localhost": 400,
         "GET /health HTTP/1.0": 200,
     }
     for request, expected in asked.items():

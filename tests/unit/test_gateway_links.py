@@ -277,11 +277,10 @@ async def test_many_first_requests_are_one_rendering_and_few_statements(world: W
 
 async def test_a_change_of_the_image_does_not_wake_all_who_wait_for_its_picture(world: World) -> None:
     image_id, pictures = await world.completed(), world.app.state.gateway.links
-    free = pictures._waits._free
     asking = [asyncio.create_task(world.http.get(signed(image_id, "flip"))) for _ in range(100)]
 
     async def all_wait() -> bool:
-        return bool(pictures._waits._free == free - len(asking))
+        return bool(world.app.state.gateway.limits.waits.running == len(asking))
 
     await eventually(all_wait, "the requests to wait", 20)
     with patch.object(pictures, "_current", wraps=pictures._current) as wakings:

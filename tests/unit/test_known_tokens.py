@@ -86,9 +86,8 @@ async def test_it_expires_by_the_clock_with_the_same_leeway(realm: Realm) -> Non
 
     realm.now = NOW + 310
     for _ in range(2):
-        with pytest.raises(Unauthorized, match="has expired") as refused:
+        with pytest.raises(Unauthorized, match="has expired"):
             await verifier.verify(token)
-        assert refused.value.subject == SUBJECT
 
 
 @pytest.mark.parametrize("claim", ["nbf", "iat"])

@@ -130,7 +130,7 @@ class KeycloakTokenVerifier:
         if "exp" not in claims:
             raise Unauthorized("The token has no expiry time.")
         if not now < _time(claims, "exp") + LEEWAY_SECONDS:
-            raise Unauthorized("The token has expired.", subject=str(claims.get("sub")))
+            raise Unauthorized("The token has expired.")
         if not all(_time(claims, name) <= now + LEEWAY_SECONDS for name in ("nbf", "iat")):
             raise Unauthorized("The token is not valid yet.")
 
