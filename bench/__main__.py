@@ -17,6 +17,7 @@ from bench import pool as pools
 from bench import renditions as several_renditions
 from bench import scale as scales
 from bench import simulation as simulations
+from bench import statements as sql_statements
 from bench import workers as several
 from bench.results import fill
 
@@ -172,6 +173,12 @@ def simulate(
 ) -> None:
     """Cores, network, disk and waits at a rate, from what pipeline has measured; see docs/operations/scaling.md."""
     simulations.run(out, rate or [10, 1_000, 10_000], picture, seed)
+
+
+@app.command()
+def statements(out: Out = Path("bench-results")) -> None:
+    """CPU time of one SQL statement: on the driver, through SQLAlchemy, and as behind a pooler."""
+    sql_statements.run(out)
 
 
 @app.command()

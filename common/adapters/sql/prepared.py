@@ -1,7 +1,7 @@
 """Statements that are compiled once, and then executed directly by PostgreSQL's driver.
 
-SQLAlchemy still writes the text and converts the values, for both databases. Executing a statement through it takes some 0.3 ms of
-this process's time. The driver needs a tenth of that, on the same connection of the same pool. There are four such statements for
+SQLAlchemy still writes the text and converts the values, for both databases. Executing a lookup through it takes 1.3 times the
+CPU time in this process, counting the pool's work in both cases (`scripts/bench statements`). There are four such statements for
 each image. The caller translates the driver's errors: see `connected` in engine.py.
 """
 
