@@ -1,9 +1,11 @@
 """A SeaweedFS of a test's own: a second real server that speaks S3. It listens on loopback, and sends no telemetry."""
 
+import io
 import json
 from contextlib import contextmanager
 
 import httpx
+from minio import Minio
 
 from tests.support.polling import wait_until
 from tests.support.programs import from_conda_forge
@@ -13,7 +15,7 @@ from tests.support.stack import Process
 
 @contextmanager
 def running_seaweedfs(folder, access_key, secret_key):
-    """Yields its S3 endpoint."""
+    """Yields its S3 endpoint. It has the bucket `shared`."""
     account = {"name": "test", "credentials": [{"accessKey": access_key, "secretKey": secret_key}], "actions": ["Admin"]}
     (folder / "s3.json").write_text(json.dumps({"identities": [account]}))
     ports = {f"{part}.port{kind}": free_port() for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")}
@@ -36,6 +38,11 @@ def running_seaweedfs(folder, access_key, secret_key):
     try:
         with httpx.Client(trust_env=False) as http:
             wait_until(answers, f"SeaweedFS; its log: {server.log}", 90)
+        # A new server waits 15 seconds for other servers before it adds volumes, and holds up one of the first writes for that.
+        client = Minio(endpoint, access_key, secret_key, secure=False, region="us-east-1")
+        client.make_bucket("shared")
+        for number in range(3):
+            client.put_object("shared", f"other-data/{number}", io.BytesIO(bytes(100_000)), 100_000)
         yield endpoint
     finally:
         server.kill()

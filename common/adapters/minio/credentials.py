@@ -7,7 +7,8 @@ only ten seconds before the end, and ask the metadata address even with AWS_EC2_
 import threading
 from typing import Any
 
-from minio.credentials import Credentials, Provider
+from minio.credentials.credentials import Credentials
+from minio.credentials.providers import Provider
 
 from common.errors import Unavailable
 

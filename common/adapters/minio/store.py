@@ -23,7 +23,8 @@ from typing import TypeVar
 from xml.etree.ElementTree import ParseError
 
 from minio import Minio
-from minio.credentials import Credentials, StaticProvider
+from minio.credentials.credentials import Credentials
+from minio.credentials.providers import StaticProvider
 from minio.error import MinioException, S3Error
 from minio.helpers import BaseURL
 from minio.signer import presign_v4, sign_v4_s3

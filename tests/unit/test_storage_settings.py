@@ -1,0 +1,55 @@
+"""Which buckets, credentials and region the settings mean."""
+
+import pytest
+
+from common.config.settings import load
+from common.errors import WrongConfiguration
+
+AWS = "s3.eu-west-1.amazonaws.com"
+
+
+@pytest.mark.parametrize(
+    ("given", "raw", "processed"),
+    [
+        ({}, "raw-images:", "processed-images:"),
+        ({"s3_prefix": "/a//b"}, "raw-images:a/b/", "processed-images:a/b/"),
+        ({"s3_bucket_name": "s3://shop/", "s3_prefix": "a"}, "shop:a/raw-images/", "shop:a/processed-images/"),
+        ({"s3_bucket_name": "raw-images"}, "raw-images:raw-images/", "raw-images:processed-images/"),
+        ({"s3_raw_bucket": "arn:aws:s3:::mine"}, "mine:raw-images/", "processed-images:"),
+    ],
+)
+def test_a_named_bucket_gets_a_folder(given, raw, processed):
+    assert [":".join(each) for each in load(**given).s3_locations.values()] == [raw, processed]
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [("s3_bucket_name", "shop/a"), ("s3_raw_bucket", "My_Bucket"), ("s3_raw_bucket", "a..b"), ("s3_prefix", "../a")],
+)
+def test_an_impossible_name_is_refused(name, value):
+    with pytest.raises(WrongConfiguration, match=name.upper()):
+        load(**{name: value})
+
+
+@pytest.mark.parametrize(
+    ("given", "uses_keys", "region"),
+    [
+        ({}, True, "us-east-1"),
+        ({"s3_credentials": "aws"}, False, "ap-south-1"),
+        ({"minio_endpoint": AWS}, False, "eu-west-1"),
+        ({"minio_endpoint": "s3.amazonaws.com"}, False, "ap-south-1"),
+        ({"minio_endpoint": AWS, "minio_access_key": "own", "minio_region": "us-east-1"}, True, "us-east-1"),
+        ({"minio_endpoint": "minio-1.eu-west-1.elb.amazonaws.com"}, True, "us-east-1"),
+    ],
+)
+def test_aws_variables_count_only_for_aws(given, uses_keys, region, monkeypatch):
+    monkeypatch.setenv("AWS_REGION", "ap-south-1")
+    settings = load(**given)
+
+    assert (settings.uses_minio_keys, settings.s3_region) == (uses_keys, region)
+
+
+def test_production_on_aws_needs_no_keys_and_uses_tls():
+    secrets = {"postgres_url": "postgresql://u:p@db/d", "rabbitmq_url": "amqp://u:p@mq/", "link_keys": "ab" * 16}
+
+    assert load(environment="production", minio_endpoint=AWS, **secrets).minio_endpoint == f"https://{AWS}"
