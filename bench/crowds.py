@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections import Counter
-from contextlib import closing, suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import Literal
 
@@ -58,7 +58,8 @@ async def _run(crowd: Crowd, port: int) -> Counter[int]:
 
 async def _connect(manner: str, request: bytes, port: int, statuses: Counter[int]) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", port, local_addr=(SOURCE, 0))
-    with closing(writer):
+    with ExitStack() as ending:
+        ending.callback(writer.transport.abort)  # `close` would wait until all is sent
         while not writer.is_closing():
             due = time.monotonic() + REPEAT_SECONDS
             writer.write(request)

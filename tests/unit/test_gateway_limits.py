@@ -14,6 +14,7 @@ from common.formats.header import Header
 from gateway.answers.downloads import AHEAD_AT_ONCE, AHEAD_BYTES
 from gateway.inputs.inspection import inspect
 from gateway.limits import Limit
+from gateway.routes import images
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, RESULT, World, running, slug
 from tests.support.polling import eventually
 
@@ -137,3 +138,14 @@ async def test_a_crowd_that_asks_for_readiness_does_not_make_it_fail(world: Worl
         await asyncio.sleep(0)
 
     assert {answer.status_code for answer in await asyncio.gather(*asking)} == {200}
+
+
+async def test_a_waiting_request_does_not_keep_all_renditions_in_memory(world, monkeypatch):
+    form = {"rendition": [f"r{width}=resize:{width}" for width in range(1, 21)]}
+    sent = await world.http.post("/upload", headers=ALICE, files=FILES, data=form)
+    monkeypatch.setattr(images, "awaited", waiting := Mock(wraps=images.awaited))
+
+    answer = await world.get(sent.headers["Location"], Prefer="wait=0")
+
+    assert "resize:20" not in repr(waiting.call_args)
+    assert answer.json()["renditions"]["r20"]["processing"] == "resize:20"
