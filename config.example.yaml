@@ -44,13 +44,13 @@
 ## time limit of one upload's body; default: none while the bytes keep coming
 # upload_seconds:
 
-## maximum uploads at once in a gateway process; one caller gets at most half of them
+## maximum uploads at once in a gateway process; twice as many may wait; one caller gets at most nine tenths
 # max_concurrent_uploads: 200
 
-## memory for the requests and unread answers of a gateway process; whoever has most loses connections first
+## memory for the connections of a gateway process; it accepts one connection for each 48 KiB
 # max_connections_bytes: 402653184
 
-## maximum requests that wait (Prefer: wait) in a gateway process; one caller gets at most half of them
+## maximum requests that wait (Prefer: wait) in a gateway process; one caller gets at most nine tenths
 # max_concurrent_waits: 5000
 
 ## maximum requests of a caller, as in 100/second; off: no limit, the default of the embedded mode
@@ -73,13 +73,31 @@
 ## client that tokens must be for (aud or azp)
 # keycloak_client_id: api-gateway-client
 
-## how often the gateway fetches the realm's keys
+## an OpenID Connect issuer to use instead of Keycloak, as in https://example.auth0.com/
+# oidc_issuer:
+
+## what that issuer's tokens must be for (aud); one of the list is enough
+# oidc_audience:
+
+## claim that has the roles: its name, or a path with dots
+# oidc_roles_claim: realm_access.roles
+
+## public client by which the page and /docs log in at OIDC_ISSUER; default: the first of OIDC_AUDIENCE
+# oidc_client_id:
+
+## scopes that people's logins ask of OIDC_ISSUER
+# oidc_scopes: openid,profile
+
+## scopes that logins with a client and secret ask of OIDC_ISSUER
+# oidc_backend_scopes:
+
+## how often the gateway fetches the issuer's keys
 # jwks_refresh_seconds: 300
 
 ## shortest time between two fetches of the keys
 # jwks_cooldown_seconds: 10
 
-## realm role that may use priority=high, as admins may; default: everybody
+## role that may use priority=high, as admins may; default: everybody
 # high_priority_role:
 
 # ---- Pictures ----
@@ -131,25 +149,61 @@
 
 # ---- Broker ----
 
+## what wakes the workers; redis uses REDIS_URL
+# broker: rabbitmq
+
 ## create exchanges and queues; false: an operator has imported rabbitmq/definitions.json
 # rabbitmq_declare: true
 
+## connect to Kafka with TLS
+# kafka_tls: false
+
+## some of the cluster's brokers, as HOST:PORT
+# kafka_brokers: localhost:9092
+
+## how the topics' names begin; they end in .high, .normal, .low and .dead
+# kafka_topic: images
+
+## the workers' consumer group
+# kafka_group_id: image-processor
+
+## the account at Kafka; it turns SASL on
+# kafka_username:
+
+## how Kafka checks the password
+# kafka_sasl_mechanism: PLAIN
+
 # ---- Storage ----
 
-## where pictures are stored: in MinIO (s3) or in a folder (local)
+## where pictures are stored: in MinIO or another S3 store (s3), or in a folder (local)
 # storage_type: s3
 
 ## folder of the local storage
 # storage_path: data/blobs
 
-## HOST:PORT, or https://HOST:PORT for TLS
+## HOST:PORT, or https://HOST:PORT for TLS; for AWS, s3.REGION.amazonaws.com
 # minio_endpoint: localhost:9000
 
 ## a proxy that passes only GET and HEAD to MinIO, for download links without a token; default: no such links
 # minio_public_endpoint:
 
-## MinIO's region
+## the buckets' region; on AWS, the endpoint or AWS_REGION can name it
 # minio_region: us-east-1
+
+## the two MinIO keys, or AWS's chain of credentials; auto: the chain for an AWS endpoint without keys
+# s3_credentials: auto
+
+## one bucket for originals and results; default: two buckets
+# s3_bucket_name:
+
+## bucket of the originals; default: S3_BUCKET_NAME, or raw-images
+# s3_raw_bucket:
+
+## bucket of the results; default: S3_BUCKET_NAME, or processed-images
+# s3_processed_bucket:
+
+## folder in the buckets that holds all of this installation; default: none
+# s3_prefix:
 
 ## how often one of the workers looks for stored objects that belong to no image
 # sweep_interval_seconds: 3600
