@@ -6,6 +6,7 @@ import signal
 import sys
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
+from importlib.metadata import version
 from pathlib import Path
 from typing import Annotated
 from uuid import UUID
@@ -45,6 +46,19 @@ app.add_typer(failed.app, name="failed")
 app.add_typer(renditions.app, name="renditions")
 app.add_typer(webhooks.app, name="webhooks")
 app.add_typer(released.app)
+
+
+def _print_version(wanted: bool) -> None:
+    if wanted:
+        typer.echo(f"image-processor {version('image-processor')}")
+        raise typer.Exit
+
+
+@app.callback()
+def _options(
+    _: Annotated[bool, typer.Option("--version", callback=_print_version, is_eager=True, help="print the version")] = False,
+) -> None:
+    pass
 
 
 def main() -> None:
