@@ -38,7 +38,7 @@
 ## number of processes that share the gateway's port
 # gateway_processes: 1
 
-## the gateway's address for clients, with which links begin; default: http://localhost:GATEWAY_PORT
+## the gateway's address for clients, with which links and tickets begin; default: http://localhost:GATEWAY_PORT
 # public_url:
 
 ## time limit of one upload's body; default: none while the bytes keep coming
@@ -58,6 +58,12 @@
 
 ## web origins whose pages may call the API; * allows all
 # cors_origins:
+
+## hosts from which pictures may be imported by URL, also private ones; * allows all public ones; default: none
+# import_hosts:
+
+## time limit of fetching a picture for an import, with its redirects
+# import_seconds: 30
 
 # ---- Login ----
 
@@ -186,6 +192,9 @@
 
 ## a proxy that passes only GET and HEAD to MinIO, for download links without a token; default: no such links
 # minio_public_endpoint:
+
+## the store as clients reach it for direct uploads; default, or off: the gateway takes their files
+# minio_upload_endpoint:
 
 ## the buckets' region; on AWS, the endpoint or AWS_REGION can name it
 # minio_region: us-east-1

@@ -94,6 +94,22 @@ class LinkExpired(ImageProcessorError):
     """A link to a picture that worked until some time ago."""
 
 
+class InvalidTicket(ImageProcessorError):
+    """A ticket that was never issued, or expired long ago."""
+
+
+class TicketExpired(ImageProcessorError):
+    """A ticket whose time or uploads are used up."""
+
+
+class NotUploaded(ImageProcessorError):
+    """A direct upload that was completed before its file was there."""
+
+
+class ImportFailed(ImageProcessorError):
+    """The address of an import isn't allowed, or doesn't answer with a file."""
+
+
 class EventsExpired(ImageProcessorError):
     """A position in the events after which some are no longer kept."""
 

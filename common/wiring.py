@@ -11,6 +11,7 @@ from common.domain.webhook import ANSWER_SECONDS
 from common.ports import Ports
 from common.ports.blob_store import BlobStore
 from common.ports.broker import Broker, DeadLetters, QueueGauge
+from common.ports.downloader import Downloader
 from common.ports.issuer_discovery import Endpoints, IssuerDiscovery
 from common.ports.rate_limiter import RateLimiter
 from common.ports.token_verifier import TokenVerifier
@@ -56,6 +57,7 @@ def _embedded(settings: Settings, issuer: DevIssuer, stack: AsyncExitStack) -> P
         limiter=_limiter_in_memory(*settings.rate) if settings.rate else None,
         webhooks=images,
         web=_web(settings, stack),
+        downloader=_downloader(settings, stack) if settings.import_hosts else None,
     )
 
 
@@ -88,6 +90,7 @@ def _distributed(settings: Settings, stack: AsyncExitStack) -> Ports:
         discovery=discovery,
         webhooks=images,
         web=_web(settings, stack),
+        downloader=_downloader(settings, stack) if settings.import_hosts else None,
         limiter=RedisRateLimiter(redis, *settings.rate) if settings.rate else None,
     )
 
@@ -154,6 +157,14 @@ def _web(settings: Settings, stack: AsyncExitStack) -> WebClient:
     return web
 
 
+def _downloader(settings: Settings, stack: AsyncExitStack) -> Downloader:
+    from common.adapters.web_download import HttpDownloader
+
+    downloader = HttpDownloader(settings.import_hosts, settings.import_seconds, settings.tls_ca_file)
+    stack.push_async_callback(downloader.close)
+    return downloader
+
+
 def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
     if settings.storage_type == "local":
         from common.adapters.files import FileBlobStore
@@ -168,6 +179,7 @@ def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
         settings.s3_region,
         settings.service_timeout_seconds,
         public_endpoint=settings.minio_public_endpoint,
+        upload_endpoint=settings.minio_upload_endpoint,
         locations=settings.s3_locations,
         ca_file=settings.tls_ca_file,
     )

@@ -18,6 +18,7 @@ from gateway.inputs.parameters import only_known_parameters
 from gateway.middleware import middleware
 from gateway.problems import DOCUMENTED, install_problems
 from gateway.routes.description import DescribedApi
+from gateway.routes.direct_uploads import announced_files_router, direct_uploads_router
 from gateway.routes.documentation import add_docs, security_schemes
 from gateway.routes.events import events_router
 from gateway.routes.images import images_router
@@ -26,6 +27,7 @@ from gateway.routes.listing import listing_router
 from gateway.routes.page import add_page
 from gateway.routes.processing import processing_router
 from gateway.routes.renditions import renditions_router
+from gateway.routes.tickets import by_ticket_router, tickets_router
 from gateway.routes.uploads import uploads_router
 from gateway.routes.webhooks import webhooks_router
 from gateway.state import Gateway, gateway_of
@@ -64,6 +66,10 @@ def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None
     app.include_router(links_router(), dependencies=secured)
     app.include_router(uploads_router(), dependencies=secured)
     app.include_router(listing_router(), dependencies=secured)
+    app.include_router(tickets_router(), dependencies=secured)
+    app.include_router(by_ticket_router())
+    app.include_router(direct_uploads_router(), dependencies=secured)
+    app.include_router(announced_files_router())
     app.include_router(processing_router(), dependencies=secured)
     app.include_router(events_router(), dependencies=secured)
     app.include_router(webhooks_router(), dependencies=secured)

@@ -22,10 +22,12 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from common.config.settings import Settings
 from common.domain.ids import uuid7
 from common.domain.link import PREFIX
+from common.domain.ticket import TICKET_PREFIX
 from common.errors import HeadersTooLarge, ImageProcessorError, Unavailable
 from common.observability.probes import PROBES
 from common.observability.telemetry import HTTP_REQUESTS, HTTP_SECONDS, log
 from common.observability.tracing import NO_SPAN, Span, mark_failed, span
+from gateway.http.any_origin import AnyOrigin
 from gateway.http.loopback import LOOPBACK_ORIGIN, wrong_host
 from gateway.problems import METHODS, drop_traceback, internal_problem, problem_of
 
@@ -41,7 +43,8 @@ _PARSED = frozenset(name.lower().encode() for name in PARSED)
 MAX_REPEATED_BYTES = 1024
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
-_LONG_SEGMENT = re.compile(r"[^/]{43,}")
+# A ticket is left out also if it was cut short.
+_LONG_SEGMENT = re.compile(rf"[^/]{{43,}}|(?<={TICKET_PREFIX})[^/]+")
 
 
 def middleware(settings: Settings) -> list[Middleware]:
@@ -50,6 +53,7 @@ def middleware(settings: Settings) -> list[Middleware]:
     cors = [Middleware(Cors, **_cors(settings.cors_origins, is_embedded))] if settings.cors_origins else []
     return [
         Middleware(RequestRecord),
+        Middleware(AnyOrigin, TICKET_PREFIX),
         *cors,
         Middleware(Guard, loopback_only=is_embedded),
     ]
@@ -69,9 +73,9 @@ def _cors(origins: list[str], is_embedded: bool) -> dict[str, Any]:
 
 class Cors(CORSMiddleware):
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Leaves out links, which are for every origin. A header that depends on the origin would keep caches from sharing them."""
-        is_link = scope["type"] == "http" and scope["path"].startswith(PREFIX)
-        await (self.app if is_link else super().__call__)(scope, receive, send)
+        """Leaves out links and tickets, which are for every origin. Caches couldn't share links that depend on the origin."""
+        is_open = scope["type"] == "http" and scope["path"].startswith((PREFIX, TICKET_PREFIX))
+        await (self.app if is_open else super().__call__)(scope, receive, send)
 
     def preflight_response(self, request_headers: Headers) -> Response:
         """Tells a page of another origin nothing, which the browser takes for a refusal. Starlette's error isn't a problem."""

@@ -20,7 +20,7 @@ from uuid import uuid4
 
 from common.adapters.threads import THREADS, ObjectReader, run_to_end
 from common.errors import DISK_FULL, BlobNotFound, Full, Unavailable
-from common.ports.blob_store import CHUNK_BYTES, Bucket
+from common.ports.blob_store import CHUNK_BYTES, Bucket, UploadLink
 
 T = TypeVar("T")
 
@@ -43,15 +43,11 @@ class FileBlobStore(ObjectReader):
     async def put(self, bucket: Bucket, key: str, source: Path, content_type: str) -> None:
         # The row has the content type, so the file doesn't need it.
         place = self._place(bucket, key)
+        await self._call(lambda: self._write(source.open("rb"), place))
 
-        def copy() -> None:
-            with self._new_file() as (file, path), source.open("rb") as origin:
-                shutil.copyfileobj(origin, file, CHUNK_BYTES)
-                file.flush()
-                os.fsync(file.fileno())
-                self._move(path, place)
-
-        await self._call(copy)
+    async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str) -> None:
+        place = self._place(bucket, key)
+        await self._call(lambda: self._write(self._opened(bucket, source_key, None)[0], place))
 
     async def delete(self, bucket: Bucket, key: str) -> None:
         place = self._place(bucket, key)
@@ -82,6 +78,12 @@ class FileBlobStore(ObjectReader):
     def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
         return None
 
+    def upload_link(self, bucket: Bucket, key: str, size_bytes: int, sha256: str, seconds: int) -> UploadLink | None:
+        return None
+
+    async def has_verified(self, bucket: Bucket, key: str, size_bytes: int, sha256: str) -> bool:
+        return False
+
     async def check(self) -> None:
         def try_out() -> None:
             for bucket in Bucket:
@@ -110,6 +112,13 @@ class FileBlobStore(ObjectReader):
             raise
         file.seek(part.start if part else 0)
         return file, len(part) if part else os.fstat(file.fileno()).st_size
+
+    def _write(self, origin: BinaryIO, place: Path) -> None:
+        with origin, self._new_file() as (file, path):
+            shutil.copyfileobj(origin, file, CHUNK_BYTES)
+            file.flush()
+            os.fsync(file.fileno())
+            self._move(path, place)
 
     @contextmanager
     def _new_file(self) -> Iterator[tuple[BinaryIO, Path]]:

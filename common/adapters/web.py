@@ -24,7 +24,7 @@ import httpcore
 import httpx
 
 from common.adapters.tls_client import start_tls
-from common.adapters.web_answer import read_head
+from common.adapters.web_answer import AnswerReader
 from common.adapters.web_share import Share
 from common.errors import AddressRefused, NoAnswer
 from common.ports.web_client import Answer
@@ -107,7 +107,7 @@ class HttpWebClient:
         async with self._connected(parsed, owner) as (stream, share):
             with suppress(httpcore.WriteError):  # a server may answer before it has read everything
                 await stream.write(_request(parsed, headers, body))
-            return await read_head(stream, share)
+            return await AnswerReader(stream, share).head()
 
     @asynccontextmanager
     async def _connected(self, parsed: httpx.URL, owner: str) -> AsyncIterator[tuple[httpcore.AsyncNetworkStream, Share]]:
@@ -157,8 +157,7 @@ class HttpWebClient:
             host = parsed.raw_host.decode()
         except (httpx.InvalidURL, UnicodeError) as error:
             raise AddressRefused(f"isn't an address: {error}") from None
-        if parsed.scheme != "https" and not (parsed.scheme == "http" and host in self._private_hosts):
-            raise AddressRefused("must begin with https://, or with http:// if WEBHOOK_HOSTS lists its host")
+        self._check_origin(parsed.scheme, host)
         if not host or host.endswith(".") or parsed.port == 0 or (parsed.port or 0) > 65_535:
             raise AddressRefused("must have a host, without a dot at its end, and a port from 1 to 65535 if any")
         if parsed.userinfo:
@@ -168,6 +167,10 @@ class HttpWebClient:
             with suppress(OSError, UnicodeError):
                 _check_public(host, look_up(host, 0, socket.AI_NUMERICHOST))
         return parsed
+
+    def _check_origin(self, scheme: str, host: str) -> None:
+        if scheme != "https" and not (scheme == "http" and host in self._private_hosts):
+            raise AddressRefused("must begin with https://, or with http:// if WEBHOOK_HOSTS lists its host")
 
 
 def _request(url: httpx.URL, headers: Mapping[str, str], body: bytes) -> bytes:

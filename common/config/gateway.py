@@ -8,6 +8,7 @@ from common.config.spelling import SECONDS, WebAddress
 
 _RATE = re.compile(r"([1-9][0-9]{0,8}) *(?:r?/|per) *([a-z]+)")
 _WINDOWS: dict[float, str] = {1: "second", 60: "minute", 3600: "hour"}
+_HOST_OR_ANY = re.compile(r"[A-Za-z0-9._-]+|\*")
 _ORIGIN = re.compile(r"https?://[A-Za-z0-9.\-\[\]:]+")
 # Browsers leave these ports out.
 _DEFAULT_PORT = re.compile(r"^(http://.*):80$|^(https://.*):443$")
@@ -18,7 +19,8 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
     gateway_port: int = Field(3000, ge=1, le=65535, description="port that the gateway listens on")
     gateway_processes: int = Field(1, ge=1, le=256, description="number of processes that share the gateway's port")
     public_url: WebAddress | None = Field(
-        None, description="the gateway's address for clients, with which links begin; default: http://localhost:GATEWAY_PORT"
+        None,
+        description="the gateway's address for clients, with which links and tickets begin; default: http://localhost:GATEWAY_PORT",
     )
     upload_seconds: float | None = Field(
         None, gt=0, description="time limit of one upload's body; default: none while the bytes keep coming"
@@ -42,6 +44,24 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
         "6000/minute", description="maximum requests of a caller, as in 100/second; off: no limit, the default of the embedded mode"
     )
     cors_origins: list[str] = Field([], description="web origins whose pages may call the API; * allows all")
+    import_hosts: list[str] = Field(
+        [],
+        description="hosts from which pictures may be imported by URL, also private ones; * allows all public ones; default: none",
+    )
+    import_seconds: float = Field(
+        30, gt=0, le=3600, description="time limit of fetching a picture for an import, with its redirects"
+    )
+
+    @property
+    def base_url(self) -> str:
+        return self.public_url or f"http://localhost:{self.gateway_port}"
+
+    @field_validator("import_hosts")
+    @classmethod
+    def _import_hosts(cls, value: list[str]) -> list[str]:
+        if not all(_HOST_OR_ANY.fullmatch(host) for host in value):
+            raise ValueError("must be names of hosts without scheme and port, or *, as in cdn.example.com,files.internal")
+        return [host.lower() for host in value]
 
     @field_validator("rate_limit")
     @classmethod

@@ -131,8 +131,7 @@ class Settings(
 
     def link(self, image_id: UUID, processing: str, expires_at: datetime | None = None) -> str:
         """Returns a link to a picture, by which anybody can see it. `processing`: its canonical text."""
-        begin = self.public_url or f"http://localhost:{self.gateway_port}"
-        return begin + link_path(self.signing_keys[0], image_id, processing, expires_at)
+        return self.base_url + link_path(self.signing_keys[0], image_id, processing, expires_at)
 
     @property
     def rate(self) -> tuple[int, int] | None:

@@ -29,6 +29,9 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
         None,
         description="a proxy that passes only GET and HEAD to MinIO, for download links without a token; default: no such links",
     )
+    minio_upload_endpoint: str | None = Field(
+        None, description="the store as clients reach it for direct uploads; default, or off: the gateway takes their files"
+    )
     minio_access_key: SecretStr = Field(SecretStr(DEVELOPMENT_KEY), description="MinIO access key")
     minio_secret_key: SecretStr = Field(SecretStr(DEVELOPMENT_KEY), description="MinIO secret key")
     minio_region: str = Field(DEFAULT_REGION, description="the buckets' region; on AWS, the endpoint or AWS_REGION can name it")
@@ -49,7 +52,12 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
         None, gt=0, le=36_500, description="days after the upload when an image is deleted; default: never"
     )
 
-    @field_validator("minio_endpoint", "minio_public_endpoint")
+    @field_validator("minio_upload_endpoint")
+    @classmethod
+    def _off(cls, value: str | None) -> str | None:
+        return None if value and value.lower() in ("off", "false", "no", "none") else value
+
+    @field_validator("minio_endpoint", "minio_public_endpoint", "minio_upload_endpoint")
     @classmethod
     def _endpoint(cls, value: str | None) -> str | None:
         if value and "://" in value and not value.startswith(("http://", "https://")):

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from common.ports.blob_store import BlobStore
 from common.ports.broker import DeadLetters, JobQueue, JobSource, QueueGauge
+from common.ports.downloader import Downloader
 from common.ports.event_log import EventLog
 from common.ports.image_store import ImageStore, Upkeep
 from common.ports.issuer_discovery import IssuerDiscovery
@@ -39,3 +40,4 @@ class Ports:
     dead_letters: DeadLetters | None = None
     discovery: IssuerDiscovery | None = None  # only with an issuer other than Keycloak
     limiter: RateLimiter | None = None
+    downloader: Downloader | None = None  # only with IMPORT_HOSTS

@@ -5,7 +5,7 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 
 class Bucket(StrEnum):
@@ -21,6 +21,13 @@ class Blob:
     chunks: AsyncIterator[bytes]
 
 
+class UploadLink(NamedTuple):
+    """Where to PUT a file, and the headers to send with it."""
+
+    url: str
+    headers: dict[str, str]
+
+
 CHUNK_BYTES = 64 * 1024
 LINK_SECONDS = 15 * 60
 
@@ -30,6 +37,9 @@ class BlobStore(Protocol):
 
     async def put(self, bucket: Bucket, key: str, source: Path, content_type: str) -> None:
         """Stores the content of a file. Replaces the object if it exists."""
+
+    async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str) -> None:
+        """Stores the content of another object, as `put` does. Raises BlobNotFound."""
 
     async def fetch(self, bucket: Bucket, key: str, target: Path) -> None:
         """Writes the object's content to a file. Raises BlobNotFound."""
@@ -54,5 +64,12 @@ class BlobStore(Protocol):
         """Returns a presigned URL that anybody can use for LINK_SECONDS, and whose answer has the given type and
         Content-Disposition. Returns None if clients can't reach the store, or if there are no credentials that last so long.
         Waits for no request."""
+
+    def upload_link(self, bucket: Bucket, key: str, size_bytes: int, sha256: str, seconds: int) -> UploadLink | None:
+        """Returns a presigned URL by which anybody can store exactly these bytes, for up to `seconds`. `sha256` is hexadecimal.
+        Returns None in the same cases as `link`, and waits for no request."""
+
+    async def has_verified(self, bucket: Bucket, key: str, size_bytes: int, sha256: str) -> bool:
+        """Returns whether the store itself has found that the object has this size and digest. False if it doesn't say."""
 
     async def check(self) -> None: ...

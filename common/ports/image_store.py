@@ -9,12 +9,13 @@ from uuid import UUID
 from common.domain.image import IdempotencyKey, Image, Priority, Usage
 from common.domain.job import Job
 from common.domain.rendition import Failure, ImageStatus, Rendition, Result
+from common.ports.ticket_store import TicketStore
 
 # See `ImageStore.page`.
 PAGE_ROWS = 500
 
 
-class ImageStore(Protocol):
+class ImageStore(TicketStore, Protocol):
     """Stores the images' rows, which are the only source of truth. Each method is one transaction, except `mark_queued`
     and `resolve_add`.
 
@@ -25,7 +26,12 @@ class ImageStore(Protocol):
     Only `take_due` and `remove` find jobs that are marked as deleted."""
 
     async def add(
-        self, image: Image, due_in: timedelta, key: IdempotencyKey | None = None, max_stored_bytes: int | None = None
+        self,
+        image: Image,
+        due_in: timedelta,
+        key: IdempotencyKey | None = None,
+        max_stored_bytes: int | None = None,
+        ticket_id: UUID | None = None,
     ) -> Image:
         """Stores a new image as `uploaded`, with a job for each rendition, and returns it. Once this returns, the rows survive any
         crash.
@@ -34,7 +40,8 @@ class ImageStore(Protocol):
         Of concurrent calls with the same key, one stores its image.
         Raises IdempotencyMismatch if the key was used for a different upload.
         Raises QuotaExceeded if the owner would have more than `max_stored_bytes`. Concurrent calls can't exceed it either. Until
-        a rendition is final, its result counts as its `expected_bytes`."""
+        a rendition is final, its result counts as its `expected_bytes`.
+        With `ticket_id`, the image that is returned counts against that ticket. Raises TicketExpired if its uploads are used up."""
 
     async def add_rendition(
         self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None

@@ -1,4 +1,4 @@
-"""Do the periodic chores: the sweep, and deleting images and events that are old enough. One of the workers does each."""
+"""Do the periodic chores: the sweep, and deleting images, events and tickets that are old enough. One of the workers does each."""
 
 import math
 import time
@@ -14,6 +14,8 @@ from common.usecases.sweep import sweep
 
 EXPIRE_EVERY = timedelta(minutes=10)
 FORGOTTEN_AT_ONCE = 1000
+# For so long, a ticket is refused as expired and not as unknown.
+KEEP_TICKETS_FOR = timedelta(days=7)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,6 +38,8 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy, pause: Callable[[float],
             for forget in (ports.events.forget_events, ports.upkeep.forget_deliveries):
                 while await forget(policy.keep_events_for, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
                     pass
+            while await ports.images.forget_tickets(KEEP_TICKETS_FOR, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
+                pass
         if await ports.upkeep.claim_chore("sweep", policy.sweep_every):
             # Creates the buckets if nothing was ever stored.
             await ports.blobs.check()

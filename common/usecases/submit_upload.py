@@ -6,6 +6,7 @@ import json
 from contextlib import AbstractAsyncContextManager, nullcontext
 from datetime import timedelta
 from pathlib import Path
+from uuid import UUID
 
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import Job, jobs_of
@@ -30,9 +31,14 @@ async def submit_upload(
     idempotency_key: str | None = None,
     max_stored_bytes: int | None = None,
     turn: AbstractAsyncContextManager[None] | None = None,
+    ticket_id: UUID | None = None,
+    source_key: str | None = None,
 ) -> Image:
     """Stores a new image with its renditions, whose file was checked and is at `path`, and returns it as `uploaded`. Order: object,
     rows, message. `turn` is held while the object is stored.
+
+    `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source_key`: the file is
+    copied from this object instead, which raises BlobNotFound if it is gone.
 
     If the owner has used the idempotency key for the same upload, this stores nothing and returns that upload's image.
 
@@ -44,12 +50,15 @@ async def submit_upload(
     async with turn or nullcontext():
         try:
             with span("store original", size_bytes=image.size_bytes):
-                await ports.blobs.put(Bucket.RAW, image.raw_key, path, image.content_type)
+                if source_key is not None:
+                    await ports.blobs.copy(Bucket.RAW, source_key, image.raw_key, image.content_type)
+                else:
+                    await ports.blobs.put(Bucket.RAW, image.raw_key, path, image.content_type)
         except (ImageProcessorError, asyncio.CancelledError):
             await asyncio.shield(_remove_object(ports, image))
             raise
     with span("commit row", image_id=str(image.id)):
-        accepted = await _add(ports, image, key, max_stored_bytes)
+        accepted = await _add(ports, image, key, max_stored_bytes, ticket_id)
     if accepted.id != image.id:
         REPLAYED.inc()
         await asyncio.shield(_remove_object(ports, image))
@@ -66,9 +75,11 @@ def _fingerprint(image: Image) -> str:
     return hashlib.sha256(json.dumps(parts).encode()).hexdigest()
 
 
-async def _add(ports: Ports, image: Image, key: IdempotencyKey | None, max_stored_bytes: int | None) -> Image:
+async def _add(
+    ports: Ports, image: Image, key: IdempotencyKey | None, max_stored_bytes: int | None, ticket_id: UUID | None
+) -> Image:
     try:
-        return await ports.images.add(image, FIRST_DISPATCH, key, max_stored_bytes)
+        return await ports.images.add(image, FIRST_DISPATCH, key, max_stored_bytes, ticket_id)
     except Unavailable:
         # The database may have committed the row all the same.
         if await _is_stored(ports, image):

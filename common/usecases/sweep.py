@@ -1,4 +1,4 @@
-"""Remove what nothing refers to: expired idempotency keys, and objects that no row names.
+"""Remove what nothing refers to: expired idempotency keys, objects that no row names, and the files of ended direct uploads.
 
 This reads the keys in both buckets and the rows side by side, all in the order of their ids, so memory stays small. An object is
 superfluous if it has no row, or if its row is final and names another object. Such an object is removed only if it is still
@@ -18,6 +18,7 @@ from datetime import timedelta
 from uuid import UUID
 
 from common.domain.job import Job
+from common.domain.ticket import INCOMING
 from common.errors import BlobNotFound
 from common.observability.telemetry import KEYS_EXPIRED, SWEPT, about, log
 from common.ports import Ports
@@ -35,6 +36,7 @@ ID_LENGTH = 36
 _ID = "[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 # What this service's keys look like.
 KEYS = {Bucket.RAW: re.compile(_ID), Bucket.PROCESSED: re.compile(f"{_ID}/[1-9][0-9]*")}
+_INCOMING_KEY = re.compile(INCOMING + _ID)
 
 
 @dataclass(slots=True)
@@ -80,7 +82,7 @@ async def sweep(
     if (candidates or missing) and not await pause(grace.total_seconds()):
         return found
     for bucket, key in candidates:
-        if not _is_superfluous(await ports.images.job(_id_in(key)), bucket, key):
+        if not key.startswith(INCOMING) and not _is_superfluous(await ports.images.job(_id_in(key)), bucket, key):
             continue
         if not dry_run:
             await ports.blobs.delete(bucket, key)
@@ -108,6 +110,11 @@ async def _survey(ports: Ports) -> Findings:
         stored: set[tuple[Bucket, str]] = set()
         for bucket, keys in buckets:
             async for key in keys.until(after):
+                if bucket is Bucket.RAW and _INCOMING_KEY.fullmatch(key):
+                    # These aren't counted, because they say nothing about whether the database is the right one.
+                    if len(found.superfluous) < MOST and await _upload_has_ended(ports, key):
+                        found.superfluous.append((bucket, key))
+                    continue
                 found.objects += 1
                 if not KEYS[bucket].fullmatch(key):
                     found.foreign += 1
@@ -141,6 +148,11 @@ class _Keys:
                 return
             self._next = None
             yield key
+
+
+async def _upload_has_ended(ports: Ports, key: str) -> bool:
+    ticket = await ports.images.ticket(UUID(key.removeprefix(INCOMING)))
+    return ticket is None or ticket.is_used_up or ticket.expires_at <= await ports.upkeep.now()
 
 
 def _id_in(key: str) -> UUID:

@@ -16,15 +16,19 @@ MOST_ERRORS = 10
 M = TypeVar("M", bound=BaseModel)
 
 
-async def json_body(request: Request, model: type[M]) -> M:
+def is_json(request: Request) -> bool:
+    return request.headers.get("Content-Type", "").partition(";")[0].strip().lower() == "application/json"
+
+
+async def json_body(request: Request, model: type[M], max_bytes: int = MAX_JSON_BYTES) -> M:
     """Raises UnsupportedMedia, TooLarge, BadRequest, and RequestValidationError, which names the field."""
-    if request.headers.get("Content-Type", "").partition(";")[0].strip().lower() != "application/json":
+    if not is_json(request):
         raise UnsupportedMedia("Send the body as application/json.")
     body = bytearray()
     async for chunk in patiently(request.stream()):
         body += chunk
-        if len(body) > MAX_JSON_BYTES:
-            raise TooLarge(f"The body may have {MAX_JSON_BYTES} bytes.")
+        if len(body) > max_bytes:
+            raise TooLarge(f"The body may have {max_bytes} bytes.")
     try:
         return model.model_validate_json(bytes(body))
     except ValidationError as error:
@@ -33,6 +37,6 @@ async def json_body(request: Request, model: type[M]) -> M:
         raise RequestValidationError(found) from None
 
 
-def describes_json(model: type[BaseModel]) -> dict[str, object]:
+def describes_json(model: type[BaseModel], *, is_required: bool = True) -> dict[str, object]:
     """Describes the body for OpenAPI."""
-    return {"requestBody": {"required": True, "content": {"application/json": {"schema": model.model_json_schema()}}}}
+    return {"requestBody": {"required": is_required, "content": {"application/json": {"schema": model.model_json_schema()}}}}

@@ -83,7 +83,7 @@ async def receive_form(
     limit = max_file_bytes + FORM_ALLOWANCE_BYTES
     if content_length is not None and content_length > limit:
         raise too_large(fields.file[0], max_file_bytes)
-    with _translated_errors():
+    with translated_errors():
         file = tempfile.NamedTemporaryFile(prefix="upload-")  # noqa: SIM115 - closed below, outside this `with`
     try:
         reader = _FormReader(boundary, file, max_file_bytes, fields)
@@ -158,7 +158,7 @@ class _FormReader:
         self._text: tuple[str, bytearray] | None = None
 
     def feed(self, body: bytearray) -> None:
-        with _translated_errors():
+        with translated_errors():
             for event in self._parser.parse(body):
                 if isinstance(event, MultipartSegment):
                     self._begin(event)
@@ -167,7 +167,7 @@ class _FormReader:
 
     def finish(self, rest: bytearray) -> None:
         self.feed(rest)
-        with _translated_errors():
+        with translated_errors():
             self._parser.close()
             self._file.flush()
 
@@ -224,7 +224,7 @@ class _FormReader:
 
 
 @contextmanager
-def _translated_errors() -> Iterator[None]:
+def translated_errors() -> Iterator[None]:
     """Translates the parser's errors, including those about its limits, and those of the disk."""
     try:
         yield

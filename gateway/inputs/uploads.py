@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from typing import Annotated, TypeVar
+from uuid import UUID
 
 from fastapi import Header, Request
 
@@ -63,22 +64,30 @@ async def received_form(
     request: Request, gateway: Gateway, owner: str, fields: FormFields = FIELDS, max_bytes: int | None = None
 ) -> AsyncIterator[Form]:
     """Reads the request's form, as `receive_form` does. `max_bytes`: of the picture; by default, MAX_UPLOAD_BYTES."""
-    declared, seconds = request.headers.get("Content-Length", ""), gateway.settings.upload_seconds
-    async with aclosing(request.stream()) as body, AsyncExitStack() as kept:
-        receiving = receive_form(
-            body,
-            request.headers.get("Content-Type", ""),
-            int(declared) if declared.isdecimal() else None,
-            max_bytes or gateway.settings.max_upload_bytes,
-            fields,
-            partial(_in_thread, gateway, owner),
-        )
-        try:
-            async with asyncio.timeout(seconds):
-                form = await kept.enter_async_context(receiving)
-        except TimeoutError:
-            raise BadRequest(f"The body did not come within {seconds:g} seconds; send it faster, or less of it.") from None
+    declared, most = request.headers.get("Content-Length", ""), gateway.settings.max_upload_bytes
+    async with AsyncExitStack() as kept:
+        async with body_in_time(request, gateway) as body:
+            receiving = receive_form(
+                body,
+                request.headers.get("Content-Type", ""),
+                int(declared) if declared.isdecimal() else None,
+                min(max_bytes or most, most),
+                fields,
+                partial(in_thread, gateway, owner),
+            )
+            form = await kept.enter_async_context(receiving)
         yield form
+
+
+@asynccontextmanager
+async def body_in_time(request: Request, gateway: Gateway) -> AsyncIterator[AsyncIterator[bytes]]:
+    """Yields the request's body. Raises BadRequest if the block takes longer than UPLOAD_SECONDS."""
+    seconds = gateway.settings.upload_seconds
+    try:
+        async with aclosing(request.stream()) as body, asyncio.timeout(seconds):
+            yield body
+    except TimeoutError:
+        raise BadRequest(f"The body did not come within {seconds:g} seconds; send it faster, or less of it.") from None
 
 
 def terms_of(form: Form, caller: Principal, settings: Settings) -> Terms:
@@ -106,14 +115,26 @@ def checked_renditions(asked: Iterable[tuple[str, str]], settings: Settings) -> 
     return names
 
 
-async def accept_upload(gateway: Gateway, owner: str, file: ReceivedFile, terms: Terms, key: str | None, request_id: str) -> Image:
+async def accept_upload(
+    gateway: Gateway,
+    owner: str,
+    file: ReceivedFile,
+    terms: Terms,
+    key: str | None,
+    request_id: str,
+    ticket_id: UUID | None = None,
+    source_key: str | None = None,
+) -> Image:
     """Checks the picture against the limits and the terms, and stores it. `key`: the Idempotency-Key.
+    `submit_upload` explains the last two arguments.
 
     Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `submit_upload` does."""
     policy = gateway.renditions
-    image = await _in_thread(gateway, owner, partial(_checked_image, owner, file, terms, policy, request_id))
+    image = await in_thread(gateway, owner, partial(_checked_image, owner, file, terms, policy, request_id))
     slot = gateway.limits.transfers.slot(owner)
-    image = await submit_upload(gateway.ports, image, file.path, policy.stale_after, key, policy.max_stored_bytes, slot)
+    image = await submit_upload(
+        gateway.ports, image, file.path, policy.stale_after, key, policy.max_stored_bytes, slot, ticket_id, source_key
+    )
     UPLOADS.labels(image.content_type).inc()
     UPLOAD_BYTES.inc(image.size_bytes)
     log.info("upload accepted", image_id=str(image.id), content_type=image.content_type, size_bytes=image.size_bytes)
@@ -143,6 +164,6 @@ def _checked_image(owner: str, file: ReceivedFile, terms: Terms, policy: Renditi
     return Image.new(upload, expected, terms.priority, datetime.now(UTC))
 
 
-async def _in_thread(gateway: Gateway, owner: str, work: Callable[[], T]) -> T:
+async def in_thread(gateway: Gateway, owner: str, work: Callable[[], T]) -> T:
     async with gateway.limits.parsing.slot(owner):
         return await asyncio.to_thread(work)

@@ -16,9 +16,17 @@ Json = dict[str, Any]
 KINDS = {kind.slug: kind for kind in (*ERRORS.values(), *STATUSES.values())}
 _UNMADE = "not-ready processing-failed"
 _ONE_MORE = "invalid-processing too-many-renditions quota-exceeded"
+_BY_TICKET = "invalid-ticket ticket-expired validation rate-limited unavailable"
 # The problems that only some operations have, by the beginning of their id, which is the name of the route's function.
 OWN = {
     "upload_": "bad-multipart invalid-processing idempotency-mismatch quota-exceeded",
+    "upload_api_v1_images": "import-failed",
+    "issue_ticket_": "invalid-processing too-many-renditions",
+    "upload_by_ticket_": _BY_TICKET,
+    "read_by_ticket_": _BY_TICKET,
+    "put_announced_file_": _BY_TICKET,
+    "announce_upload_": _ONE_MORE,
+    "complete_upload_": "not-uploaded too-large unsupported-media-type invalid-processing quota-exceeded",
     "read_image_": _UNMADE,
     "read_content_": _UNMADE,
     "read_rendition_": _UNMADE,
@@ -29,8 +37,8 @@ OWN = {
     "read_events_": "events-expired",
     "create_api_v1_webhooks": "quota-exceeded",
 }
-WITH_LOCATION = ("upload_", "create_api_v1_webhooks")
-WAITING = ("read_image_", "read_status_", "read_rendition_", "make_rendition_")
+WITH_LOCATION = ("upload_", "complete_upload_", "create_api_v1_webhooks")
+WAITING = ("read_image_", "read_status_", "read_rendition_", "make_rendition_", "upload_by_ticket_", "read_by_ticket_")
 
 HEADERS = {
     "Accept-Ranges": "`bytes`, if the answer is a picture",

@@ -5,14 +5,16 @@ from typing import Any
 from fastapi import APIRouter, Request, Response
 
 from common.domain import processing
-from common.domain.image import Priority
+from common.domain.image import Image, Priority
 from common.domain.resources import IMAGES, ImageResource
 from common.formats import Format
 from gateway.answers.reading import image_resource
 from gateway.auth import Caller
+from gateway.http.bodies import is_json
+from gateway.inputs.imports import WantedImport, import_image
 from gateway.inputs.renditions import PROCESSING
 from gateway.inputs.uploads import FIELDS, KeyHeader, accept_upload, received_form, terms_of
-from gateway.state import InGateway
+from gateway.state import Gateway, InGateway
 
 ADDRESSES = ("/api/v1/upload", IMAGES, "/upload")
 
@@ -20,13 +22,16 @@ ADDRESSES = ("/api/v1/upload", IMAGES, "/upload")
 def uploads_router() -> APIRouter:
     router = APIRouter(tags=["Uploads"])
     for path in ADDRESSES:
+        body = _form_documentation()
+        if path == IMAGES:
+            body["content"]["application/json"] = {"schema": WantedImport.model_json_schema()}
         router.add_api_route(
             path,
             upload,
             methods=["POST"],
             status_code=202,
             response_model=ImageResource,
-            openapi_extra={"requestBody": _form_documentation()},
+            openapi_extra={"requestBody": body},
         )
     return router
 
@@ -35,10 +40,17 @@ async def upload(caller: Caller, gateway: InGateway, request: Request, key: KeyH
     """Send a picture. After a `202` it is safe, and always ends as `completed` or `failed`.
 
     With an `Idempotency-Key`, the same upload can be repeated for 24 hours, and is answered with the first one's image."""
-    async with gateway.limits.uploads.slot(caller.subject), received_form(request, gateway, caller.subject) as form:
-        terms = terms_of(form, caller, gateway.settings)
-        image = await accept_upload(gateway, caller.subject, form, terms, key, request.state.request_id)
-        resource = await image_resource(gateway, image)
+    async with gateway.limits.uploads.slot(caller.subject):
+        if request.scope["route"].path == IMAGES and is_json(request):
+            return await accepted(gateway, await import_image(request, gateway, caller, key))
+        async with received_form(request, gateway, caller.subject) as form:
+            terms = terms_of(form, caller, gateway.settings)
+            image = await accept_upload(gateway, caller.subject, form, terms, key, request.state.request_id)
+        return await accepted(gateway, image)
+
+
+async def accepted(gateway: Gateway, image: Image) -> Response:
+    resource = await image_resource(gateway, image)
     headers = {"Location": resource.links.self_, "Cache-Control": "no-store"}
     return Response(resource.model_dump_json(by_alias=True), 202, headers, "application/json")
 

@@ -21,6 +21,7 @@ from common.formats import Size
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
 from common.ports.event_log import BEGINNING
 from common.ports.image_store import PAGE_ROWS, Backlog
+from tests.support.fake_tickets import FakeTickets
 
 KEY_LIFE = timedelta(hours=24)
 
@@ -49,13 +50,14 @@ def _result_bytes(row: Row) -> int:
     return 0 if row.job.status.is_final else row.job.expected_bytes
 
 
-class FakeImageStore:
+class FakeImageStore(FakeTickets):
     """An Upkeep, too. `rows` is what is stored, and `keys` by owner and text; `due` of a row is None once it is finished."""
 
     def __init__(self, clock: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
         self._clock = clock
         self.rows: dict[UUID, Row] = {}
         self.keys: dict[tuple[str, str], _Key] = {}
+        self.tickets = {}
         self.chores: dict[str, datetime] = {}
 
     async def add(
@@ -64,6 +66,7 @@ class FakeImageStore:
         due_in: timedelta,
         key: IdempotencyKey | None = None,
         max_stored_bytes: int | None = None,
+        ticket_id: UUID | None = None,
     ) -> Image:
         if image.id in self.rows:
             raise AssertionError(f"{image.id} was added twice")
@@ -72,9 +75,11 @@ class FakeImageStore:
             if used is not None and self._clock() - used.at < KEY_LIFE:
                 if used.fingerprint != key.fingerprint:
                     raise IdempotencyMismatch("The Idempotency-Key was used for another upload.")
+                self._use_ticket(ticket_id, used.image_id)
                 return self._whole(self.rows[used.image_id].job)
         rows = jobs_of(image)
         await self._check_quota(image.owner, image.size_bytes + sum(each.expected_bytes for each in rows), max_stored_bytes)
+        self._use_ticket(ticket_id, image.id)
         if key is not None:
             self.keys[image.owner, key.text] = _Key(key.fingerprint, image.id, self._clock())
         for each in rows:
@@ -441,6 +446,15 @@ class FakeBlobStore:
 
     async def put(self, bucket: Bucket, key: str, source: Path, content_type: str) -> None:
         self.objects[bucket, key] = source.read_bytes()
+
+    async def copy(self, bucket, source_key, key, content_type):
+        self.objects[bucket, key] = self._content(bucket, source_key)
+
+    def upload_link(self, bucket, key, size_bytes, sha256, seconds):
+        return None
+
+    async def has_verified(self, bucket, key, size_bytes, sha256):
+        return False
 
     async def fetch(self, bucket: Bucket, key: str, target: Path) -> None:
         target.write_bytes(self._content(bucket, key))

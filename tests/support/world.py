@@ -51,8 +51,9 @@ class RecordedImageStore(FakeImageStore):
         due_in: timedelta,
         key: IdempotencyKey | None = None,
         max_stored_bytes: int | None = None,
+        ticket_id=None,
     ) -> Image:
-        added = await super().add(image, due_in, key, max_stored_bytes)
+        added = await super().add(image, due_in, key, max_stored_bytes, ticket_id)
         if added.id == image.id:
             for each in jobs_of(image):
                 self.history[each.id].append(each)

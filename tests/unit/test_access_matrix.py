@@ -17,6 +17,7 @@ from common.domain.ids import uuid7
 from common.domain.processing import DEFAULT
 from gateway.app import create_app
 from gateway.problems import METHODS
+from gateway.routes.direct_uploads import UPLOADS
 from gateway.routes.webhooks import WEBHOOKS
 from tests.support.gateway import ADMIN, ALICE, BOB, RESULT, World, running, slug
 
@@ -35,6 +36,10 @@ OPEN = {
     # signed links
     "/i/{signature}/{id}/{steps}",
     "/i/{link}",
+    # tickets
+    "/t/{secret}",
+    "/t/{secret}/images/{id}",
+    "/t/{secret}/file",
     # the embedded mode's issuer alone
     "/realms/ImageProcessor/.well-known/openid-configuration",
     "/realms/ImageProcessor/protocol/openid-connect/auth",
@@ -52,8 +57,8 @@ def guarded() -> list[tuple[str, str]]:
 
 
 def of_an_image() -> list[tuple[str, str]]:
-    """Webhooks have ids, too: see tests/integration/test_gateway_webhooks.py."""
-    return [(method, path) for method, path in guarded() if "{id}" in path and not path.startswith(WEBHOOKS)]
+    """Webhooks and direct uploads have ids, too: see their tests in tests/integration."""
+    return [(method, path) for method, path in guarded() if "{id}" in path and not path.startswith((WEBHOOKS, UPLOADS))]
 
 
 CONDITIONS = {

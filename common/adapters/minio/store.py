@@ -19,7 +19,8 @@ from datetime import UTC, datetime
 from http import HTTPStatus
 from itertools import islice
 from pathlib import Path
-from typing import TypeVar
+from typing import BinaryIO, TypeVar
+from urllib.parse import quote
 from xml.etree.ElementTree import ParseError
 
 from minio import Minio
@@ -27,15 +28,15 @@ from minio.credentials.credentials import Credentials
 from minio.credentials.providers import StaticProvider
 from minio.error import MinioException, S3Error
 from minio.helpers import BaseURL
-from minio.signer import presign_v4, sign_v4_s3
-from minio.time import to_amz_date
+from minio.signer import presign_v4
 from urllib3 import BaseHTTPResponse, PoolManager, Retry, Timeout
 from urllib3.exceptions import HTTPError, MaxRetryError
 
 from common.adapters.minio.credentials import AwsCredentials
+from common.adapters.minio.signing import CHECKSUM, checksum_of, presigned_put, signed_headers
 from common.adapters.threads import THREADS, ObjectReader, run_to_end
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
-from common.ports.blob_store import LINK_SECONDS, Bucket
+from common.ports.blob_store import LINK_SECONDS, Bucket, UploadLink
 from common.runtime.tls import trusting
 
 T = TypeVar("T")
@@ -64,7 +65,6 @@ RETRIES = Retry(
 )
 # How a store answers a request that was meant for another region.
 ELSEWHERE = (HTTPStatus.MOVED_PERMANENTLY, HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.BAD_REQUEST)
-UNSIGNED_PAYLOAD = "UNSIGNED-PAYLOAD"
 
 
 class MinioBlobStore(ObjectReader):
@@ -79,11 +79,13 @@ class MinioBlobStore(ObjectReader):
         public_endpoint: str | None = None,
         ca_file: Path | None = None,
         locations: Mapping[str, tuple[str, str]] | None = None,
+        upload_endpoint: str | None = None,
     ) -> None:
         """`endpoint`: HOST:PORT, or with http:// or https:// before it. `public_endpoint`: the same as clients reach it, for links.
         `concurrency`: how many calls run at the same time. `ca_file`: see common/runtime/tls.py. Without keys, the credentials
         come from AWS's chain. `locations`: for each Bucket, the store's bucket and the prefix of all its keys; nothing outside of
-        that prefix is listed or changed. Raises WrongConfiguration."""
+        that prefix is listed or changed. `upload_endpoint`: the store as clients reach it, for uploads.
+        Raises WrongConfiguration."""
         self._region = region
         self._locations = locations or {bucket.value: (bucket.value, "") for bucket in Bucket}
         self._patience = timeout_seconds / 2
@@ -103,6 +105,7 @@ class MinioBlobStore(ObjectReader):
         self._renewal: Future[Credentials] | None = None
         self._url = _base_url("MINIO_ENDPOINT", endpoint, region)
         self._public_url = _base_url("MINIO_PUBLIC_ENDPOINT", public_endpoint, region) if public_endpoint else None
+        self._upload_url = _base_url("MINIO_UPLOAD_ENDPOINT", upload_endpoint, region) if upload_endpoint else None
         self._client = Minio(
             self._url.host, secure=self._url.is_https, region=region, http_client=self._http, credentials=self._credentials
         )
@@ -122,6 +125,18 @@ class MinioBlobStore(ObjectReader):
                 self._send(bucket, key, source, content_type)
 
         await self._call(send_and_make_bucket)
+
+    async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str) -> None:
+        source = quote("/".join(self._locate(bucket, source_key)))
+        headers = {"X-Amz-Copy-Source": source, "X-Amz-Metadata-Directive": "REPLACE", "Content-Type": content_type}
+
+        def copy() -> None:
+            answer = self._request("PUT", bucket, key, headers)
+            # S3 may answer 200 before it has copied, and report a failure in the body.
+            if answer.status != HTTPStatus.OK or b"<CopyObjectResult" not in answer.data:
+                raise S3Error.fromxml(answer)
+
+        await self._call(copy)
 
     async def delete(self, bucket: Bucket, key: str) -> None:
         def remove() -> None:
@@ -166,6 +181,17 @@ class MinioBlobStore(ObjectReader):
             method="GET", url=url, region=self._region, credentials=credentials, date=now, expires=LINK_SECONDS
         ).geturl()
 
+    def upload_link(self, bucket: Bucket, key: str, size_bytes: int, sha256: str, seconds: int) -> UploadLink | None:
+        if self._upload_url is None or (credentials := self._credentials_for_link()) is None:
+            return None
+        name, path = self._locate(bucket, key)
+        url = self._upload_url.build(method="PUT", region=self._region, bucket_name=name, object_name=path)
+        return presigned_put(url, size_bytes, sha256, seconds, self._region, credentials)
+
+    async def has_verified(self, bucket: Bucket, key: str, size_bytes: int, sha256: str) -> bool:
+        found = (await self._call(lambda: self._request("HEAD", bucket, key, {"X-Amz-Checksum-Mode": "ENABLED"}))).headers
+        return (found.get("Content-Length"), found.get(CHECKSUM)) == (str(size_bytes), checksum_of(sha256))
+
     async def check(self) -> None:
         def look() -> None:
             for name in dict.fromkeys(name for name, _ in self._locations.values()):
@@ -190,34 +216,24 @@ class MinioBlobStore(ObjectReader):
     def _send(self, bucket: Bucket, key: str, source: Path, content_type: str) -> None:
         """The SDK's own put would hold the object in memory. This sends it in one request, so no unfinished parts are left behind.
         The digest is signed, and the store checks it before it keeps anything."""
-        name, path = self._locate(bucket, key)
-        url = self._url.build(method="PUT", region=self._region, bucket_name=name, object_name=path)
-        credentials, now = self._credentials.retrieve(), datetime.now(UTC)
         with source.open("rb") as file:
             headers = {
-                "Host": url.netloc,
                 "Content-Length": str(source.stat().st_size),
                 "Content-MD5": base64.b64encode(hashlib.file_digest(file, "md5").digest()).decode(),
                 "Content-Type": content_type,
-                "X-Amz-Content-Sha256": UNSIGNED_PAYLOAD,
-                "X-Amz-Date": to_amz_date(now),
             }
-            if credentials.session_token:
-                headers["X-Amz-Security-Token"] = credentials.session_token
-            signed = sign_v4_s3(
-                method="PUT",
-                url=url,
-                region=self._region,
-                headers=dict(headers),
-                credentials=credentials,
-                content_sha256=UNSIGNED_PAYLOAD,
-                date=now,
-            )
-            headers["Authorization"] = str(signed["Authorization"])
             file.seek(0)
-            answer = self._http.request("PUT", url.geturl(), body=file, headers=headers)
+            answer = self._request("PUT", bucket, key, headers, file)
         if answer.status != HTTPStatus.OK:
             raise S3Error.fromxml(answer)
+
+    def _request(
+        self, method: str, bucket: Bucket, key: str, headers: dict[str, str], body: BinaryIO | None = None
+    ) -> BaseHTTPResponse:
+        name, path = self._locate(bucket, key)
+        url = self._url.build(method=method, region=self._region, bucket_name=name, object_name=path)
+        headers = signed_headers(method, url, headers, self._region, self._credentials.retrieve())
+        return self._http.request(method, url.geturl(), body=body, headers=headers)
 
     def _make(self, name: str) -> None:
         try:

@@ -52,14 +52,22 @@ async def usage_of(connection: AsyncConnection, owner: str) -> Usage:
     return Usage.of(images=images, renditions=renditions, picture_bytes=int(picture_bytes or 0))
 
 
-async def check_quota(connection: AsyncConnection, owner: str, more_bytes: int, max_stored_bytes: int | None) -> None:
+async def check_quota(
+    connection: AsyncConnection, owner: str, more_bytes: int, max_stored_bytes: int | None, announced_bytes: int = 0
+) -> None:
     """Raises QuotaExceeded if so many bytes more would take the owner over the limit, if there is one. Call this before inserting
-    what has them, in the same transaction. Other transactions that do the same for this owner wait until it ends."""
+    what has them, in the same transaction. Other transactions that do the same for this owner wait until it ends.
+
+    `announced_bytes` count as stored."""
     if max_stored_bytes is None:
         return
-    if connection.dialect.name == "postgresql":  # SQLite has one writer at a time
-        await connection.execute(select(func.pg_advisory_xact_lock(_QUOTA_LOCK, func.hashtext(owner))))
-    stored_bytes = (await usage_of(connection, owner)).stored_bytes
+    await lock_quota(connection, owner)
+    stored_bytes = announced_bytes + (await usage_of(connection, owner)).stored_bytes
     QUOTA_USED.observe((stored_bytes + more_bytes) / max_stored_bytes)
     if stored_bytes + more_bytes > max_stored_bytes:
         raise QuotaExceeded(stored_bytes, more_bytes, max_stored_bytes)
+
+
+async def lock_quota(connection: AsyncConnection, owner: str) -> None:
+    if connection.dialect.name == "postgresql":  # SQLite has one writer at a time
+        await connection.execute(select(func.pg_advisory_xact_lock(_QUOTA_LOCK, func.hashtext(owner))))

@@ -170,6 +170,23 @@ class DeliveryRow(SQLModel, table=True):
     due_at: datetime | None = Field(sa_type=UtcDateTime)
 
 
+class TicketRow(SQLModel, table=True):
+    """A ticket or a direct upload. `image_ids` are separated by spaces."""
+
+    __tablename__ = "tickets"
+
+    id: UUID = Field(primary_key=True)
+    owner: str = Field(sa_type=Text)
+    secret_hash: str | None = Field(sa_type=Text)
+    terms: str = Field(sa_type=Text)
+    max_bytes: int = Field(sa_type=BigInteger)
+    expires_at: datetime = Field(sa_type=UtcDateTime)
+    max_uploads: int
+    image_ids: str = Field(sa_type=Text)
+    sha256: str | None = Field(sa_type=Text)
+    filename: str | None = Field(sa_type=Text)
+
+
 # How long an idempotency key is valid.
 KEY_LIFE = timedelta(hours=24)
 
@@ -181,6 +198,7 @@ IMAGES: Table = METADATA.tables["images"]
 # The order of an upload's rows. A rendition has the lower id if its gateway's clock is behind.
 UPLOAD_FIRST = (IMAGES.c.upload_id.is_not(None), IMAGES.c.id)
 KEYS: Table = METADATA.tables["idempotency_keys"]
+TICKETS: Table = METADATA.tables["tickets"]
 CHORES: Table = METADATA.tables["chores"]
 EVENTS: Table = METADATA.tables["events"]
 WEBHOOKS: Table = METADATA.tables["webhooks"]

@@ -31,6 +31,7 @@ from common.adapters.sql.events import SqlEvents
 from common.adapters.sql.migrate import current_revision, head_revision
 from common.adapters.sql.owners import OwnerTurns, check_quota, usage_of
 from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, UPLOAD_FIRST, names_column, new_row, to_job
+from common.adapters.sql.tickets import SqlTickets, use_ticket
 from common.adapters.sql.upkeep import SqlUpkeep
 from common.adapters.sql.webhooks import SqlWebhooks
 from common.domain.image import DEFAULT_NAME, IdempotencyKey, Image, Usage
@@ -42,7 +43,7 @@ from common.ports.image_store import PAGE_ROWS
 _C = IMAGES.c
 
 
-class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
+class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
     def __init__(self, url: str, pool_size: int, time_limit_seconds: float, ca_file: Path | None = None) -> None:
         super().__init__(url, pool_size, time_limit_seconds, ca_file)
         # SQLite has one writer at a time.
@@ -59,15 +60,23 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlWebhooks):
         self._rows_of = select(IMAGES).where(seen, ~_C.deleted).order_by(*UPLOAD_FIRST)
 
     async def add(
-        self, image: Image, due_in: timedelta, key: IdempotencyKey | None = None, max_stored_bytes: int | None = None
+        self,
+        image: Image,
+        due_in: timedelta,
+        key: IdempotencyKey | None = None,
+        max_stored_bytes: int | None = None,
+        ticket_id: UUID | None = None,
     ) -> Image:
         jobs = jobs_of(image)
-        if key is None and max_stored_bytes is None and len(jobs) == 1:
+        if key is None and ticket_id is None and max_stored_bytes is None and len(jobs) == 1:
             async with self._turns.of(image.owner, None):
                 await self.one_job(self._add, new_row(jobs[0]) | {"due_in": self.due_in(due_in)})
             return image
         async with self._turns.of(image.owner, max_stored_bytes), self.transaction() as connection:
-            if key is not None and (used := await self._first_with(connection, key, image)) is not None:
+            used = await self._first_with(connection, key, image) if key else None
+            if ticket_id is not None:
+                await use_ticket(connection, ticket_id, (used or image).id)
+            if used is not None:
                 return used
             await check_quota(connection, image.owner, image.size_bytes + _expected_bytes(image), max_stored_bytes)
             await connection.execute(self._add.statement, [new_row(each) | {"due_in": self.due_in(due_in)} for each in jobs])

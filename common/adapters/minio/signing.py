@@ -1,0 +1,56 @@
+"""Signs the requests that the MinIO SDK can't make."""
+
+import base64
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from urllib.parse import SplitResult
+
+from minio.credentials import Credentials
+from minio.signer import sign_v4_s3
+from minio.time import to_amz_date
+
+from common.ports.blob_store import UploadLink
+
+CHECKSUM = "x-amz-checksum-sha256"
+UNSIGNED_PAYLOAD = "UNSIGNED-PAYLOAD"
+
+
+def checksum_of(sha256: str) -> str:
+    """Returns a hexadecimal digest as S3 writes it."""
+    return base64.b64encode(bytes.fromhex(sha256)).decode()
+
+
+def signed_headers(
+    method: str, url: SplitResult, headers: Mapping[str, str], region: str, credentials: Credentials
+) -> dict[str, str]:
+    now = datetime.now(UTC)
+    sent = {**headers, "Host": url.netloc, "X-Amz-Content-Sha256": UNSIGNED_PAYLOAD, "X-Amz-Date": to_amz_date(now)}
+    if credentials.session_token:
+        sent["X-Amz-Security-Token"] = credentials.session_token
+    signed = sign_v4_s3(
+        method=method,
+        url=url,
+        region=region,
+        headers=dict(sent),
+        credentials=credentials,
+        content_sha256=UNSIGNED_PAYLOAD,
+        date=now,
+    )
+    return sent | {"Authorization": str(signed["Authorization"])}
+
+
+def presigned_put(
+    url: SplitResult, size_bytes: int, sha256: str, seconds: int, region: str, credentials: Credentials
+) -> UploadLink:
+    """Signs the length and the checksum too. The MinIO SDK signs only the host, so its URL would take any bytes."""
+    # Imported here, so that programs without direct uploads don't pay for it.
+    from botocore.auth import S3SigV4QueryAuth
+    from botocore.awsrequest import AWSRequest
+    from botocore.credentials import Credentials as Keys
+
+    headers = {CHECKSUM: checksum_of(sha256)}
+    # Clients set the length by themselves, and pages may not.
+    request = AWSRequest("PUT", url.geturl(), headers | {"content-length": str(size_bytes)})
+    keys = Keys(credentials.access_key, credentials.secret_key, credentials.session_token)
+    S3SigV4QueryAuth(keys, "s3", region, seconds).add_auth(request)
+    return UploadLink(str(request.url), headers)

@@ -1,0 +1,80 @@
+"""Fetches files for imports, through the guard in web.py. See Downloader in common/ports/downloader.py."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import aclosing, asynccontextmanager
+from http import HTTPStatus
+from string import punctuation
+from urllib.parse import quote, urljoin
+
+import httpx
+
+from common.adapters.web import HttpWebClient
+from common.adapters.web_answer import AnswerReader
+from common.errors import AddressRefused, ImportFailed, NoAnswer
+from common.ports.downloader import Download
+from common.ports.web_client import Answer
+
+MOST_REDIRECTS = 5
+_REDIRECTS = (301, 302, 303, 307, 308)
+_ANY_PUBLIC_HOST = "*"
+
+
+class HttpDownloader(HttpWebClient):
+    """Calls only its `private_hosts`, and any public host if `*` is among them."""
+
+    @asynccontextmanager
+    async def open(self, url: str, owner: str) -> AsyncIterator[Download]:
+        subject = "The address"
+        try:
+            async with asyncio.timeout(self._time_limit_seconds):
+                first = parsed = self._parsed(url.strip())
+                for _ in range(1 + MOST_REDIRECTS):
+                    async with self._connected(parsed, owner) as (stream, share):
+                        await stream.write(_request(parsed))
+                        reader = AnswerReader(stream, share)
+                        answer = await reader.head()
+                        if answer.status not in _REDIRECTS or "location" not in answer.headers:
+                            async with aclosing(reader.body()) as chunks:
+                                yield Download(first.path.rpartition("/")[2], _size_of_file(answer), chunks)
+                            return
+                    subject = "The address redirects to one that"
+                    parsed = self._parsed(_target(parsed, answer.headers["location"]))
+        except AddressRefused as error:
+            raise ImportFailed(f"{subject} is not allowed: {error.message}.") from None
+        except NoAnswer as error:
+            raise ImportFailed(f"{subject} doesn't answer with a whole file. {error.detail}") from None
+        except TimeoutError:
+            raise ImportFailed(f"{subject} doesn't answer with a whole file in {self._time_limit_seconds:g} seconds.") from None
+        raise ImportFailed(f"The address redirects more than {MOST_REDIRECTS} times. Give the picture's own address.")
+
+    def _check_origin(self, scheme: str, host: str) -> None:
+        if scheme not in ("http", "https"):
+            raise AddressRefused("must begin with https:// or http://")
+        if host == _ANY_PUBLIC_HOST or self._private_hosts.isdisjoint((host, _ANY_PUBLIC_HOST)):
+            raise AddressRefused("IMPORT_HOSTS doesn't list its host")
+
+
+def _request(url: httpx.URL) -> bytes:
+    # With `Accept: image/*`, some CDNs would convert the file.
+    headers = b"User-Agent: image-processor\r\nAccept: */*\r\nAccept-Encoding: identity\r\nConnection: close\r\n"
+    return b"GET %b HTTP/1.1\r\nHost: %b\r\n%b\r\n" % (url.raw_path, url.netloc, headers)
+
+
+def _target(url: httpx.URL, location: str) -> str:
+    try:
+        # Some servers send UTF-8 as it is.
+        return urljoin(str(url), quote(location, safe=punctuation, encoding="latin-1"))
+    except ValueError:
+        raise AddressRefused("isn't an address") from None
+
+
+def _size_of_file(answer: Answer) -> int | None:
+    """Raises ImportFailed if the answer's body isn't the file."""
+    if answer.status not in (HTTPStatus.OK, HTTPStatus.NON_AUTHORITATIVE_INFORMATION):
+        raise ImportFailed(f"The address answers with the status {answer.status}. Check that it works without a login.")
+    if answer.headers.get("content-encoding", "").lower() in ("gzip", "deflate", "br", "zstd"):
+        raise ImportFailed("The address answers with a compressed file (Content-Encoding). Download it, and upload it.")
+    declared = answer.headers.get("content-length", "")
+    # The parser allows 64 bits, after any number of zeros.
+    return int(declared[-20:]) if declared.isdecimal() else None

@@ -1,0 +1,24 @@
+"""The port to tickets. It is part of the ImageStore, whose `add` uses a ticket in the transaction that stores the image."""
+
+from datetime import timedelta
+from typing import Protocol
+from uuid import UUID
+
+from common.domain.ticket import Ticket
+
+
+class TicketStore(Protocol):
+    async def add_ticket(self, ticket: Ticket, max_stored_bytes: int | None = None) -> None:
+        """Stores a new ticket.
+
+        For a direct upload, raises QuotaExceeded if the owner would have more than `max_stored_bytes` with its file and those of
+        their other direct uploads that can still be completed."""
+
+    async def ticket(self, ticket_id: UUID) -> Ticket | None:
+        """Returns the ticket, also if it has expired."""
+
+    async def ticket_with(self, secret_hash: str) -> Ticket | None:
+        """Returns the ticket, also if it has expired."""
+
+    async def forget_tickets(self, keep_for: timedelta, limit: int) -> int:
+        """Deletes up to `limit` tickets that expired more than `keep_for` ago, and returns how many."""

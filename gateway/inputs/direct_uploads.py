@@ -1,0 +1,116 @@
+"""Completes a direct upload.
+
+The client can write only to the upload's incoming key, and the image gets a copy. So an address that is used again can't change an
+image, or bring a deleted one back.
+"""
+
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from uuid import UUID
+
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.ticket import Ticket
+from common.errors import (
+    BlobNotFound,
+    ImageNotFound,
+    InvalidProcessing,
+    NotUploaded,
+    QuotaExceeded,
+    TicketExpired,
+    TooLarge,
+    Unavailable,
+    UnsupportedMedia,
+)
+from common.formats import Format, sniff
+from common.ports.blob_store import Bucket
+from gateway.http.multipart import BATCH_BYTES, ReceivedFile
+from gateway.inputs.files import received_file
+from gateway.inputs.terms import stored_terms
+from gateway.inputs.uploads import accept_upload
+from gateway.state import Gateway
+
+# The checks of a JPEG end where its pixels begin. That is within the first of these, unless it has much metadata.
+HEADS_BYTES = (96 * 1024, 1024 * 1024)
+
+
+async def complete(gateway: Gateway, caller: Principal, upload_id: UUID, request_id: str) -> Image:
+    """Returns the upload's image, the same each time. Raises ImageNotFound, NotUploaded, and what `accept_upload` does."""
+    ticket = await _find(gateway, caller, upload_id)
+    if ticket.is_used_up:
+        return await gateway.whole_image(caller, ticket.image_ids[0])
+    try:
+        image = await _accept(gateway, ticket, request_id)
+    except (UnsupportedMedia, TooLarge, InvalidProcessing):
+        await _remove_incoming(gateway, ticket)
+        raise
+    except (BlobNotFound, TicketExpired, QuotaExceeded) as error:
+        # Another request may have completed it meanwhile.
+        if (ticket := await _find(gateway, caller, upload_id)).is_used_up:
+            return await gateway.whole_image(caller, ticket.image_ids[0])
+        if isinstance(error, BlobNotFound):
+            raise NotUploaded("The file isn't there. Send it to upload.url, and then complete the upload.") from None
+        raise
+    await _remove_incoming(gateway, ticket)
+    return image
+
+
+async def _find(gateway: Gateway, caller: Principal, upload_id: UUID) -> Ticket:
+    async with gateway.limits.reads.slot(caller.subject):
+        ticket = await gateway.ports.images.ticket(upload_id)
+    is_alive = ticket and (ticket.is_used_up or ticket.expires_at > datetime.now(UTC))
+    if not (ticket and is_alive and ticket.is_direct and caller.may_see(ticket.owner)):
+        raise ImageNotFound("There is no upload with this id, or it wasn't completed within an hour. Announce the file again.")
+    return ticket
+
+
+async def _accept(gateway: Gateway, ticket: Ticket, request_id: str) -> Image:
+    terms, is_verified = stored_terms(ticket), await _is_verified(gateway, ticket)
+
+    async def accept(file: ReceivedFile) -> Image:
+        source_key = ticket.incoming_key if is_verified else None
+        return await accept_upload(gateway, ticket.owner, file, terms, None, request_id, ticket.id, source_key)
+
+    for head_bytes in (each for each in HEADS_BYTES if is_verified and each < ticket.max_bytes):
+        async with _fetched(gateway, ticket, range(head_bytes)) as head:
+            if not _is_jpeg(head):
+                break
+            with suppress(UnsupportedMedia):  # perhaps only because the head is too short
+                return await accept(replace(head, size_bytes=ticket.max_bytes, sha256=str(ticket.sha256)))
+    async with _fetched(gateway, ticket, None) as file:
+        if (file.size_bytes, file.sha256) != (ticket.max_bytes, ticket.sha256):
+            raise NotUploaded("The file that was sent isn't the announced one. Send that one, and then complete the upload.")
+        return await accept(file)
+
+
+async def _is_verified(gateway: Gateway, ticket: Ticket) -> bool:
+    """Returns whether the gateway or the store has checked the file when it arrived. Some stores ignore checksums."""
+    if ticket.secret_hash is not None:
+        return True
+    async with gateway.limits.transfers.slot(ticket.owner):
+        return await gateway.ports.blobs.has_verified(Bucket.RAW, ticket.incoming_key, ticket.max_bytes, str(ticket.sha256))
+
+
+def _is_jpeg(file: ReceivedFile) -> bool:
+    with file.path.open("rb") as content:
+        return sniff(content.read(64)) is Format.JPEG
+
+
+@asynccontextmanager
+async def _fetched(gateway: Gateway, ticket: Ticket, part: range | None) -> AsyncIterator[ReceivedFile]:
+    owner, max_bytes = ticket.owner, gateway.settings.max_upload_bytes
+    async with AsyncExitStack() as kept:
+        async with (
+            gateway.limits.transfers.slot(owner),
+            gateway.ports.blobs.open(Bucket.RAW, ticket.incoming_key, part, BATCH_BYTES) as blob,
+        ):
+            file = await kept.enter_async_context(received_file(gateway, owner, blob.chunks, ticket.filename, max_bytes))
+        yield file
+
+
+async def _remove_incoming(gateway: Gateway, ticket: Ticket) -> None:
+    with suppress(Unavailable):  # then the sweep removes it
+        async with gateway.limits.transfers.slot(ticket.owner):
+            await gateway.ports.blobs.delete(Bucket.RAW, ticket.incoming_key)

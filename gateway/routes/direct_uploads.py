@@ -1,0 +1,130 @@
+"""Direct uploads: a client announces a file, sends it to the object store, and completes the upload."""
+
+from contextlib import AsyncExitStack
+from datetime import UTC, datetime, timedelta
+from typing import Literal
+from uuid import UUID
+
+from fastapi import APIRouter, Request, Response
+from pydantic import BaseModel, Field
+
+from common.domain.ids import uuid7
+from common.domain.resources import ImageResource
+from common.domain.ticket import INCOMING, Ticket, hash_of, new_secret
+from common.errors import BadRequest, TooLarge, UnsupportedMedia
+from common.ports.blob_store import Bucket
+from gateway.auth import Caller, check_rate
+from gateway.http.bodies import describes_json
+from gateway.http.filenames import kept_name
+from gateway.http.multipart import patiently, too_large
+from gateway.inputs.direct_uploads import complete
+from gateway.inputs.files import received_file
+from gateway.inputs.parameters import ImageId
+from gateway.inputs.terms import WantedImage, read_wanted, terms_as_text
+from gateway.inputs.tickets import TICKET, ticket_url, valid_ticket
+from gateway.inputs.uploads import body_in_time
+from gateway.routes.uploads import accepted
+from gateway.state import InGateway
+
+UPLOADS = "/api/v1/uploads"
+LIFE_SECONDS = 3600
+_BYTES = "application/octet-stream"
+
+
+class AnnouncedFile(WantedImage):
+    content_type: str = Field("", max_length=255, description="the bytes decide the format, whatever this says")
+    size_bytes: int = Field(ge=0)
+    sha256: str = Field(pattern=r"^[0-9a-fA-F]{64}$", description="in hexadecimal")
+
+
+class UploadRequest(BaseModel):
+    """Send the file as the body of this request, without a token."""
+
+    method: Literal["PUT"]
+    url: str
+    headers: dict[str, str]
+
+
+class DirectUploadLinks(BaseModel):
+    complete: str
+
+
+class DirectUpload(BaseModel):
+    id: UUID = Field(description="of this upload; the image gets its own")
+    upload: UploadRequest
+    expires_at: datetime
+    links: DirectUploadLinks
+
+
+def direct_uploads_router() -> APIRouter:
+    router = APIRouter(tags=["Uploads"])
+    router.post(UPLOADS, status_code=201, response_model=DirectUpload, openapi_extra=describes_json(AnnouncedFile))(announce_upload)
+    router.post(f"{UPLOADS}/{{id}}/complete", status_code=202, response_model=ImageResource)(complete_upload)
+    return router
+
+
+def announced_files_router() -> APIRouter:
+    """This route needs no token."""
+    router = APIRouter(tags=["Uploads"])
+    body = {"requestBody": {"required": True, "content": {_BYTES: {"schema": {"type": "string", "format": "binary"}}}}}
+    router.put(f"{TICKET}/file", response_class=Response, openapi_extra=body)(put_announced_file)
+    return router
+
+
+async def announce_upload(caller: Caller, gateway: InGateway, request: Request) -> Response:
+    """Get an address that takes exactly this file. Send it there, and complete the upload within an hour."""
+    wanted, settings = await read_wanted(request, AnnouncedFile), gateway.settings
+    if wanted.size_bytes > settings.max_upload_bytes:
+        raise too_large("image", settings.max_upload_bytes)
+    if not wanted.size_bytes:
+        raise UnsupportedMedia("The file is empty. Send the whole picture.")
+    upload_id, secret, sha256 = uuid7(), new_secret(), wanted.sha256.lower()
+    signed = gateway.ports.blobs.upload_link(Bucket.RAW, f"{INCOMING}{upload_id}", wanted.size_bytes, sha256, LIFE_SECONDS)
+    url, headers = signed or (f"{ticket_url(settings, secret)}/file", {})
+    ticket = Ticket(
+        id=upload_id,
+        owner=caller.subject,
+        secret_hash=None if signed else hash_of(secret),
+        terms=terms_as_text(wanted.checked(caller, settings)),
+        max_bytes=wanted.size_bytes,
+        expires_at=datetime.now(UTC) + timedelta(seconds=LIFE_SECONDS),
+        sha256=sha256,
+        filename=wanted.filename and kept_name(wanted.filename, wanted.content_type),
+    )
+    async with gateway.limits.changes.slot(caller.subject):
+        await gateway.ports.images.add_ticket(ticket, settings.max_stored_bytes)
+    answer = DirectUpload(
+        id=upload_id,
+        upload=UploadRequest(method="PUT", url=url, headers=headers),
+        expires_at=ticket.expires_at,
+        links=DirectUploadLinks(complete=f"{UPLOADS}/{upload_id}/complete"),
+    )
+    return Response(answer.model_dump_json(), 201, {"Cache-Control": "no-store"}, "application/json")
+
+
+async def put_announced_file(secret: str, gateway: InGateway, request: Request) -> Response:
+    """Takes the file of a direct upload, where clients can't reach the object store."""
+    ticket = await valid_ticket(gateway, secret, is_direct=True)
+    owner, size_bytes = ticket.owner, ticket.max_bytes
+    await check_rate(gateway, f"ticket {ticket.id}")
+    wrong = BadRequest(f"This isn't the announced file. Send its {size_bytes} bytes as the body, without a form around them.")
+    if request.headers.get("Content-Length", str(size_bytes)) != str(size_bytes):
+        raise wrong
+    async with gateway.limits.uploads.slot(owner), AsyncExitStack() as kept:
+        try:
+            async with body_in_time(request, gateway) as body:
+                file = await kept.enter_async_context(received_file(gateway, owner, patiently(body), None, size_bytes))
+        except TooLarge:
+            raise wrong from None
+        if (file.size_bytes, file.sha256) != (size_bytes, ticket.sha256):
+            raise wrong
+        if not ticket.is_used_up:
+            async with gateway.limits.transfers.slot(owner):
+                await gateway.ports.blobs.put(Bucket.RAW, ticket.incoming_key, file.path, _BYTES)
+    return Response(headers={"Cache-Control": "no-store"})
+
+
+async def complete_upload(caller: Caller, gateway: InGateway, upload_id: ImageId, request: Request) -> Response:
+    """Make an image of the file that was sent, with the checks and the promise of an upload. Repeat it to get the same image."""
+    async with gateway.limits.uploads.slot(caller.subject):
+        return await accepted(gateway, await complete(gateway, caller, upload_id, request.state.request_id))

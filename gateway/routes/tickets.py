@@ -1,0 +1,137 @@
+"""Tickets: an account asks for one, and whoever has its address uploads without a token."""
+
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from typing import Any
+
+from fastapi import APIRouter, Request, Response
+from pydantic import BaseModel, Field, create_model
+
+from common.domain.ids import uuid7
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.resources import ImageResource, ImageResult, RenditionResource
+from common.domain.ticket import Ticket, hash_of, new_secret
+from common.errors import ImageNotFound, Unavailable
+from gateway.answers.reading import add_read, image_resource
+from gateway.answers.waiting import awaited
+from gateway.auth import Caller, check_rate
+from gateway.http.bodies import describes_json
+from gateway.http.multipart import FormFields
+from gateway.inputs.parameters import ImageId
+from gateway.inputs.terms import WantedTerms, read_wanted, stored_terms, terms_as_text
+from gateway.inputs.tickets import TICKET, ticket_url, valid_ticket
+from gateway.inputs.uploads import FIELDS, KeyHeader, accept_upload, received_form
+from gateway.state import Gateway, InGateway
+
+# Some versions of Uppy call the field files[].
+_ONLY_THE_FILE = FormFields(file=(*FIELDS.file, "files[]"), texts={}, is_ignored=lambda _: True)
+_FORM = {"type": "object", "properties": {"image": {"type": "string", "format": "binary"}}, "required": ["image"]}
+_PRIVATE = ("metadata", "tags", "key", "download_url", "links")
+
+
+class WantedTicket(WantedTerms):
+    expires_in: int = Field(900, ge=1, le=86_400, description="seconds")
+    max_uploads: int = Field(1, ge=1, le=100)
+    max_bytes: int | None = Field(None, ge=1, description="of each picture; the service's own limit holds too")
+
+
+class IssuedTicket(BaseModel):
+    url: str
+    expires_at: datetime
+
+
+def _public(model: type[BaseModel], **types: object) -> Any:
+    """Returns a model without the fields that only the owner may see. `types` replace those of its fields."""
+    kept: dict[str, Any] = {
+        name: (types.get(name, field.annotation), ...) for name, field in model.model_fields.items() if name not in _PRIVATE
+    }
+    return create_model(f"Public{model.__name__}", **kept)
+
+
+_RESULT = _public(ImageResult) | None
+_RENDITION = _public(RenditionResource, result=_RESULT)
+_IMAGE = _public(ImageResource, result=_RESULT, renditions=dict[str, _RENDITION])  # type: ignore[valid-type]  # made at run time
+
+
+def tickets_router() -> APIRouter:
+    router = APIRouter(tags=["Tickets"])
+    body = describes_json(WantedTicket, is_required=False)
+    router.post("/api/v1/tickets", status_code=201, response_model=IssuedTicket, openapi_extra=body)(issue_ticket)
+    return router
+
+
+def by_ticket_router() -> APIRouter:
+    """These routes need no token."""
+    router = APIRouter(tags=["Tickets"])
+    body = {"requestBody": {"required": True, "content": {"multipart/form-data": {"schema": _FORM}}}}
+    router.post(TICKET, status_code=202, response_model=_IMAGE, openapi_extra=body)(upload_by_ticket)
+    add_read(router, f"{TICKET}/images/{{id}}", read_by_ticket, response_model=_IMAGE)
+    return router
+
+
+async def issue_ticket(caller: Caller, gateway: InGateway, request: Request) -> Response:
+    """Get an address at which a browser can upload without a token. What arrives there belongs to you."""
+    has_body = request.headers.get("Content-Length", "0") != "0" or "Transfer-Encoding" in request.headers
+    wanted = await read_wanted(request, WantedTicket) if has_body else WantedTicket.model_validate({})
+    settings, secret = gateway.settings, new_secret()
+    ticket = Ticket(
+        id=uuid7(),
+        owner=caller.subject,
+        secret_hash=hash_of(secret),
+        terms=terms_as_text(wanted.checked(caller, settings)),
+        max_bytes=min(wanted.max_bytes or settings.max_upload_bytes, settings.max_upload_bytes),
+        max_uploads=wanted.max_uploads,
+        expires_at=datetime.now(UTC) + timedelta(seconds=wanted.expires_in),
+    )
+    async with gateway.limits.changes.slot(caller.subject):
+        await gateway.ports.images.add_ticket(ticket)
+    issued = IssuedTicket(url=ticket_url(settings, secret), expires_at=ticket.expires_at)
+    return Response(issued.model_dump_json(), 201, {"Cache-Control": "no-store"}, "application/json")
+
+
+async def upload_by_ticket(secret: str, gateway: InGateway, request: Request, key: KeyHeader = None) -> Response:
+    """Send a picture, from any origin. The ticket says what is made of it. `Prefer: wait=N` waits for the results."""
+    ticket = await valid_ticket(gateway, secret)
+    owner = ticket.owner
+    if key is None:
+        ticket.check_uploads_left()
+    await check_rate(gateway, _holder(ticket) if ticket.is_used_up else owner)
+    # No header's key has a tab, so this can't be one of the owner's keys, or another ticket's.
+    own_key = key and f"{ticket.id}\t{key}"
+    async with gateway.limits.uploads.slot(owner), received_form(request, gateway, owner, _ONLY_THE_FILE, ticket.max_bytes) as form:
+        image = await accept_upload(gateway, owner, form, stored_terms(ticket), own_key, request.state.request_id, ticket.id)
+    try:
+        answer = await _awaited_answer(request, gateway, image)
+    except (Unavailable, ImageNotFound):
+        # The upload is accepted, whatever happens during the wait.
+        answer = await _answer(gateway, image, {})
+    answer.status_code = 202
+    answer.headers["Location"] = f"{ticket_url(gateway.settings, secret)}/images/{image.id}"
+    return answer
+
+
+async def read_by_ticket(secret: str, image_id: ImageId, gateway: InGateway, request: Request) -> Response:
+    """An image that came by this ticket, until the ticket expires."""
+    ticket = await valid_ticket(gateway, secret)
+    await check_rate(gateway, _holder(ticket))
+    if image_id not in ticket.image_ids:
+        raise ImageNotFound
+    return await _awaited_answer(request, gateway, await gateway.image(Principal(subject=ticket.owner), image_id))
+
+
+def _holder(ticket: Ticket) -> str:
+    """Requests that can't add an image have a rate of their own, so a visitor who polls doesn't use up the owner's."""
+    return f"ticket {ticket.id}"
+
+
+async def _awaited_answer(request: Request, gateway: Gateway, image: Image) -> Response:
+    owner = Principal(subject=image.owner)
+    image, applied = await awaited(request, gateway, owner, image, partial(gateway.image, owner, image.id))
+    return await _answer(gateway, await gateway.whole_image(owner, image.id) if image.is_abridged else image, applied)
+
+
+async def _answer(gateway: Gateway, image: Image, headers: dict[str, str]) -> Response:
+    resource = _IMAGE.model_validate(await image_resource(gateway, image), from_attributes=True)
+    again = {} if image.status.is_final else {"Retry-After": "1"}
+    return Response(resource.model_dump_json(), 200, {"Cache-Control": "no-store", **again, **headers}, "application/json")

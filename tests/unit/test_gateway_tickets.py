@@ -1,0 +1,128 @@
+"""Uploads by ticket, as a backend and a visitor's browser make them."""
+
+import asyncio
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+from prometheus_client import generate_latest
+from structlog.testing import capture_logs
+
+from common.adapters.rates import WindowRateLimiter
+from tests.support.gateway import ALICE, PICTURE, away, running, slug
+
+TICKETS = "/api/v1/tickets"
+
+
+@pytest.fixture
+async def world():
+    async with running() as world:
+        yield world
+
+
+async def ticket(world, **terms):
+    answer = await world.http.post(TICKETS, headers=ALICE, json=terms or None)
+    assert answer.status_code == 201, answer.text
+    return answer.json()["url"]
+
+
+async def send(world, url, content=PICTURE, headers=None, **form):
+    return await world.http.post(url, files={"file": ("cat.jpg", content)}, data=form, headers=headers)
+
+
+async def test_the_image_is_the_backends_and_the_ticket_decides(world):
+    url = await ticket(world, renditions={"thumb": "resize:20"}, priority="low")
+
+    answer = await send(world, url, processing="resize:999", priority="high", anything="x")
+
+    assert answer.status_code == 202, answer.text
+    image = (await world.get("/api/v1/images/{}", answer.json()["id"])).json()
+    assert (image["rendition"], image["processing"], image["priority"]) == ("thumb", "resize:20", "low")
+
+
+async def test_one_request_gives_a_picture_and_nothing_private(world):
+    sending = asyncio.create_task(send(world, await ticket(world), headers={"Prefer": "wait=20"}))
+    while not (world.app.state.gateway.limits.waits.running or sending.done()):
+        await asyncio.wait([sending], timeout=0.01)
+    await world.complete(*world.images.rows)
+    answer = await sending
+
+    assert (answer.status_code, answer.json()["status"]) == (202, "completed")
+    assert "/i/" in answer.json()["result"]["url"]
+    assert not [word for word in ("/api/", "download_url", '"tags"', '"metadata"', '"key"') if word in answer.text]
+    assert (await world.http.get(answer.headers["Location"])).json() == answer.json()
+
+
+async def test_an_outage_during_the_wait_does_not_undo_the_202(world):
+    world.images.get = away
+    assert (await send(world, await ticket(world), headers={"Prefer": "wait=1"})).status_code == 202
+
+
+async def test_only_accepted_uploads_count(world):
+    url = await ticket(world, max_uploads=2, max_bytes=len(PICTURE))
+    assert slug(await send(world, url, b"text")) == (415, "unsupported-media-type")
+    assert slug(await send(world, url, PICTURE + b"x")) == (413, "too-large")
+
+    answers = await asyncio.gather(*(send(world, url) for _ in range(5)))
+
+    assert sorted(answer.status_code for answer in answers) == [202, 202, 410, 410, 410]
+    assert len(world.blobs.objects) == len(world.images.rows) == 2
+
+
+async def test_idempotency_keys_are_the_tickets_own(world):
+    url, key = await ticket(world), {"Idempotency-Key": "1"}
+    owners = await send(world, "/api/v1/images", headers=ALICE | key)
+    first, again, others = [await send(world, each, headers=key) for each in (url, url, await ticket(world))]
+
+    assert again.json()["id"] == first.json()["id"]
+    assert len({each.json()["id"] for each in (owners, first, others)}) == 3
+    assert slug(await send(world, url, headers={"Idempotency-Key": "2"})) == (410, "ticket-expired")
+
+
+async def test_a_ticket_allows_nothing_else_and_ends(world):
+    url = await ticket(world, max_uploads=2)
+    own = (await send(world, url)).headers["Location"]
+
+    assert slug(await world.http.get(f"{url}/images/{await world.uploaded()}")) == (404, "not-found")
+    assert slug(await world.http.delete(own)) == (405, "method-not-allowed")
+    assert slug(await world.http.put(f"{url}/file", content=PICTURE)) == (403, "invalid-ticket")
+    assert slug(await send(world, url[:-1])) == (403, "invalid-ticket")
+    world.images.tickets = {key: replace(each, expires_at=datetime.now(UTC)) for key, each in world.images.tickets.items()}
+    assert slug(await send(world, url)) == slug(await world.http.get(own)) == (410, "ticket-expired")
+
+
+async def test_uploads_count_against_the_owners_rate_and_polling_does_not(world):
+    url = await ticket(world, max_uploads=9)
+    world.app.state.gateway.ports = replace(world.ports, limiter=WindowRateLimiter(2, 3600))
+    own = (await send(world, url)).headers["Location"]
+
+    assert [(await world.http.get(own)).status_code for _ in range(3)] == [200, 200, 429]
+    assert [(await world.upload()).status_code, (await send(world, url)).status_code] == [202, 429]
+
+
+async def test_every_origin_can_read_every_answer():
+    async with running(cors_origins=["https://app.example"]) as world:
+        url, origin = await ticket(world), {"Origin": "https://shop.example"}
+        answers = [await world.http.options(url, headers=origin | {"Access-Control-Request-Method": "POST"})]
+        answers += [await send(world, each, headers=origin) for each in (url, url, url + "x")]
+
+    assert [each.status_code for each in answers] == [204, 202, 410, 403]
+    assert {each.headers["Access-Control-Allow-Origin"] for each in answers} == {"*"}
+
+
+async def test_the_secret_is_in_no_log_metric_or_row(world):
+    with capture_logs() as lines:
+        url = await ticket(world)
+        for each in (url, url[:-1], f"{url}/x", url.replace("/t/", "/t//")):
+            await send(world, each)
+
+    assert "/t/..." in str(lines)
+    assert url[-40:-10] not in f"{lines}{generate_latest()}{world.images.tickets}{world.images.rows}"
+
+
+@pytest.mark.parametrize(
+    "terms",
+    [{"expires_in": 86_401}, {"max_uploads": 101}, {"max_bytes": 0}, {"key": "a"}, {"processing": "melt"}, {"priority": "x"}],
+)
+async def test_bad_terms_are_refused_when_the_ticket_is_issued(world, terms):
+    assert slug(await world.http.post(TICKETS, headers=ALICE, json=terms))[0] == 422
