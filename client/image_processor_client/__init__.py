@@ -9,26 +9,31 @@ from image_processor_client.errors import (
     Refused,
     Unreachable,
 )
+from image_processor_client.links import LinkSigner
 from image_processor_client.login import ClientCredentials, Password
-from image_processor_client.resources import Event, EventPage, Failure, Image, Rendition, Result
+from image_processor_client.resources import DirectUpload, Event, EventPage, Failure, Image, Rendition, Result, TagCount, Ticket
 from image_processor_client.webhooks import verify_webhook
 
 __all__ = [
     "AsyncClient",
     "Client",
     "ClientCredentials",
+    "DirectUpload",
     "Event",
     "EventPage",
     "Failure",
     "Image",
     "ImageProcessorError",
     "InvalidWebhook",
+    "LinkSigner",
     "NotFinished",
     "Password",
     "ProcessingFailed",
     "Refused",
     "Rendition",
     "Result",
+    "TagCount",
+    "Ticket",
     "Unreachable",
     "verify_webhook",
 ]

@@ -4,20 +4,19 @@ import json
 import math
 import os
 import time
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Iterable, Mapping
+from contextlib import aclosing
 from pathlib import Path
 from typing import Any, cast
 from urllib.parse import quote
-from uuid import uuid4
 
 import httpx
 
 from image_processor_client.errors import NotFinished, ProcessingFailed, Refused
-from image_processor_client.files import Picture, opened, replacing
-from image_processor_client.resources import Event, EventPage, Image, Priority, Rendition, Status
-from image_processor_client.service import Service
+from image_processor_client.files import replacing
+from image_processor_client.resources import Event, EventPage, Image, Rendition, Status, TagCount
+from image_processor_client.uploads import IMAGES, Uploads, given, tag_list
 
-IMAGES = "/api/v1/images"
 EVENTS = "/api/v1/events"
 JSON = {"Accept": "application/json"}
 # The service keeps nobody waiting for longer.
@@ -25,40 +24,8 @@ LONGEST_WAIT_SECONDS = 30
 RECONNECT_SECONDS = 1.0
 
 
-class Operations:
+class Operations(Uploads):
     """Each method raises Refused if the service answers with an error, and Unreachable if it doesn't answer."""
-
-    def __init__(self, service: Service) -> None:
-        self._service = service
-
-    async def upload(
-        self,
-        picture: Picture,
-        *,
-        processing: str | None = None,
-        renditions: Mapping[str, str] | None = None,
-        priority: Priority | None = None,
-        filename: str | None = None,
-        idempotency_key: str | None = None,
-    ) -> Image:
-        """Uploads a picture: a path, an open file or its bytes. When this returns, the service has it safely, and will process it.
-
-        `processing`: the steps, as in `resize:400|grayscale`, or one of the operator's presets, as in `@thumb`.
-        `renditions`: several pictures to make, as names with their steps.
-        `filename`: what the service calls the picture; by default, the file's name.
-        `idempotency_key`: a text of your choice. If you repeat an upload with the same key within 24 hours, you get the first one's
-        image. Without it, this still never makes two images, however often the connection breaks.
-
-        Also raises OSError if the file can't be read."""
-        fields: dict[str, Any] = {"processing": processing, "priority": priority}
-        fields = {name: value for name, value in fields.items() if value is not None}
-        fields["rendition"] = [f"{name}={steps}" for name, steps in (renditions or {}).items()]
-        headers = {"Idempotency-Key": idempotency_key or str(uuid4())}
-        with opened(picture) as (name, file):
-            answer = await self._service.request(
-                "POST", IMAGES, data=fields, files={"image": (filename or name, file)}, headers=headers
-            )
-        return cast(Image, answer.json())
 
     async def get(self, image_id: str) -> Image:
         """Returns an image as it is now."""
@@ -69,16 +36,49 @@ class Operations:
         can't be made, and NotFinished after `max_seconds`."""
         return cast(Image, await self._wait(_address(image_id), max_seconds))
 
-    async def images(self, status: Status | None = None, owner: str | None = None) -> AsyncGenerator[Image]:
-        """Iterates over your images, the newest first. An admin gets everybody's, or those of one `owner`."""
-        parameters = {"limit": "100", **({"status": status} if status else {}), **({"owner": owner} if owner else {})}
-        while True:
-            page = (await self._service.request("GET", IMAGES, params=parameters)).json()
-            for image in page["items"]:
+    async def images(
+        self,
+        status: Status | None = None,
+        owner: str | None = None,
+        *,
+        tags: Iterable[str] | None = None,
+        key: str | None = None,
+        name: str | None = None,
+    ) -> AsyncGenerator[Image]:
+        """Iterates over your images, the newest first. An admin gets everybody's, or those of one `owner`.
+
+        `tags`: only images that have all of them. `key`: only the one with this key. `name`: a part of the file name."""
+        parameters = given(status=status or None, owner=owner or None, tag=tag_list(tags), key=key, name=name)
+        async with aclosing(self._items(IMAGES, {"limit": 100, **parameters})) as images:
+            async for image in images:
                 yield image
-            if page["next_cursor"] is None:
-                return
-            parameters["cursor"] = page["next_cursor"]
+
+    async def tags(self) -> AsyncGenerator[TagCount]:
+        """Iterates over the tags of your images, each with its count."""
+        async with aclosing(self._items("/api/v1/tags", {})) as tags:
+            async for tag in tags:
+                yield tag
+
+    async def update(
+        self,
+        image_id: str,
+        *,
+        tags: Iterable[str] | None = None,
+        metadata: Mapping[str, Any] | None = None,
+        filename: str | None = None,
+        if_match: str | None = None,
+    ) -> Image:
+        """Replaces an image's `tags` and `filename`, and merges `metadata` into its own: a value of None removes that field.
+
+        `if_match`: an ETag from `get_with_etag`. If the image has changed since, this raises Refused (`precondition-failed`)."""
+        changes = given(tags=tags, metadata=metadata, filename=filename)
+        headers = {} if if_match is None else {"If-Match": if_match}
+        return cast(Image, (await self._service.request("PATCH", _address(image_id), json=changes, headers=headers)).json())
+
+    async def get_with_etag(self, image_id: str) -> tuple[Image, str]:
+        """Returns an image, and the ETag with which `update` can make sure that nobody has changed it since."""
+        answer = await self._service.request("GET", _address(image_id), headers=JSON)
+        return answer.json(), answer.headers["ETag"]
 
     async def download(self, image_id: str, rendition: str | None = None, *, original: bool = False) -> bytes:
         """Returns the bytes of a picture: of the first one that was made, of the `rendition` with this name, or of the original."""
@@ -159,6 +159,15 @@ class Operations:
     async def close(self) -> None:
         """Closes all connections."""
         await self._service.network.close()
+
+    async def _items(self, address: str, parameters: dict[str, Any]) -> AsyncGenerator[Any]:
+        while True:
+            page = (await self._service.request("GET", address, params=parameters)).json()
+            for item in page["items"]:
+                yield item
+            if page["next_cursor"] is None:
+                return
+            parameters["cursor"] = page["next_cursor"]
 
     async def _wait(self, address: str, max_seconds: float) -> Rendition:
         """Returns an image or a rendition. An image has all fields of a rendition."""

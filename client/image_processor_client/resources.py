@@ -58,7 +58,10 @@ class Image(TypedDict):
     processing: str
     attempts: int
     error: Failure | None
-    rendition: str
+    tags: list[str]
+    metadata: dict[str, Any]
+    key: str | None
+    rendition: str | None
     result: Result | None
     renditions: dict[str, Rendition]
     placeholder: Placeholder | None
@@ -82,3 +85,34 @@ class EventPage(TypedDict):
 
     items: list[Event]
     next: str
+
+
+class TagCount(TypedDict):
+    """`count` images have this tag."""
+
+    tag: str
+    count: int
+
+
+class Ticket(TypedDict):
+    """Anybody can post a picture to `url`, as a multipart form."""
+
+    url: str
+    expires_at: str
+
+
+class UploadRequest(TypedDict):
+    """The request whose body is the file. It needs no token."""
+
+    method: str
+    url: str
+    headers: dict[str, str]
+
+
+class DirectUpload(TypedDict):
+    """A file that was announced."""
+
+    id: str
+    upload: UploadRequest
+    expires_at: str
+    links: dict[str, str]

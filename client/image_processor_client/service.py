@@ -60,6 +60,13 @@ class Service:
             raise Refused(answer)
         return answer
 
+    async def request_signed(self, method: str, url: str, headers: dict[str, str], content: bytes) -> None:
+        """Sends a request to an address that the service has signed. That server gets no token. Raises Refused and Unreachable."""
+        address = self._url + url if url.startswith("/") else url
+        answer = await self._send(self.network.http.build_request(method, address, headers=headers, content=content))
+        if not answer.is_success:
+            raise Refused(answer)
+
     async def token(self) -> str:
         """Returns a token that is valid for a while. Many callers at once cause one renewal. Raises Refused and Unreachable."""
         async with self.network.alone():

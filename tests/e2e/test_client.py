@@ -8,12 +8,13 @@ import subprocess
 import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
+from uuid import uuid4
 
 import httpx
 import pytest
 from PIL import Image
 
-from image_processor_client import AsyncClient, Client, Password, ProcessingFailed, Refused
+from image_processor_client import AsyncClient, Client, LinkSigner, Password, ProcessingFailed, Refused
 from tests.support.chaos.proxy import Proxy
 from tests.support.clients import Either, either
 from tests.support.pictures import photo_jpeg
@@ -63,6 +64,54 @@ async def test_the_life_of_an_image(client: Either, tmp_path: Path) -> None:
         await client.get(image["id"])
     told = await client.first(3, "events", after=position, only=lambda event: image["id"] in event["data"].values())
     assert [event["type"] for event in told] == ["image.completed", "rendition.completed", "image.deleted"]
+
+
+async def test_an_image_is_found_by_its_tags_and_key(client):
+    tag, key = uuid4().hex, f"Öl & co/{uuid4()}.jpg"
+    image = await client.upload(photo_jpeg(64, 48), processing="none", tags=tag, key=key, metadata={"a": "ö", "b": 2})
+    assert (image["tags"], image["renditions"]) == ([tag], {})
+    _, etag = await client.get_with_etag(image["id"])
+
+    changed = await client.update(image["id"], tags={tag, "sale"}, metadata={"b": None}, filename="new.jpg", if_match=etag)
+
+    assert (changed["metadata"], changed["filename"]) == ({"a": "ö"}, "new.jpg")
+    for wanted in ({"tags": [tag, "sale"]}, {"key": key}):
+        assert [found["id"] for found in await client.first(9, "images", **wanted)] == [image["id"]]
+    assert await client.first(9, "images", tags=[tag, "other"]) == []
+    assert {"tag": tag, "count": 1} in await client.first(9999, "tags")
+    with pytest.raises(Refused, match="412"):
+        await client.update(image["id"], tags=[], if_match=etag)
+    assert (await client.update(image["id"], tags=[]))["tags"] == []
+
+
+async def test_the_other_ways_in(client, stack):
+    picture = photo_jpeg(64, 48)
+
+    direct = await client.upload_direct(picture, processing="none", tags=["direct"])
+    ticket = await client.create_ticket(renditions={"small": "resize:8"}, metadata={"product": 1})
+    posted = await asyncio.to_thread(httpx.post, ticket["url"], files={"image": picture})
+
+    assert (direct["tags"], await client.download(direct["id"], original=True)) == (["direct"], picture)
+    visitors = await client.wait(posted.json()["id"])
+    assert (visitors["metadata"], visitors["rendition"]) == ({"product": 1}, "small")
+    with pytest.raises(Refused, match="IMPORT_HOSTS"):
+        await client.import_url(f"{stack.url}/cat.jpg", key="cat", tags="cats")
+
+
+def test_the_service_accepts_links_that_the_client_signs(embedded_stack):
+    image_id = embedded_stack.upload(embedded_stack.as_user(), photo_jpeg(64, 48)).json()["id"]
+    signer = LinkSigner(embedded_stack.url, "646576656c6f706d656e74206b657921")
+
+    def width(link):
+        with Image.open(io.BytesIO(embedded_stack.http.get(link).raise_for_status().content)) as shown:
+            return shown.width
+
+    assert width(signer.link(image_id, "resize:20×20 | background:#ffffff", expires_in=600)) == 20
+    candidates = map(str.split, signer.srcset(image_id, [8, 16]).split(", "))
+    assert [(width(link), said) for link, said in candidates] == [(8, "8w"), (16, "16w")]
+    assert embedded_stack.http.get(signer.link(image_id, "resize:8", expires_in=-60)).status_code == 410
+    with pytest.raises(ValueError, match="LINK_KEYS"):
+        LinkSigner(embedded_stack.url, "secret")
 
 
 async def test_a_damaged_picture_is_an_error_that_says_why(client: Either) -> None:

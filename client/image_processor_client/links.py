@@ -1,0 +1,43 @@
+"""Signs links without asking the service."""
+
+import hmac
+import re
+import time
+from base64 import urlsafe_b64encode
+from collections.abc import Iterable
+from urllib.parse import quote
+from uuid import UUID
+
+
+class LinkSigner:
+    """`url`: what links begin with, the service's PUBLIC_URL. `key`: its LINK_KEYS, of which the first signs. Keep the key on
+    your servers. Raises ValueError if it isn't a key."""
+
+    def __init__(self, url: str, key: str) -> None:
+        first = key.split(",", maxsplit=1)[0].strip()
+        if not re.fullmatch(r"([0-9a-fA-F]{2}){16,}", first):
+            raise ValueError("The key must be an even number of hex digits, 32 or more, as in the service's LINK_KEYS.")
+        self._url, self._key = url.rstrip("/"), bytes.fromhex(first)
+
+    def link(self, image_id: str | UUID, processing: str, expires_in: int | None = None) -> str:
+        """Returns a link to a picture made from the image, for `expires_in` seconds or for ever.
+
+        The service checks the steps when the link is used. Raises ValueError for a wrong id, an empty step or a preset."""
+        steps = [step.strip() for step in re.split(r"[|/]", processing)]
+        if not all(steps) or steps[0].startswith("@"):
+            raise ValueError("A link needs steps, as in resize:400|format:auto. None may be empty or a preset.")
+        if expires_in is not None:
+            steps.append(f"expires:{int(time.time() + expires_in)}")
+        try:
+            path = "/".join(["", str(UUID(str(image_id))), *steps])
+        except ValueError:
+            raise ValueError('Pass the id of the image, as in image["id"].') from None
+        signature = urlsafe_b64encode(hmac.digest(self._key, path.encode(), "sha256")).rstrip(b"=").decode()
+        return f"{self._url}/i/{signature}{quote(path, safe='/:+')}"
+
+    def srcset(
+        self, image_id: str | UUID, widths: Iterable[int], processing: str = "format:auto", expires_in: int | None = None
+    ) -> str:
+        """Returns the `srcset` of an `<img>`: a link for each width in pixels. `processing`: the steps after the resizing."""
+        rest = f"|{processing}" if processing else ""
+        return ", ".join(f"{self.link(image_id, f'resize:{width}{rest}', expires_in)} {width}w" for width in widths)
