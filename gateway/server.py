@@ -10,9 +10,11 @@ import socket
 import struct
 from collections.abc import Callable
 from contextlib import suppress
+from functools import cache
 from typing import Any, ClassVar
 
 import h11
+from h11 import _readers
 from starlette.types import Message, Receive, Scope, Send
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
@@ -40,11 +42,22 @@ _ORIGIN = re.compile(rb"\Ahttps?://[^/?]*/?", re.IGNORECASE)
 _TOO_LONG = f"The head of a request may have {MAX_HEADERS} headers and {MAX_HEAD_BYTES} bytes."
 
 
+@cache
+def _stop_backtracking() -> None:
+    """Makes two patterns of h11 give up at once on a line that they can't match. They accept the same lines as before.
+
+    Otherwise they take time that grows with the square of the line's blanks, and one request could stop the process for minutes.
+    Nothing public shows a trailer or a chunk's first line before h11 matches it."""
+    _readers.header_field_re = re.compile(rb"(?=[^\0\n\v\f\r]*+\Z)" + _readers.header_field_re.pattern)
+    _readers.chunk_header_re = re.compile(rb"(?=[^\n]*+\n\Z)" + _readers.chunk_header_re.pattern)
+
+
 class _Parser(h11.Connection):
     """Checks what it has parsed, and passes errors to `refuse`. uvicorn would answer them in plain text."""
 
     def __init__(self, refuse: Callable[[ImageProcessorError], None]) -> None:
         super().__init__(h11.SERVER, MAX_HEAD_BYTES)
+        _stop_backtracking()
         self._refuse = refuse
         self._short_chunks = 0
 
