@@ -63,7 +63,7 @@ def test_down_with_nothing_up_is_no_error(services: Services) -> None:
     down = services.run("down", "--native", "--purge")
 
     assert down.returncode == 0
-    assert down.stdout.count("was not running") == len(NAMES)
+    assert down.stdout.count("was not running") == len([*NAMES, "kafka"])
 
 
 def test_a_port_of_somebody_else_is_refused(services: Services) -> None:
