@@ -133,6 +133,17 @@ class IdempotencyMismatch(ImageProcessorError):
     """A key that was used for another upload."""
 
 
+class KeyTaken(ImageProcessorError):
+    """The owner has another picture under this key."""
+
+    def __init__(self, image_id: object) -> None:
+        super().__init__(f"The image {image_id} has this key, and other bytes. Delete it first, or choose another key.")
+
+
+class PreconditionFailed(ImageProcessorError):
+    """A change was meant for another version of the image."""
+
+
 class QuotaExceeded(ImageProcessorError):
     """The caller would have more stored than allowed."""
 

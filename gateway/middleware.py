@@ -36,7 +36,7 @@ MAX_HEADER_BYTES = 32 * 1024
 # Of path and query.
 MAX_ADDRESS_BYTES = 8 * 1024
 # These headers are parsed, and a kilobyte can take some milliseconds in which nobody else is served. The limit is for all of them.
-PARSED = ("Accept", "Content-Type", "If-Modified-Since", "If-None-Match", "If-Range", "Prefer", "Range")
+PARSED = ("Accept", "Content-Type", "If-Match", "If-Modified-Since", "If-None-Match", "If-Range", "Prefer", "Range")
 MAX_PARSED_BYTES = 2 * 1024
 _PARSED = frozenset(name.lower().encode() for name in PARSED)
 # The answer to a preflight request repeats the names of headers. nginx takes a gateway for broken if an answer's head is too long.

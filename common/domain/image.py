@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from datetime import datetime
 from enum import StrEnum
-from typing import Self
+from typing import Any, Self
 from uuid import UUID
 
 from common.domain.ids import uuid7
@@ -12,6 +12,8 @@ from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Re
 
 # The name of a rendition that was asked for without one.
 DEFAULT_NAME = "default"
+# The processing of an upload that asks for no rendition.
+NO_PROCESSING = "none"
 
 
 class Priority(StrEnum):
@@ -27,7 +29,7 @@ class Upload:
     `width` and `height` are those of the upright picture, in pixels. `frames`: how many the file has; 0 if that isn't known.
     `traceparent` identifies the trace of the upload (W3C Trace Context).
     `names` say which name means which processing, in the order in which they were given. Without any, `default` means the first
-    rendition."""
+    rendition. `tags`, `metadata` and `key` are as the checks in labels.py return them."""
 
     id: UUID
     owner: str
@@ -41,6 +43,9 @@ class Upload:
     frames: int = 1
     traceparent: str | None = None
     names: dict[str, str] = field(default_factory=dict, hash=False)
+    tags: tuple[str, ...] = ()
+    metadata: dict[str, Any] = field(default_factory=dict, hash=False)
+    key: str | None = None
 
     @property
     def raw_key(self) -> str:
@@ -49,6 +54,24 @@ class Upload:
 
 
 UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
+# Only the first job of an image has these fields of its upload.
+ONLY_IN_FIRST = ("names", "tags", "metadata", "key")
+
+
+def stand_in(upload: Upload, now: datetime) -> Rendition:
+    """Returns what takes the first rendition's place if the upload asks for none. It is completed, and has no result.
+
+    It gives the image a row, with a status and a version. Readers never see it."""
+    return Rendition(
+        id=upload.id,
+        image_id=upload.id,
+        owner=upload.owner,
+        filename=upload.filename,
+        processing=NO_PROCESSING,
+        status=ImageStatus.COMPLETED,
+        updated_at=now,
+        completed_at=now,
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,13 +108,13 @@ class Image(Upload):
             )
             for number, (processing, size) in enumerate(expected_bytes.items())
         ]
-        return cls.of(upload, renditions, priority, now)
+        return cls.of(upload, renditions or [stand_in(upload, now)], priority, now)
 
     @classmethod
     def of(
         cls, upload: Upload, renditions: Sequence[Rendition], priority: Priority, created_at: datetime, *, deleted: bool = False
     ) -> Self:
-        """Returns the image in the state that follows from these renditions. There must be at least one."""
+        """Returns the image in the state that follows from these renditions. They begin with the first, or its `stand_in`."""
         asked = [each for each in renditions if each.asked_by is AskedBy.UPLOAD]
         status = ImageStatus.of_all(each.status for each in asked)
         failures = (each.failure for each in asked if each.failure)
@@ -101,7 +124,7 @@ class Image(Upload):
             priority=priority,
             created_at=created_at,
             updated_at=max(each.updated_at for each in renditions),
-            renditions=tuple(renditions),
+            renditions=tuple(each for each in renditions if each.processing != NO_PROCESSING),
             status=status,
             failure=next(failures, None) if status is ImageStatus.FAILED else None,
             completed_at=max(completions, default=None) if status is ImageStatus.COMPLETED else None,
@@ -116,7 +139,7 @@ class Image(Upload):
 
     @property
     def processing(self) -> str:
-        return self.first.processing if self.first else ""
+        return self.first.processing if self.first else NO_PROCESSING
 
     @property
     def attempts(self) -> int:

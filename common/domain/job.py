@@ -6,7 +6,7 @@ from dataclasses import dataclass, fields
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from common.domain.image import UPLOAD_FIELDS, Image, Priority, Upload
+from common.domain.image import DEFAULT_NAME, NO_PROCESSING, ONLY_IN_FIRST, UPLOAD_FIELDS, Image, Priority, Upload, stand_in
 from common.domain.rendition import AskedBy, ImageStatus, Rendition
 
 # After this many deaths of workers in a row, an image is processed alone. One death proves nothing: workers die for many reasons.
@@ -29,7 +29,7 @@ class AttemptError:
 class Job(Rendition):
     """A rendition, with what workers and operators need to know about its making. A store has one row for each.
 
-    `upload`: what it is made from. Only the first job of an image has the upload's `names`.
+    `upload`: what it is made from. Only the first job of an image has the upload's names, tags, metadata and key.
     `has_others`: whether the image has other jobs. If not, this one tells all about it (see `image_of`).
     `fence` grows with each claim and never goes back. A worker's writes carry the fence of its claim, so they fail once another
     worker has claimed the job.
@@ -58,6 +58,16 @@ class Job(Rendition):
         """Logs and messages about the job carry the id of the upload's request."""
         return self.upload.request_id
 
+    @property
+    def is_stand_in(self) -> bool:
+        """Whether this only holds an upload that asked for no rendition."""
+        return self.processing == NO_PROCESSING
+
+    @property
+    def given_names(self) -> dict[str, str]:
+        """Of a first job: the upload's names, including a `default` that goes without saying."""
+        return self.upload.names or ({} if self.is_stand_in else {DEFAULT_NAME: self.processing})
+
     def may_be_retried(self, now: datetime) -> bool:
         return self.status is ImageStatus.FAILED and (self.fence < MANY_ATTEMPTS or now - self.updated_at > timedelta(minutes=1))
 
@@ -85,7 +95,7 @@ class Job(Rendition):
 
 def new_job(upload: Upload, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True) -> Job:
     """Returns the job for a rendition that isn't stored yet."""
-    kept = {name: getattr(upload, name) for name in UPLOAD_FIELDS if rendition.is_first or name != "names"}
+    kept = {name: getattr(upload, name) for name in UPLOAD_FIELDS if rendition.is_first or name not in ONLY_IN_FIRST}
     return Job(
         **{name: getattr(rendition, name) for name in _RENDITION_FIELDS},
         upload=Upload(**kept),
@@ -97,9 +107,8 @@ def new_job(upload: Upload, rendition: Rendition, priority: Priority, created_at
 
 def jobs_of(image: Image) -> list[Job]:
     """Returns the jobs to store for a new image."""
-    return [
-        new_job(image, each, image.priority, image.created_at, has_others=len(image.renditions) > 1) for each in image.renditions
-    ]
+    renditions = image.renditions or [stand_in(image, image.created_at)]
+    return [new_job(image, each, image.priority, image.created_at, has_others=len(renditions) > 1) for each in renditions]
 
 
 def image_of(jobs: Sequence[Job]) -> Image:

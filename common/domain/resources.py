@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from datetime import datetime
-from typing import NamedTuple, Self
+from typing import Any, NamedTuple, Self
 from uuid import UUID
 
 from pydantic import BaseModel, ConfigDict, Field, computed_field
@@ -101,6 +101,7 @@ class ImageResource(ImageState):
 
     model_config = ConfigDict(json_schema_serialization_defaults_required=True)
 
+    owner: str
     filename: str
     content_type: str
     size_bytes: int
@@ -109,7 +110,10 @@ class ImageResource(ImageState):
     height: int
     processing: str
     priority: Priority
-    rendition: str = Field("", description="the name of the first rendition")
+    tags: list[str]
+    metadata: dict[str, Any]
+    key: str | None
+    rendition: str | None = Field(None, description="the name of the first rendition; null if the upload asked for none")
     result: ImageResult | None
     renditions: dict[str, RenditionResource] = {}
     placeholder: Placeholder | None = None
@@ -126,7 +130,7 @@ class ImageResource(ImageState):
     def of(cls, image: Image, addresses_of: AddressesOf) -> Self:
         renditions = {name: RenditionResource.of(each, name, addresses_of) for name, each in image.named().items()}
         values = {name: getattr(image, name) for name in _FROM_IMAGE}
-        values |= {"renditions": renditions, "rendition": next(iter(renditions))}
+        values |= {"renditions": renditions, "rendition": next(iter(renditions)) if image.first else None}
         resource = cls.model_validate(values, from_attributes=True)
         if image.first and image.result and resource.result:
             resource.result.add(addresses_of(image.first), resource.links.content)

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from typing import Protocol
 from uuid import UUID
 
+from common.domain.change import Change
 from common.domain.image import IdempotencyKey, Image, Priority, Usage
 from common.domain.job import Job
 from common.domain.rendition import Failure, ImageStatus, Rendition, Result
@@ -34,11 +35,12 @@ class ImageStore(TicketStore, Protocol):
         ticket_id: UUID | None = None,
     ) -> Image:
         """Stores a new image as `uploaded`, with a job for each rendition, and returns it. Once this returns, the rows survive any
-        crash.
+        crash. An image without renditions is `completed` at once, with its event.
 
         If the owner has used `key` in the last 24 hours, and that image isn't deleted, this stores nothing and returns that image.
         Of concurrent calls with the same key, one stores its image.
         Raises IdempotencyMismatch if the key was used for a different upload.
+        Likewise, if an image of the owner has `image.key`, this returns that image, or raises KeyTaken if its bytes differ.
         Raises QuotaExceeded if the owner would have more than `max_stored_bytes`. Concurrent calls can't exceed it either. Until
         a rendition is final, its result counts as its `expected_bytes`.
         With `ticket_id`, the image that is returned counts against that ticket. Raises TicketExpired if its uploads are used up."""
@@ -52,6 +54,11 @@ class ImageStore(TicketStore, Protocol):
         `may_be_retried`, it is first queued as by `retry_failed`. Returns None if the upload is gone.
         Raises TooManyRenditions if the upload would have more than `most`, and QuotaExceeded as `add` does, also for a retry."""
 
+    async def change(self, image_id: UUID, owner: str | None, change: Change) -> Image | None:
+        """Applies the change to the image as it is now, and returns the image. Concurrent changes happen one after another.
+
+        Returns None if there is no such image of this owner (None: of any). Raises what `Change.applied_to` does."""
+
     async def get(self, image_id: UUID) -> Image | None:
         """Returns an image as readers see it."""
 
@@ -62,12 +69,23 @@ class ImageStore(TicketStore, Protocol):
         """Returns an image's rendition with this canonical processing."""
 
     async def page(
-        self, *, owner: str | None, status: ImageStatus | None, before: UUID | None, limit: int, name: str | None = None
+        self,
+        *,
+        owner: str | None,
+        status: ImageStatus | None,
+        before: UUID | None,
+        limit: int,
+        name: str | None = None,
+        tags: Sequence[str] = (),
+        key: str | None = None,
     ) -> Sequence[Image]:
         """Returns up to `limit` uploads older than `before`, newest first, each as `get` does. None means every owner, every
-        status, from the newest on, or every name. `name`: a part of the file name, in capitals or not. If they have PAGE_ROWS
+        status, from the newest on, or every name. `name`: a part of the file name, both `folded`. If they have PAGE_ROWS
         renditions together or more, it may return fewer. One that is deleted meanwhile may be there with `deleted` set, and
-        without its further renditions."""
+        without its further renditions. Each has all of `tags`, and `key` if that is given."""
+
+    async def tag_counts(self, *, owner: str | None, after: str | None, limit: int) -> Sequence[tuple[str, int]]:
+        """Returns up to `limit` tags after that one, sorted by code point, each with the number of images that have it."""
 
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
         """Returns up to `limit` failed jobs before that one, newest first."""
@@ -137,7 +155,7 @@ class ImageStore(TicketStore, Protocol):
         image any more, even if the database is still executing it."""
 
     async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> list[Job]:
-        """Hides an upload with its renditions from readers and workers, and frees its idempotency key. Returns all of its jobs,
+        """Hides an upload with its renditions from readers and workers, and frees both of its keys. Returns all of its jobs,
         beginning with the first. Each stays due until `remove`.
 
         Returns [] if there is no such image, or if it has another owner (None: any owner will do). Of concurrent calls, one

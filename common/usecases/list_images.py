@@ -1,4 +1,4 @@
-"""List images a page at a time, the newest first."""
+"""List images, the newest first, or their tags, a page at a time."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -29,15 +29,29 @@ async def list_images(
     after: UUID | None,
     limit: int,
     name: str | None = None,
+    tags: Sequence[str] = (),
+    key: str | None = None,
 ) -> Page:
     """Lists the caller's own images. An admin can list everybody's, or one owner's. Raises Forbidden when anybody else names
     another owner."""
-    if not principal.is_admin:
-        if owner not in (None, principal.subject):
-            raise Forbidden("Only the role admin may list somebody else's images; leave out owner to list your own.")
-        owner = principal.subject
-    found = await ports.images.page(owner=owner, status=status, before=after, limit=limit + 1, name=name)
+    owner = _listed_owner(principal, owner)
+    found = await ports.images.page(owner=owner, status=status, before=after, limit=limit + 1, name=name, tags=tags, key=key)
     items = found[:limit]
     # The store ends a page early if its images have very many renditions.
     goes_on = len(found) > limit or sum(image.rendition_count for image in found) >= PAGE_ROWS
     return Page(items=[image for image in items if not image.deleted], last=items[-1].id if goes_on else None)
+
+
+async def list_tags(
+    ports: Ports, principal: Principal, *, owner: str | None, after: str | None, limit: int
+) -> Sequence[tuple[str, int]]:
+    """Lists the tags of the images that `list_images` finds, each with its number of images. Raises Forbidden as that does."""
+    return await ports.images.tag_counts(owner=_listed_owner(principal, owner), after=after, limit=limit)
+
+
+def _listed_owner(principal: Principal, owner: str | None) -> str | None:
+    if principal.is_admin:
+        return owner
+    if owner not in (None, principal.subject):
+        raise Forbidden("Only the role admin may list somebody else's images; leave out owner to list your own.")
+    return principal.subject

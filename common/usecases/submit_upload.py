@@ -15,6 +15,7 @@ from common.observability.telemetry import PUBLISH_DEFERRED, REPLAYED, log
 from common.observability.tracing import span
 from common.ports import Ports
 from common.ports.blob_store import Bucket
+from common.usecases.announce import announce
 from common.usecases.send_job import send_job
 
 # The gateway publishes at once. If the broker hasn't confirmed that after this time, the dispatcher publishes.
@@ -35,12 +36,13 @@ async def submit_upload(
     source_key: str | None = None,
 ) -> Image:
     """Stores a new image with its renditions, whose file was checked and is at `path`, and returns it as `uploaded`. Order: object,
-    rows, message. `turn` is held while the object is stored.
+    rows, message. `turn` is held while the object is stored. An image without renditions is `completed`, and needs no message.
 
     `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source_key`: the file is
     copied from this object instead, which raises BlobNotFound if it is gone.
 
     If the owner has used the idempotency key for the same upload, this stores nothing and returns that upload's image.
+    The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken.
 
     Raises IdempotencyMismatch if the key was used for a different upload, QuotaExceeded if the owner would have more than
     `max_stored_bytes`, and Unavailable if the object store or the database is away. Then nothing is left behind, with one
@@ -63,7 +65,11 @@ async def submit_upload(
         REPLAYED.inc()
         await asyncio.shield(_remove_object(ports, image))
         return accepted
-    await publish(ports, jobs_of(image)[0], stale_after)
+    first = jobs_of(image)[0]
+    if first.is_stand_in:
+        await announce(ports, first)
+    else:
+        await publish(ports, first, stale_after)
     return image
 
 
@@ -72,6 +78,8 @@ def _fingerprint(image: Image) -> str:
     parts = [image.sha256, image.filename, image.processing, image.priority]
     if image.names:
         parts.append(json.dumps(image.names))
+    if image.tags or image.metadata or image.key:
+        parts.append(json.dumps([sorted(image.tags), image.metadata, image.key], sort_keys=True))
     return hashlib.sha256(json.dumps(parts).encode()).hexdigest()
 
 

@@ -4,6 +4,7 @@ Clients may keep an answer for themselves (`private`), and have to ask each time
 """
 
 import asyncio
+import re
 import time
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -19,7 +20,7 @@ from common.domain.resources import Addresses, ImageResource
 from common.ports.blob_store import Bucket
 from common.usecases.fetch_content import Content
 from gateway.answers.downloads import download
-from gateway.http.conditions import is_known, part_asked
+from gateway.http.conditions import is_known, part_asked, tags_to_match
 from gateway.http.filenames import content_disposition
 from gateway.state import Gateway
 
@@ -29,6 +30,7 @@ NEGOTIATED = KEPT | {"Vary": "Accept, Authorization"}
 # How long a client may reuse a resource with a presigned link in it.
 LINK_WINDOW_SECONDS = 300
 FEW_RENDITIONS = 4
+_VERSION_TAG = re.compile(r'"([0-9]{1,18})(?:-[0-9]+)?"')
 
 
 def add_read(router: APIRouter, path: str, endpoint: Callable[..., Any], **documentation: Any) -> None:
@@ -60,14 +62,27 @@ async def image_resource(gateway: Gateway, image: Image) -> ImageResource:
     return ImageResource.of(image, lambda rendition: signed[rendition.id])
 
 
-def resource_response(
-    request: Request, image: Image, resource: BaseModel, headers: Mapping[str, str], *, has_link: bool = False
-) -> Response:
-    """Answers with a resource as JSON, or with 304 if the client already has this version.
+def entity_tag(image: Image, *, has_link: bool) -> str:
+    """Returns the ETag of an image's JSON.
 
     The entity tag is weak: for the same version, the meaning is the same, but not every byte. With a presigned link in the resource
     (`has_link`), the tag changes every few minutes, so that no client keeps a link that has expired."""
-    tag = f'W/"{image.version}-{int(time.time()) // LINK_WINDOW_SECONDS}"' if has_link else f'W/"{image.version}"'
+    return f'W/"{image.version}-{int(time.time()) // LINK_WINDOW_SECONDS}"' if has_link else f'W/"{image.version}"'
+
+
+def versions_matched(request: Request) -> frozenset[int] | None:
+    """Returns the versions that If-Match names, or None if any will do.
+
+    RFC 9110 lets no weak tag match. These do, because they name the version exactly, and clients have no others."""
+    tags = tags_to_match(request.headers)
+    return None if tags is None else frozenset(int(found[1]) for tag in tags if (found := _VERSION_TAG.fullmatch(tag)))
+
+
+def resource_response(
+    request: Request, image: Image, resource: BaseModel, headers: Mapping[str, str], *, has_link: bool = False
+) -> Response:
+    """Answers with a resource as JSON, or with 304 if the client already has this version."""
+    tag = entity_tag(image, has_link=has_link)
     headers = {**NEGOTIATED, **headers, "ETag": tag}
     if not image.status.is_final:
         headers["Retry-After"] = "1"

@@ -7,12 +7,25 @@ from pydantic import BaseModel
 from common.domain.resources import ImageResource
 
 USAGE = "/api/v1/usage"
+TAGS = "/api/v1/tags"
 
 
 class ImagePage(BaseModel):
     """`next_cursor` is null at the end."""
 
     items: list[ImageResource]
+    next_cursor: str | None
+
+
+class TagCount(BaseModel):
+    tag: str
+    count: int
+
+
+class TagPage(BaseModel):
+    """`next_cursor` is null at the end."""
+
+    items: list[TagCount]
     next_cursor: str | None
 
 

@@ -17,7 +17,8 @@ M = TypeVar("M", bound=BaseModel)
 
 
 def is_json(request: Request) -> bool:
-    return request.headers.get("Content-Type", "").partition(";")[0].strip().lower() == "application/json"
+    media_type = request.headers.get("Content-Type", "").partition(";")[0].strip().lower()
+    return media_type == "application/json" or (request.method, media_type) == ("PATCH", "application/merge-patch+json")
 
 
 async def json_body(request: Request, model: type[M], max_bytes: int = MAX_JSON_BYTES) -> M:

@@ -1,6 +1,6 @@
-"""Reads If-None-Match (RFC 9110, section 13.1.2), Range and If-Range (section 14).
+"""Reads If-Match and If-None-Match (RFC 9110, section 13.1), Range and If-Range (section 14).
 
-Conditions with dates are ignored, because answers have no Last-Modified. If-Match is ignored too: clients never overwrite an image.
+Conditions with dates are ignored, because answers have no Last-Modified.
 """
 
 import re
@@ -18,6 +18,12 @@ def is_known(headers: Headers, tag: str) -> bool:
     """Returns whether the client has this version already. If-None-Match compares weakly."""
     given = ",".join(headers.getlist("If-None-Match"))
     return given.strip() == "*" or tag.removeprefix("W/") in _ENTITY_TAG.findall(given)
+
+
+def tags_to_match(headers: Headers) -> list[str] | None:
+    """Returns the entity tags in If-Match, without `W/`, or None if any version will do."""
+    given = ",".join(headers.getlist("If-Match"))
+    return None if "If-Match" not in headers or given.strip() == "*" else _ENTITY_TAG.findall(given)
 
 
 def part_asked(request: Request, tag: str, size: int) -> range | None:

@@ -6,22 +6,40 @@ shows nothing that its caller may not see.
 
 import hashlib
 import json
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TypeVar
 from uuid import UUID
 
+from common.domain.labels import checked_tags
 from common.errors import InvalidParameter
 
+T = TypeVar("T")
 
-def cursor_of(position: UUID, *query: str | None) -> str:
+
+def cursor_of(position: UUID | str, *query: str | None) -> str:
     """Returns the cursor for the page after `position`. `query`: the caller and what they asked for."""
     return f"{position}.{hashlib.sha256(json.dumps([str(position), *query]).encode()).hexdigest()[:32]}"
 
 
 def position_in(cursor: str, *query: str | None) -> UUID:
     """Returns the position in a cursor. Raises InvalidParameter if `cursor_of` didn't make the cursor for this query."""
-    try:
-        position = UUID(cursor.partition(".")[0])
-    except ValueError:
-        position = None
-    if position is None or cursor_of(position, *query) != cursor:
-        raise InvalidParameter("cursor", "doesn't belong to this list; begin again without a cursor")
-    return position
+    return _read(cursor, UUID, query)
+
+
+def cursor_of_tag(tag: str, *query: str | None) -> str:
+    """In hex, so that the cursor needs no escaping in an address."""
+    return cursor_of(tag.encode().hex(), *query)
+
+
+def tag_in(cursor: str, *query: str | None) -> str:
+    """Returns the tag in a cursor. Raises InvalidParameter."""
+    return checked_tags([_read(cursor, lambda text: bytes.fromhex(text).decode(), query)], "cursor")[0]
+
+
+def _read(cursor: str, parse: Callable[[str], T], query: tuple[str | None, ...]) -> T:
+    position = cursor.partition(".")[0]
+    if cursor_of(position, *query) == cursor:
+        with suppress(ValueError):
+            return parse(position)
+    raise InvalidParameter("cursor", "doesn't belong to this list; begin again without a cursor")

@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from typing import Annotated
+from typing import Annotated, get_origin
 from uuid import UUID
 
 from fastapi import Depends, Path, Request
@@ -15,13 +15,15 @@ _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 
 
 async def only_known_parameters(request: Request, caller: Caller) -> None:
-    """Allows each parameter of the operation once, and no other. Runs after the token was checked. Raises InvalidParameter."""
-    known = {field.alias for field in request.scope["route"].dependant.query_params}
+    """Allows only the operation's parameters, each once unless it is a list. Runs after the token was checked.
+
+    Raises InvalidParameter."""
+    known = {field.alias: field.field_info.annotation for field in request.scope["route"].dependant.query_params}
     for name, count in Counter(name for name, _ in request.query_params.multi_items()).items():
         if name not in known:
             there_are = f"there are {', '.join(sorted(known))}" if known else "this address takes none"
             raise InvalidParameter(readable(name), f"there is no such parameter; {there_are}")
-        if count > 1:
+        if count > 1 and get_origin(known[name]) is not list:
             raise InvalidParameter(name, "may be given once")
 
 

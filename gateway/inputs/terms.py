@@ -1,8 +1,8 @@
 """An upload's terms in JSON: as tickets, direct uploads and imports ask for them, and as a ticket keeps them."""
 
 import json
-from dataclasses import fields
-from typing import TypeVar
+from dataclasses import fields, replace
+from typing import Any, TypeVar
 
 from fastapi import Request
 from pydantic import BaseModel, ConfigDict, Field
@@ -10,6 +10,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from common.config.settings import Settings
 from common.domain import processing
 from common.domain.image import DEFAULT_NAME, Priority
+from common.domain.labels import checked_key, checked_metadata, checked_tags
 from common.domain.principal import Principal
 from common.domain.ticket import Ticket
 from gateway.http.bodies import json_body
@@ -28,18 +29,29 @@ class WantedTerms(BaseModel):
         None, max_length=FIELDS.texts["rendition"], description="for each name its steps, or @ and the name of a preset"
     )
     priority: str | None = Field(None, json_schema_extra={"enum": [*Priority, None]})
+    tags: list[str] | None = None
+    metadata: dict[str, Any] | None = None
 
     def checked(self, caller: Principal, settings: Settings) -> Terms:
         """Raises what `terms_of` does for the same fields of a form."""
         priority = checked_priority(self.priority or Priority.NORMAL, caller, settings.high_priority_role)
         first = [(DEFAULT_NAME, self.processing)] if self.processing and self.processing.strip() else []
-        return Terms(renditions=checked_renditions([*first, *(self.renditions or {}).items()], settings), priority=priority)
+        return Terms(
+            renditions=checked_renditions([*first, *(self.renditions or {}).items()], settings),
+            priority=priority,
+            tags=checked_tags(self.tags or ()),
+            metadata=checked_metadata(self.metadata),
+        )
 
 
 class WantedImage(WantedTerms):
     """The terms of one picture."""
 
     filename: str | None = Field(None, max_length=4096)
+    key: str | None = Field(None, description="your own, unique name for the image")
+
+    def checked(self, caller: Principal, settings: Settings) -> Terms:
+        return replace(super().checked(caller, settings), key=checked_key(self.key))
 
 
 async def read_wanted(request: Request, model: type[M]) -> M:
@@ -56,4 +68,10 @@ def terms_as_text(terms: Terms) -> str:
 def stored_terms(ticket: Ticket) -> Terms:
     values = json.loads(ticket.terms)
     renditions = {name: processing.parse(steps) for name, steps in values["renditions"].items()}
-    return Terms(renditions=renditions, priority=Priority(values["priority"]))
+    return Terms(
+        renditions=renditions,
+        priority=Priority(values["priority"]),
+        tags=tuple(values["tags"]),
+        metadata=values["metadata"],
+        key=values["key"],
+    )

@@ -7,17 +7,18 @@ A route holds a slot of `limits.uploads`, gets the file (`received_form`), check
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
-from typing import Annotated, TypeVar
+from typing import Annotated, Any, TypeVar
 from uuid import UUID
 
 from fastapi import Header, Request
 
 from common.config.settings import Settings
 from common.domain.ids import uuid7
-from common.domain.image import DEFAULT_NAME, Image, Priority, Upload
+from common.domain.image import DEFAULT_NAME, NO_PROCESSING, Image, Priority, Upload
+from common.domain.labels import checked_key, checked_tags, parsed_metadata
 from common.domain.principal import Principal
 from common.domain.processing import Processing
 from common.errors import BadRequest, InvalidParameter, TooManyRenditions
@@ -26,7 +27,7 @@ from common.observability.tracing import traceparent
 from common.usecases.add_rendition import RenditionPolicy, expected_bytes
 from common.usecases.submit_upload import submit_upload
 from gateway.http.filenames import kept_name
-from gateway.http.multipart import Form, FormFields, ReceivedFile, receive_form
+from gateway.http.multipart import MAX_PARTS, Form, FormFields, ReceivedFile, receive_form
 from gateway.inputs.inspection import inspect
 from gateway.inputs.renditions import check_name, checked_priority, resolved
 from gateway.state import Gateway
@@ -43,7 +44,8 @@ KeyHeader = Annotated[
 ]
 FIELDS = FormFields(
     file=("image", "file", "document"),
-    texts={"processing": 1, "priority": 1, "rendition": 20},
+    # Tags are counted later, without those that are given twice.
+    texts={"processing": 1, "priority": 1, "rendition": 20, "tag": MAX_PARTS, "metadata": 1, "key": 1},
     # Uppy and Dropzone add these by themselves.
     is_ignored=lambda name: name in ("name", "type", "relativePath", "fullPath"),
 )
@@ -57,6 +59,9 @@ class Terms:
 
     renditions: dict[str, Processing]
     priority: Priority
+    tags: tuple[str, ...] = ()
+    metadata: dict[str, Any] = field(default_factory=dict)
+    key: str | None = None
 
 
 @asynccontextmanager
@@ -97,15 +102,23 @@ def terms_of(form: Form, caller: Principal, settings: Settings) -> Terms:
     for text in form.texts.get("rendition", []):
         name, has_steps, steps = text.partition("=")
         asked.append((name.strip(), steps if has_steps else f"@{name.strip()}"))
-    return Terms(renditions=checked_renditions(asked, settings), priority=priority)
+    return Terms(
+        renditions=checked_renditions(asked, settings),
+        priority=priority,
+        tags=checked_tags(form.texts.get("tag", []), "tag"),
+        metadata=parsed_metadata(form.texts.get("metadata", [""])[0]),
+        key=checked_key(form.texts.get("key", [""])[0]),
+    )
 
 
 def checked_renditions(asked: Iterable[tuple[str, str]], settings: Settings) -> dict[str, Processing]:
-    """Parses pairs of a name and a processing. Without any, this returns the default rendition.
+    """Parses pairs of a name and a processing. Without any, this returns the default rendition. `default` with `none` is left out.
 
     Raises InvalidParameter, InvalidProcessing and TooManyRenditions."""
     names: dict[str, Processing] = {}
     for name, text in list(asked) or [(DEFAULT_NAME, "")]:
+        if (name, text.strip().lower()) == (DEFAULT_NAME, NO_PROCESSING):
+            continue
         check_name(name)
         if name in names:
             raise InvalidParameter("rendition", f"the name {name} is given twice; each rendition needs its own")
@@ -160,6 +173,9 @@ def _checked_image(owner: str, file: ReceivedFile, terms: Terms, policy: Renditi
         request_id=request_id,
         traceparent=traceparent(),
         names={} if list(names) == [DEFAULT_NAME] else {name: steps.canonical for name, steps in names.items()},
+        tags=terms.tags,
+        metadata=terms.metadata,
+        key=terms.key,
     )
     return Image.new(upload, expected, terms.priority, datetime.now(UTC))
 

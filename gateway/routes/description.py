@@ -19,7 +19,8 @@ _ONE_MORE = "invalid-processing too-many-renditions quota-exceeded"
 _BY_TICKET = "invalid-ticket ticket-expired validation rate-limited unavailable"
 # The problems that only some operations have, by the beginning of their id, which is the name of the route's function.
 OWN = {
-    "upload_": "bad-multipart invalid-processing idempotency-mismatch quota-exceeded",
+    "upload_": "bad-multipart invalid-processing idempotency-mismatch key-taken quota-exceeded",
+    "patch_image_": "precondition-failed",
     "upload_api_v1_images": "import-failed",
     "issue_ticket_": "invalid-processing too-many-renditions",
     "upload_by_ticket_": _BY_TICKET,
@@ -45,7 +46,7 @@ HEADERS = {
     "Cache-Control": "Who may keep the answer, and for how long",
     "Content-Disposition": "The file's name, if the answer is a picture",
     "Content-Range": "Which bytes these are, and how many there are in all",
-    "ETag": "For If-None-Match and If-Range",
+    "ETag": "For If-Match, If-None-Match and If-Range",
     "Location": "The address of what was created",
     "Preference-Applied": "The wait that was granted, if Prefer asked for one",
     "RateLimit-Limit": "Requests that are allowed in a window",
@@ -137,7 +138,7 @@ def _headers(method: str, operation: Json, status: str) -> Iterator[str]:
         return
     if method == "get" and ("security" in operation or "206" in answers):
         yield from ("Cache-Control", "Vary")
-    if "304" in answers:
+    if "304" in answers or "412" in answers:
         yield "ETag"
     if "206" in answers and status != "304":
         yield from ("Accept-Ranges", "Content-Disposition")

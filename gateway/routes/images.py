@@ -15,8 +15,10 @@ from gateway.answers.reading import KEPT, NEGOTIATED, add_read, content_response
 from gateway.answers.schemas import Deleted
 from gateway.answers.waiting import awaited
 from gateway.auth import Caller
+from gateway.http.bodies import describes_json
 from gateway.http.negotiation import require_json, wants_content
 from gateway.inputs.parameters import ImageId
+from gateway.routes.changes import ImageChange, patch_image
 from gateway.state import InGateway
 
 IMAGE = f"{IMAGES}/{{id}}"
@@ -39,6 +41,8 @@ def images_router() -> APIRouter:
     for path in (f"{IMAGE}/content", "/image/{id}"):
         add_read(router, path, read_content, response_class=Response, responses=BYTES, openapi_extra=of_bytes)
     add_read(router, f"{IMAGE}/original", read_original, response_class=Response, responses=BYTES, openapi_extra=of_bytes)
+    of_change = describes_json(ImageChange) | _headers(If_Match="*")
+    router.add_api_route(IMAGE, patch_image, methods=["PATCH"], response_model=ImageResource, openapi_extra=of_change)
     router.add_api_route(IMAGE, delete, methods=["DELETE"], response_model=Deleted)
     return router
 
@@ -104,6 +108,8 @@ async def delete(caller: Caller, gateway: InGateway, image_id: ImageId, request:
 
 def _content_type(image: Image) -> str:
     """Returns the type of the result, also before there is one."""
+    if image.first is None:
+        return image.content_type
     if image.result is not None:
         return image.result.content_type
     return processing.parse(image.processing).output_format(Format(image.content_type)).value

@@ -1,4 +1,4 @@
-"""Routes that list the caller's images, and say how much they have stored."""
+"""Routes that list the caller's images and tags, and say how much they have stored."""
 
 import asyncio
 from typing import Annotated
@@ -6,24 +6,27 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import StringConstraints
 
+from common.domain.labels import LONGEST_KEY, checked_key, checked_tags
 from common.domain.rendition import ImageStatus
 from common.domain.resources import IMAGES
 from common.usecases.get_usage import get_usage
-from common.usecases.list_images import list_images
+from common.usecases.list_images import list_images, list_tags
 from gateway.answers.reading import NEGOTIATED, add_read, image_resource, json_response
-from gateway.answers.schemas import USAGE, ImagePage, UsageResource
+from gateway.answers.schemas import TAGS, USAGE, ImagePage, TagCount, TagPage, UsageResource
 from gateway.auth import Caller
 from gateway.http.negotiation import require_json
-from gateway.inputs.cursors import cursor_of, position_in
+from gateway.inputs.cursors import cursor_of, cursor_of_tag, position_in, tag_in
 from gateway.state import InGateway
 
 Status = Annotated[ImageStatus | None, Query(description="only images with this status")]
-Limit = Annotated[int, Query(ge=1, le=100, description="images per page")]
+Limit = Annotated[int, Query(ge=1, le=100, description="items per page")]
 # Without control characters, which no subject and no file name has, and PostgreSQL refuses NUL.
 PRINTABLE = StringConstraints(min_length=1, max_length=255, pattern=r"^[^\x00-\x1f\x7f]+$")
 Owner = Annotated[str | None, PRINTABLE, Query(description="only this subject's images; somebody else's need the role admin")]
 Name = Annotated[str | None, PRINTABLE, Query(description="only images whose file name contains this, in capitals or not")]
-Cursor = Annotated[str | None, Query(max_length=100, description="`next_cursor` of the previous page")]
+Tags = Annotated[list[str], Query(default_factory=list, description="only images with this tag; if repeated, with all of them")]
+Key = Annotated[str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only the image with exactly this key")]
+Cursor = Annotated[str | None, Query(max_length=600, description="`next_cursor` of the previous page")]
 
 
 # Pages have no entity tag, so keeping one would be of no use.
@@ -33,6 +36,7 @@ NOT_KEPT = NEGOTIATED | {"Cache-Control": "private, no-store"}
 def listing_router() -> APIRouter:
     router = APIRouter(tags=["Images"])
     add_read(router, IMAGES, list_page, response_model=ImagePage)
+    add_read(router, TAGS, tag_page, response_model=TagPage)
     add_read(router, USAGE, usage, response_model=UsageResource)
     return router
 
@@ -41,18 +45,25 @@ async def list_page(
     caller: Caller,
     gateway: InGateway,
     request: Request,
+    tag: Tags,
     status: Status = None,
     limit: Limit = 20,
     cursor: Cursor = None,
     owner: Owner = None,
     name: Name = None,
+    key: Key = None,
 ) -> Response:
     """The caller's images, newest first; with the role `admin`, everybody's."""
     require_json(request.headers)
-    query = (caller.subject, owner, status, *([name] if name else []))
+    tags, key = checked_tags(tag, "tag"), checked_key(key)
+    # Filters that aren't used are left out, so that the cursors of earlier releases go on working.
+    filters = [name, key, *sorted(tags)] if tags or key else [name] if name else []
+    query = (caller.subject, owner, status, *filters)
     after = None if cursor is None else position_in(cursor, *query)
     async with gateway.limits.searches.slot(caller.subject):
-        page = await list_images(gateway.ports, caller, owner=owner, status=status, name=name, after=after, limit=limit)
+        page = await list_images(
+            gateway.ports, caller, owner=owner, status=status, name=name, tags=tags, key=key, after=after, limit=limit
+        )
         # Within the slot, because a page can take megabytes of memory.
         items = []
         for image in page.items:
@@ -60,6 +71,19 @@ async def list_page(
             # Signing a link can take most of a millisecond. This lets other requests run in between.
             await asyncio.sleep(0)
     return json_response(ImagePage(items=items, next_cursor=cursor_of(page.last, *query) if page.last else None), NOT_KEPT)
+
+
+async def tag_page(
+    caller: Caller, gateway: InGateway, request: Request, limit: Limit = 100, cursor: Cursor = None, owner: Owner = None
+) -> Response:
+    """The caller's tags, sorted, each with its number of images; with the role `admin`, everybody's."""
+    require_json(request.headers)
+    after = None if cursor is None else tag_in(cursor, caller.subject, owner)
+    async with gateway.limits.searches.slot(caller.subject):
+        found = await list_tags(gateway.ports, caller, owner=owner, after=after, limit=limit + 1)
+    items = [TagCount(tag=tag, count=count) for tag, count in found[:limit]]
+    next_cursor = cursor_of_tag(items[-1].tag, caller.subject, owner) if len(found) > limit else None
+    return json_response(TagPage(items=items, next_cursor=next_cursor), NOT_KEPT)
 
 
 async def usage(caller: Caller, gateway: InGateway, request: Request, owner: Owner = None) -> Response:

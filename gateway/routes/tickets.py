@@ -27,7 +27,7 @@ from gateway.state import Gateway, InGateway
 # Some versions of Uppy call the field files[].
 _ONLY_THE_FILE = FormFields(file=(*FIELDS.file, "files[]"), texts={}, is_ignored=lambda _: True)
 _FORM = {"type": "object", "properties": {"image": {"type": "string", "format": "binary"}}, "required": ["image"]}
-_PRIVATE = ("metadata", "tags", "key", "download_url", "links")
+_PRIVATE = ("owner", "metadata", "tags", "key", "download_url", "links")
 
 
 class WantedTicket(WantedTerms):

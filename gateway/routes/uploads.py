@@ -4,7 +4,7 @@ from typing import Any
 
 from fastapi import APIRouter, Request, Response
 
-from common.domain import processing
+from common.domain import labels, processing
 from common.domain.image import Image, Priority
 from common.domain.resources import IMAGES, ImageResource
 from common.formats import Format
@@ -65,7 +65,7 @@ def _form_documentation() -> dict[str, Any]:
             "default": processing.DEFAULT,
             "maxLength": processing.MAX_TEXT,
             "pattern": PROCESSING,
-            "description": "Steps, separated by |, or a preset. Some steps depend on the picture's size.",
+            "description": "Steps, separated by |, a preset, or `none` for no rendition. Some steps depend on the picture's size.",
         },
         "rendition": {
             "type": "array",
@@ -74,6 +74,13 @@ def _form_documentation() -> dict[str, Any]:
             "description": "Further pictures to make, as NAME=STEPS, or a preset by its name. Repeat the field for each.",
         },
         "priority": {"type": "string", "enum": list(Priority), "default": Priority.NORMAL},
+        "tag": {
+            "type": "array",
+            "items": {"type": "string", "minLength": 1},
+            "description": f"Up to {labels.MAX_TAGS} tags of up to {labels.LONGEST_TAG} characters. Repeat the field for each.",
+        },
+        "metadata": {"type": "string", "default": "{}", "description": "A JSON object of up to 4 KiB, which is only kept."},
+        "key": {"type": "string", "default": "", "maxLength": labels.LONGEST_KEY, "description": "Your own, unique name for it."},
     }
     schema = {"type": "object", "properties": fields, "required": ["image"], "additionalProperties": False}
     kinds = ", ".join(kind.value for kind in Format)

@@ -1,6 +1,7 @@
 """Small stand-ins that keep the ports' promises in memory, for tests without services. The contract suites hold them to it."""
 
 import hashlib
+from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
@@ -10,13 +11,15 @@ from typing import Any
 from urllib.parse import urlencode
 from uuid import UUID
 
+from common.domain.change import Change
 from common.domain.event import Event
-from common.domain.image import DEFAULT_NAME, IdempotencyKey, Image, Priority, Usage
+from common.domain.image import IdempotencyKey, Image, Priority, Usage
 from common.domain.job import LEASE_ENDED, AttemptError, Job, image_of, jobs_of
+from common.domain.labels import folded
 from common.domain.principal import Principal
 from common.domain.processing import Processing
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendered, Rendition, Result
-from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, QuotaExceeded, TooManyRenditions, Unauthorized
+from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, KeyTaken, QuotaExceeded, TooManyRenditions, Unauthorized
 from common.formats import Size
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
 from common.ports.event_log import BEGINNING
@@ -77,14 +80,42 @@ class FakeImageStore(FakeTickets):
                     raise IdempotencyMismatch("The Idempotency-Key was used for another upload.")
                 self._use_ticket(ticket_id, used.image_id)
                 return self._whole(self.rows[used.image_id].job)
+        for holder in self._firsts(image.owner) if image.key else ():
+            if holder.upload.key == image.key:
+                if holder.upload.sha256 != image.sha256:
+                    raise KeyTaken(holder.id)
+                self._use_ticket(ticket_id, holder.id)
+                if key is not None:
+                    self.keys[image.owner, key.text] = _Key(key.fingerprint, holder.id, self._clock())
+                return self._whole(holder)
         rows = jobs_of(image)
         await self._check_quota(image.owner, image.size_bytes + sum(each.expected_bytes for each in rows), max_stored_bytes)
         self._use_ticket(ticket_id, image.id)
         if key is not None:
             self.keys[image.owner, key.text] = _Key(key.fingerprint, image.id, self._clock())
         for each in rows:
-            self.rows[each.id] = Row(each, self._clock() + due_in)
+            self.rows[each.id] = Row(each, None if each.is_stand_in else self._clock() + due_in)
         return image
+
+    def _firsts(self, owner: str | None) -> list[Job]:
+        return [
+            row.job for row in self.rows.values() if row.job.is_first and not row.job.deleted and owner in (None, row.job.owner)
+        ]
+
+    async def change(self, image_id: UUID, owner: str | None, change: Change) -> Image | None:
+        first = self._seen(image_id)
+        if first is None or not first.job.is_first or owner not in (None, first.job.owner):
+            return None
+        if changed := change.applied_to(self._whole(first.job)):
+            for row in self._rows_of(image_id):
+                row.job = replace(row.job, filename=changed.filename, upload=replace(row.job.upload, filename=changed.filename))
+            upload = replace(first.job.upload, tags=changed.tags, metadata=changed.metadata)
+            first.job = replace(first.job, upload=upload, version=first.job.version + 1, updated_at=self._clock())
+        return self._whole(first.job)
+
+    async def tag_counts(self, *, owner: str | None, after: str | None, limit: int) -> Sequence[tuple[str, int]]:
+        counts = Counter(tag for job in self._firsts(owner) for tag in job.upload.tags if tag > (after or ""))
+        return sorted(counts.items())[:limit]
 
     async def _check_quota(self, owner: str, more_bytes: int, max_stored_bytes: int | None) -> None:
         stored_bytes = (await self.usage(owner)).stored_bytes
@@ -97,12 +128,12 @@ class FakeImageStore(FakeTickets):
         upload = self._seen(wanted.image_id)
         if upload is None:
             return None
-        names = upload.job.upload.names or {DEFAULT_NAME: upload.job.processing}
+        names, wanted = upload.job.given_names, replace(wanted, filename=upload.job.filename)
         if name is not None and name not in names and len(names) >= most:
             raise TooManyRenditions(f"An image may have {most} renditions.")
         found = self._job_for(upload.job.id, wanted.processing)
         if found is None:
-            if len(self._rows_of(upload.job.id)) >= most:
+            if len(self._rows_of(upload.job.id)) - upload.job.is_stand_in >= most:
                 raise TooManyRenditions(f"An image may have {most} renditions.")
             await self._check_quota(wanted.owner, wanted.expected_bytes, max_stored_bytes)
             self.rows[wanted.id] = Row(wanted, self._clock() + due_in)
@@ -157,7 +188,15 @@ class FakeImageStore(FakeTickets):
         return sorted(found, key=lambda image: image.id, reverse=True)[:limit]
 
     async def page(
-        self, *, owner: str | None, status: ImageStatus | None, before: UUID | None, limit: int, name: str | None = None
+        self,
+        *,
+        owner: str | None,
+        status: ImageStatus | None,
+        before: UUID | None,
+        limit: int,
+        name: str | None = None,
+        tags: Sequence[str] = (),
+        key: str | None = None,
     ) -> Sequence[Image]:
         uploads = [self._whole(row.job) for row in self.rows.values() if not row.job.deleted and row.job.is_first]
         found = [
@@ -166,7 +205,9 @@ class FakeImageStore(FakeTickets):
             if owner in (None, image.owner)
             and status in (None, image.status)
             and (before is None or image.id < before)
-            and (name or "").lower() in image.filename.lower()
+            and folded(name or "") in folded(image.filename)
+            and set(tags) <= set(image.tags)
+            and key in (None, image.key)
         ]
         images = sorted(found, key=lambda image: image.id, reverse=True)[:limit]
         return images[:5] if sum(image.rendition_count for image in images[:5]) >= PAGE_ROWS else images

@@ -84,7 +84,9 @@ HEADERS: list[dict[str, str]] = [
 ]
 BOGUS = {"owner": "alice", "wait": "1"}
 # What an operation wants as its body.
-BODIES: dict[str, Any] = {method: {"json": {"processing": DEFAULT}} for method in ("POST", "PUT")}
+BODIES: dict[str, Any] = {method: {"json": {"processing": DEFAULT}} for method in ("POST", "PUT")} | {
+    "PATCH": {"json": {"tags": ["a"]}}
+}
 # A reader who may not see an image costs no more than these: nothing is waited for, opened or changed.
 LOOKING = {"cache.get", "cache.put", "images.get", "images.mark_deleted"}
 

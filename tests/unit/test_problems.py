@@ -26,6 +26,8 @@ CONTRACT = {
     (404, "not-found"),
     (405, "method-not-allowed"),
     (406, "not-acceptable"),
+    (409, "key-taken"),
+    (412, "precondition-failed"),
     (409, "idempotency-mismatch"),
     (409, "not-ready"),
     (409, "processing-failed"),

@@ -12,8 +12,9 @@ from sqlalchemy import BigInteger, Column, DateTime, Dialect, Integer, RowMappin
 from sqlmodel import Field, SQLModel
 
 from common.domain.event import EventType
-from common.domain.image import UPLOAD_FIELDS, Priority, Upload
+from common.domain.image import NO_PROCESSING, UPLOAD_FIELDS, Priority, Upload
 from common.domain.job import AttemptError, Job
+from common.domain.labels import compact
 from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
 
 Row = RowMapping | Mapping[str, Any]
@@ -43,7 +44,7 @@ class ImageRow(SQLModel, table=True):
     `due_at`: from when on somebody should put the image on the queue (again); null once it is finished.
     `queued_at`: when its message was put in the queue; null while a worker has the image or while it waits for its next attempt.
     It equals `due_at` while the image waits without a message of its own.
-    `result_size_bytes`: until there is a result, how large it may become. `names`: a JSON object.
+    `result_size_bytes`: until there is a result, how large it may become. `names`, `tags`, `metadata_json`: JSON.
     `deleted`: nobody sees the image, and the row stays only until its objects are removed."""
 
     __tablename__ = "images"
@@ -91,6 +92,19 @@ class ImageRow(SQLModel, table=True):
     names: str | None = Field(sa_type=Text)
     result_color: str | None = Field(sa_type=Text)
     result_thumbhash: str | None = Field(sa_type=Text)
+    tags: str | None = Field(sa_type=Text)
+    metadata_json: str | None = Field(sa_type=Text)
+    key: str | None = Field(sa_type=Text)
+
+
+class TagRow(SQLModel, table=True):
+    """A tag of an image that isn't deleted. Triggers write these rows: see migrations/versions/0017_tags_and_keys.py."""
+
+    __tablename__ = "image_tags"
+
+    owner: str = Field(sa_type=Text, primary_key=True)
+    tag: str = Field(sa_type=Text, primary_key=True)
+    image_id: UUID = Field(primary_key=True)
 
 
 class IdempotencyKeyRow(SQLModel, table=True):
@@ -199,6 +213,7 @@ IMAGES: Table = METADATA.tables["images"]
 UPLOAD_FIRST = (IMAGES.c.upload_id.is_not(None), IMAGES.c.id)
 KEYS: Table = METADATA.tables["idempotency_keys"]
 TICKETS: Table = METADATA.tables["tickets"]
+TAGS: Table = METADATA.tables["image_tags"]
 CHORES: Table = METADATA.tables["chores"]
 EVENTS: Table = METADATA.tables["events"]
 WEBHOOKS: Table = METADATA.tables["webhooks"]
@@ -212,7 +227,7 @@ URGENT = (IMAGES.c.priority == literal_column("'high'")) & (IMAGES.c.asked_by !=
 
 # The fields of a Job, and of its Upload, whose columns have the same name and content.
 _OF_JOB = [field.name for field in fields(Job) if field.name in IMAGES.c and field.name not in ("first_error", "last_error")]
-_OF_UPLOAD = [name for name in UPLOAD_FIELDS if name not in ("id", "names")]
+_OF_UPLOAD = [name for name in UPLOAD_FIELDS if name not in ("id", "names", "tags", "metadata")]
 
 
 def new_row(job: Job) -> dict[str, Any]:
@@ -225,6 +240,29 @@ def new_row(job: Job) -> dict[str, Any]:
         "status": ImageStatus.UPLOADED,
         "names": names_column(job.upload.names),
         "result_size_bytes": job.expected_bytes or None,
+        **label_columns(job.upload),
+    }
+
+
+def label_columns(upload: Upload) -> dict[str, str | None]:
+    return {
+        "tags": compact(upload.tags) if upload.tags else None,
+        "metadata_json": compact(upload.metadata) if upload.metadata else None,
+    }
+
+
+def completed_stand_in(upload: Upload) -> dict[str, Any]:
+    """Returns the columns that complete an upload without renditions. The table's checks and earlier releases need a result in
+    every completed row, so this names an empty one, which no attempt can store."""
+    return {
+        "status": ImageStatus.COMPLETED,
+        "due_at": None,
+        "result_key": f"{upload.id}/0",
+        "result_content_type": upload.content_type,
+        "result_size_bytes": 0,
+        "result_sha256": "",
+        "result_width": upload.width,
+        "result_height": upload.height,
     }
 
 
@@ -233,8 +271,13 @@ def names_column(names: Mapping[str, str]) -> str | None:
 
 
 def _to_upload(row: Row) -> Upload:
-    names = json.loads(row["names"]) if row["names"] else {}
-    return Upload(id=row["upload_id"] or row["id"], names=names, **{name: row[name] for name in _OF_UPLOAD})
+    return Upload(
+        id=row["upload_id"] or row["id"],
+        names=json.loads(row["names"]) if row["names"] else {},
+        tags=tuple(json.loads(row["tags"])) if row["tags"] else (),
+        metadata=json.loads(row["metadata_json"]) if row["metadata_json"] else {},
+        **{name: row[name] for name in _OF_UPLOAD},
+    )
 
 
 def to_job(row: Row) -> Job:
@@ -242,7 +285,7 @@ def to_job(row: Row) -> Job:
     values |= {"status": ImageStatus(row["status"]), "priority": Priority(row["priority"]), "asked_by": AskedBy(row["asked_by"])}
     if row["failure_code"] is not None:
         values["failure"] = Failure(code=FailureCode(row["failure_code"]), detail=row["failure_detail"])
-    if row["result_key"] is not None:
+    if row["result_key"] is not None and row["processing"] != NO_PROCESSING:
         values["result"] = Result(**{field.name: row[f"result_{field.name}"] for field in fields(Result)})
     for name in ("first_error", "last_error"):
         if row[name] is not None:

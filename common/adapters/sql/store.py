@@ -1,9 +1,7 @@
 """The ImageStore, which is also Upkeep and EventLog. Each method is one statement in its own transaction, or a few in one."""
 
-from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
-from functools import cache
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -15,35 +13,36 @@ from sqlalchemy import (
     Update,
     bindparam,
     delete,
-    exists,
     func,
     insert,
     or_,
     select,
     text,
-    tuple_,
     update,
 )
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.claims import SqlClaims
 from common.adapters.sql.events import SqlEvents
+from common.adapters.sql.listing import SqlListing
 from common.adapters.sql.migrate import current_revision, head_revision
 from common.adapters.sql.owners import OwnerTurns, check_quota, usage_of
-from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, UPLOAD_FIRST, names_column, new_row, to_job
+from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, completed_stand_in, label_columns, names_column, new_row, to_job
 from common.adapters.sql.tickets import SqlTickets, use_ticket
 from common.adapters.sql.upkeep import SqlUpkeep
 from common.adapters.sql.webhooks import SqlWebhooks
-from common.domain.image import DEFAULT_NAME, IdempotencyKey, Image, Usage
+from common.domain.change import Change
+from common.domain.image import IdempotencyKey, Image, Usage
 from common.domain.job import Job, image_of, jobs_of
 from common.domain.rendition import AskedBy, ImageStatus, Rendition
-from common.errors import IdempotencyMismatch, NotMigrated, TooManyRenditions, Unavailable
-from common.ports.image_store import PAGE_ROWS
+from common.errors import IdempotencyMismatch, KeyTaken, NotMigrated, TooManyRenditions, Unavailable
 
 _C = IMAGES.c
+# For PostgreSQL's advisory locks: any number that nothing else in the database uses.
+_KEY_LOCK = 7_240_117
 
 
-class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
+class SqlImageStore(SqlClaims, SqlListing, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
     def __init__(self, url: str, pool_size: int, time_limit_seconds: float, ca_file: Path | None = None) -> None:
         super().__init__(url, pool_size, time_limit_seconds, ca_file)
         # SQLite has one writer at a time.
@@ -54,10 +53,6 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
         made = or_((_C.id == image_id) & _C.upload_id.is_(None), _C.upload_id == image_id)
         rendition = select(IMAGES).where(made, _C.processing == bindparam("of_processing", type_=Text), ~_C.deleted)
         self._rendition, self._locking_rendition = self.prepared(rendition), self.prepared(rendition.with_for_update())
-        # With the uploads' own rows, because all rows of an upload have to be as they were at the same moment.
-        uploads = bindparam("of_uploads", type_=_C.id.type, expanding=True)
-        seen = or_(_C.id.in_(uploads), _C.upload_id.in_(uploads) & (_C.asked_by != AskedBy.LINK))
-        self._rows_of = select(IMAGES).where(seen, ~_C.deleted).order_by(*UPLOAD_FIRST)
 
     async def add(
         self,
@@ -68,19 +63,51 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
         ticket_id: UUID | None = None,
     ) -> Image:
         jobs = jobs_of(image)
-        if key is None and ticket_id is None and max_stored_bytes is None and len(jobs) == 1:
+        if key is None and ticket_id is None and image.key is None and max_stored_bytes is None and len(image.renditions) == 1:
             async with self._turns.of(image.owner, None):
                 await self.one_job(self._add, new_row(jobs[0]) | {"due_in": self.due_in(due_in)})
             return image
         async with self._turns.of(image.owner, max_stored_bytes), self.transaction() as connection:
-            used = await self._first_with(connection, key, image) if key else None
+            holder = await self._holder_of_key(connection, image)
+            used = (await self._first_with(connection, key, holder or image) if key else None) or holder
+            if holder is not None and holder.sha256 != image.sha256:
+                raise KeyTaken(holder.id)
             if ticket_id is not None:
                 await use_ticket(connection, ticket_id, (used or image).id)
             if used is not None:
                 return used
             await check_quota(connection, image.owner, image.size_bytes + _expected_bytes(image), max_stored_bytes)
             await connection.execute(self._add.statement, [new_row(each) | {"due_in": self.due_in(due_in)} for each in jobs])
+            if jobs[0].is_stand_in:
+                # A statement of its own, because only a change of the status writes the event.
+                await connection.execute(update(IMAGES).where(_C.id == image.id).values(completed_stand_in(image)))
         return image
+
+    async def _holder_of_key(self, connection: AsyncConnection, image: Image) -> Image | None:
+        """Returns the owner's image that has the new one's `key`. Nobody takes or frees that key until the transaction ends."""
+        if image.key is None:
+            return None
+        if self._is_postgres:  # SQLite has one writer at a time
+            await connection.execute(select(func.pg_advisory_xact_lock(_KEY_LOCK, func.hashtext(f"{image.owner} {image.key}"))))
+        return await self._locked(connection, (_C.key == image.key) & (_C.owner == image.owner))
+
+    async def _locked(self, connection: AsyncConnection, first: ColumnElement[bool]) -> Image | None:
+        """Locks the row that `first` finds, and returns its image."""
+        row = (await connection.execute(select(IMAGES).where(first, ~_C.deleted).with_for_update())).mappings().one_or_none()
+        return None if row is None else (await self._whole(connection, [to_job(row)]))[0]
+
+    async def change(self, image_id: UUID, owner: str | None, change: Change) -> Image | None:
+        first = _first_row(image_id, owner)
+        async with self.transaction() as connection:
+            image = await self._locked(connection, first)
+            if image is None or (changed := change.applied_to(image)) is None:
+                return image
+            if changed.filename != image.filename:
+                await _lock_further_rows(connection, image_id)
+                await connection.execute(update(IMAGES).where(_C.upload_id == image_id).values(filename=changed.filename))
+            values = {"filename": changed.filename, "version": _C.version + 1, "updated_at": self.current_time()}
+            await connection.execute(update(IMAGES).where(first).values(**values, **label_columns(changed)))
+            return await self._locked(connection, first)
 
     async def add_rendition(
         self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
@@ -92,12 +119,12 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
             if (locked := found.mappings().one_or_none()) is None:
                 return None
             first = to_job(locked)
-            upload = first.upload
+            upload, wanted = first.upload, replace(wanted, filename=first.filename)
             # Locked, too: a link's picture ends without an event, and must not do so between this and getting its name.
             row = await self._locking_rendition.one(connection, {"of_image": upload.id, "of_processing": wanted.processing})
             if row is None:
                 others = await connection.scalar(select(func.count()).where(_C.upload_id == upload.id))
-                if 1 + (others or 0) >= most:
+                if (0 if first.is_stand_in else 1) + (others or 0) >= most:
                     raise _too_many(most)
                 await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
                 await connection.execute(self._add.statement, new_row(wanted) | {"due_in": self.due_in(due_in)})
@@ -106,7 +133,7 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
                 await connection.execute(self._retrying(row["id"]).values(result_size_bytes=wanted.expected_bytes or None))
                 row = await self._get.one(connection, {"of_image": row["id"]})
             changes: dict[str, Any] = {"has_more": True} if row is None and not first.has_others else {}
-            names = upload.names or {DEFAULT_NAME: first.processing}
+            names = first.given_names
             if name is not None and names.get(name) != wanted.processing:
                 if name not in names and len(names) >= most:
                     raise _too_many(most)
@@ -150,57 +177,6 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
         job = await self.one_job(self._rendition, {"of_image": image_id, "of_processing": processing})
         return job.rendition if job else None
 
-    async def _whole(self, connection: AsyncConnection, firsts: Sequence[Job]) -> list[Image]:
-        """Returns the images whose first jobs these are. Leaves out those that were deleted just now."""
-        jobs = {first.id: [] if first.has_others else [first] for first in firsts}
-        if with_more := [first.id for first in firsts if first.has_others]:
-            for job in map(to_job, (await connection.execute(self._rows_of, {"of_uploads": with_more})).mappings()):
-                jobs[job.image_id].append(job)
-        return [image_of(each) for each in jobs.values() if each]
-
-    async def page(
-        self, *, owner: str | None, status: ImageStatus | None, before: UUID | None, limit: int, name: str | None = None
-    ) -> Sequence[Image]:
-        uploads = select(IMAGES).where(~_C.deleted, _C.upload_id.is_(None)).limit(limit)
-        if owner is not None and status in (None, ImageStatus.COMPLETED) and self._is_postgres:
-            # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all newer images of others.
-            until = _C.owner <= owner if before is None else tuple_(_C.owner, _C.id) < (owner, before)
-            uploads = uploads.where(_C.owner >= owner, until).order_by(_C.owner.desc(), _C.id.desc())
-        else:
-            uploads = uploads.order_by(_C.id.desc())
-            if owner is not None:
-                uploads = uploads.where(_C.owner == owner)
-            if before is not None:
-                uploads = uploads.where(_C.id < before)
-        if name is not None:
-            # PostgreSQL's database may have a locale that only knows the letters of ASCII.
-            filename = _C.filename.collate("und-x-icu") if self._is_postgres else _C.filename
-            uploads = uploads.where(func.lower(filename).contains(name.lower(), autoescape=True))
-        wanted = [uploads]
-        if status is not None:
-            alone = uploads.where(~_C.has_more, _C.status == status)
-            with_more = uploads.where(_C.has_more, _joint_status_is(status))
-            wanted = [alone if status is ImageStatus.COMPLETED else alone.where(NOT_COMPLETED), with_more]
-        async with self.connected() as connection:
-            found = [to_job(row) for each in wanted for row in (await connection.execute(each)).mappings()]
-            found = sorted(found, key=lambda job: job.id, reverse=True)[:limit]
-            images: list[Image] = []
-            # A few at a time, so that other requests are answered in between.
-            while found and sum(image.rendition_count for image in images) < PAGE_ROWS:
-                some, found = found[:5], found[5:]
-                whole = {image.id: image for image in await self._whole(connection, some)}
-                # One that was deleted just now stays, so that the page isn't taken for the last one.
-                images += [whole.get(job.id) or replace(image_of([job]), deleted=True) for job in some]
-        return images
-
-    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
-        rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, NOT_COMPLETED).order_by(_C.id.desc()).limit(limit)
-        if owner is not None:
-            rows = rows.where(_C.owner == owner)
-        if before is not None:
-            rows = rows.where(_C.id < before)
-        return [to_job(row) for row in (await self.execute(rows)).mappings()]
-
     async def retry_failed(self, job_id: UUID) -> Job | None:
         return await self.changed(self._retrying(job_id))
 
@@ -233,9 +209,6 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
         return await self.get(image.id)
 
     async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> list[Job]:
-        upload = (_C.id == image_id) & _C.upload_id.is_(None)
-        if owner is not None:
-            upload &= _C.owner == owner
         marking = (
             update(IMAGES)
             .where(~_C.deleted)
@@ -243,14 +216,13 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
             .returning(IMAGES)
         )
         async with self.transaction() as connection:
-            row = (await connection.execute(marking.where(upload))).mappings().one_or_none()
+            row = (await connection.execute(marking.where(_first_row(image_id, owner)))).mappings().one_or_none()
             if row is None:
                 return []
             await connection.execute(delete(KEYS).where(KEYS.c.image_id == image_id))
             if not row["has_more"]:
                 return [to_job(row)]
-            # In the same order as workers lock them, so that neither waits for the other for ever.
-            await connection.execute(select(_C.id).where(_C.upload_id == image_id).order_by(_C.id).with_for_update())
+            await _lock_further_rows(connection, image_id)
             further = (await connection.execute(marking.where(_C.upload_id == image_id))).mappings().all()
         return [to_job(each) for each in (row, *further)]
 
@@ -283,27 +255,14 @@ class SqlImageStore(SqlClaims, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
         )
 
 
-@cache  # to make it takes longer than to execute it
-def _joint_status_is(status: ImageStatus) -> ColumnElement[bool]:
-    """The condition that all renditions that the upload asked for have this status, taken together: see `ImageStatus.of_all`."""
-    further = IMAGES.alias()
-    of_upload = exists().where(further.c.upload_id == _C.id, further.c.asked_by == AskedBy.UPLOAD)
+def _first_row(image_id: UUID, owner: str | None) -> ColumnElement[bool]:
+    first = (_C.id == image_id) & _C.upload_id.is_(None)
+    return first if owner is None else first & (_C.owner == owner)
 
-    def any_is(*statuses: ImageStatus) -> ColumnElement[bool]:
-        return or_(_C.status.in_(statuses), of_upload.where(further.c.status.in_(statuses)))
 
-    uploaded, queued, processing, completed, failed = ImageStatus
-    match status:
-        case ImageStatus.UPLOADED:
-            return ~any_is(queued, processing, completed, failed)
-        case ImageStatus.QUEUED:
-            return any_is(queued) & ~any_is(processing, completed, failed)
-        case ImageStatus.PROCESSING:
-            return any_is(uploaded, queued, processing) & any_is(processing, completed, failed)
-        case ImageStatus.COMPLETED:
-            return ~any_is(uploaded, queued, processing, failed)
-        case ImageStatus.FAILED:
-            return any_is(failed) & ~any_is(uploaded, queued, processing)
+async def _lock_further_rows(connection: AsyncConnection, image_id: UUID) -> None:
+    """In the same order as workers lock them, so that neither waits for the other for ever."""
+    await connection.execute(select(_C.id).where(_C.upload_id == image_id).order_by(_C.id).with_for_update())
 
 
 def _too_many(most: int) -> TooManyRenditions:

@@ -1,0 +1,136 @@
+"""The part of the ImageStore that reads many rows: whole images, pages of them, and their tags."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import cache
+from typing import Any
+from uuid import UUID
+
+from sqlalchemy import ColumnElement, Integer, Select, Text, bindparam, case, exists, func, literal_column, or_, select, tuple_
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from common.adapters.sql.database import Database
+from common.adapters.sql.rows import IMAGES, NOT_COMPLETED, TAGS, UPLOAD_FIRST, to_job
+from common.adapters.sql.tags import tagged
+from common.domain.image import Image
+from common.domain.job import Job, image_of
+from common.domain.labels import folded
+from common.domain.rendition import AskedBy, ImageStatus
+from common.ports.image_store import PAGE_ROWS
+
+_C = IMAGES.c
+_UPLOADS = bindparam("of_uploads", type_=_C.id.type, expanding=True)
+# With the uploads' own rows, because all rows of an upload have to be as they were at the same moment.
+_SEEN = or_(_C.id.in_(_UPLOADS), _C.upload_id.in_(_UPLOADS) & (_C.asked_by != AskedBy.LINK))
+_ROWS_OF = select(IMAGES).where(_SEEN, ~_C.deleted).order_by(*UPLOAD_FIRST)
+
+
+class SqlListing(Database):
+    async def _whole(self, connection: AsyncConnection, firsts: Sequence[Job]) -> list[Image]:
+        """Returns the images whose first jobs these are. Leaves out those that were deleted just now."""
+        jobs = {first.id: [] if first.has_others else [first] for first in firsts}
+        if with_more := [first.id for first in firsts if first.has_others]:
+            for job in map(to_job, (await connection.execute(_ROWS_OF, {"of_uploads": with_more})).mappings()):
+                jobs[job.image_id].append(job)
+        return [image_of(each) for each in jobs.values() if each]
+
+    async def page(
+        self,
+        *,
+        owner: str | None,
+        status: ImageStatus | None,
+        before: UUID | None,
+        limit: int,
+        name: str | None = None,
+        tags: Sequence[str] = (),
+        key: str | None = None,
+    ) -> Sequence[Image]:
+        parameters: dict[str, Any] = {}
+        if tags and key is None:
+            # The limit is written out, so that PostgreSQL needn't plan the statement again for each page.
+            uploads = tagged(len(tags), has_owner=owner is not None, has_before=before is not None)
+            uploads = uploads.limit(literal_column(f"{limit:d}", Integer))
+            parameters = {"of_owner": owner, "before": before} | {f"tag_{number}": tag for number, tag in enumerate(tags)}
+        else:
+            uploads = self._newest(owner, status, before, key).limit(limit)
+            uploads = uploads.where(*(exists().where(TAGS.c.tag == tag, TAGS.c.image_id == _C.id) for tag in tags))
+        if name is not None:
+            uploads = uploads.where(self._folded_filename().contains(folded(name), autoescape=True))
+        wanted = [uploads]
+        if status is not None:
+            alone = uploads.where(~_C.has_more, _C.status == status)
+            with_more = uploads.where(_C.has_more, _joint_status_is(status))
+            wanted = [alone if status is ImageStatus.COMPLETED else alone.where(NOT_COMPLETED), with_more]
+        async with self.connected() as connection:
+            found = [to_job(row) for each in wanted for row in (await connection.execute(each, parameters)).mappings()]
+            found = sorted(found, key=lambda job: job.id, reverse=True)[:limit]
+            images: list[Image] = []
+            # A few at a time, so that other requests are answered in between.
+            while found and sum(image.rendition_count for image in images) < PAGE_ROWS:
+                some, found = found[:5], found[5:]
+                whole = {image.id: image for image in await self._whole(connection, some)}
+                # One that was deleted just now stays, so that the page isn't taken for the last one.
+                images += [whole.get(job.id) or replace(image_of([job]), deleted=True) for job in some]
+        return images
+
+    def _newest(self, owner: str | None, status: ImageStatus | None, before: UUID | None, key: str | None) -> Select[Any]:
+        uploads = select(IMAGES).where(~_C.deleted, _C.upload_id.is_(None))
+        if key is not None:
+            uploads = uploads.where(_C.key == key)
+        elif owner is not None and status in (None, ImageStatus.COMPLETED) and self._is_postgres:
+            # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all newer images of others.
+            until = _C.owner <= owner if before is None else tuple_(_C.owner, _C.id) < (owner, before)
+            return uploads.where(_C.owner >= owner, until).order_by(_C.owner.desc(), _C.id.desc())
+        if owner is not None:
+            uploads = uploads.where(_C.owner == owner)
+        if before is not None:
+            uploads = uploads.where(_C.id < before)
+        return uploads.order_by(_C.id.desc())
+
+    def _folded_filename(self) -> ColumnElement[str]:
+        """Names are stored as they were sent, and a Mac sends an accent apart from its letter."""
+        if not self._is_postgres:
+            return func.folded(_C.filename, type_=Text)
+        # The database may have a locale that only knows the letters of ASCII.
+        lower = func.lower(_C.filename.collate("und-x-icu"), type_=Text)
+        # Normalizing is slow, and names in ASCII don't need it.
+        return case((func.octet_length(_C.filename) == func.length(_C.filename), lower), else_=func.normalize(lower))
+
+    async def tag_counts(self, *, owner: str | None, after: str | None, limit: int) -> Sequence[tuple[str, int]]:
+        counts = select(TAGS.c.tag, func.count()).group_by(TAGS.c.tag).order_by(TAGS.c.tag).limit(limit)
+        if owner is not None:
+            counts = counts.where(TAGS.c.owner == owner)
+        if after is not None:
+            counts = counts.where(TAGS.c.tag > after)
+        return [(tag, count) for tag, count in await self.execute(counts)]
+
+    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
+        rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, NOT_COMPLETED).order_by(_C.id.desc()).limit(limit)
+        if owner is not None:
+            rows = rows.where(_C.owner == owner)
+        if before is not None:
+            rows = rows.where(_C.id < before)
+        return [to_job(row) for row in (await self.execute(rows)).mappings()]
+
+
+@cache  # to make it takes longer than to execute it
+def _joint_status_is(status: ImageStatus) -> ColumnElement[bool]:
+    """The condition that all renditions that the upload asked for have this status, taken together: see `ImageStatus.of_all`."""
+    further = IMAGES.alias()
+    of_upload = exists().where(further.c.upload_id == _C.id, further.c.asked_by == AskedBy.UPLOAD)
+
+    def any_is(*statuses: ImageStatus) -> ColumnElement[bool]:
+        return or_(_C.status.in_(statuses), of_upload.where(further.c.status.in_(statuses)))
+
+    uploaded, queued, processing, completed, failed = ImageStatus
+    match status:
+        case ImageStatus.UPLOADED:
+            return ~any_is(queued, processing, completed, failed)
+        case ImageStatus.QUEUED:
+            return any_is(queued) & ~any_is(processing, completed, failed)
+        case ImageStatus.PROCESSING:
+            return any_is(uploaded, queued, processing) & any_is(processing, completed, failed)
+        case ImageStatus.COMPLETED:
+            return ~any_is(uploaded, queued, processing, failed)
+        case ImageStatus.FAILED:
+            return any_is(failed) & ~any_is(uploaded, queued, processing)

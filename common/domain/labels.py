@@ -1,0 +1,90 @@
+"""Tags, metadata and keys: what a caller says about an image in order to find it again. Every check raises InvalidParameter."""
+
+import json
+import re
+import unicodedata
+from collections.abc import Iterable
+from typing import Any
+
+from common.errors import InvalidParameter
+
+MAX_TAGS, LONGEST_TAG = 20, 64
+MAX_METADATA_BYTES, MAX_METADATA_LEVELS = 4096, 8
+LONGEST_KEY = 512
+# Control characters, and halves of surrogate pairs, which JSON can spell and UTF-8 can't.
+_NOT_TEXT = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+_AN_OBJECT = 'must be a JSON object, such as {"product": 4711}'
+
+
+def folded(text: str) -> str:
+    """Returns the form in which tags and file names are compared: lower case and NFC."""
+    return unicodedata.normalize("NFC", text.lower())
+
+
+def checked_tags(given: Iterable[str], field: str = "tags") -> tuple[str, ...]:
+    """Returns the tags trimmed and folded, each once, in their order. `field`: what an error calls them."""
+    tags = tuple(dict.fromkeys(folded(tag.strip()) for tag in given))
+    if len(tags) > MAX_TAGS:
+        raise InvalidParameter(field, f"an image may have {MAX_TAGS} tags, and these are {len(tags)}")
+    if any(not 1 <= len(tag) <= LONGEST_TAG or _NOT_TEXT.search(tag) for tag in tags):
+        raise InvalidParameter(field, f"a tag must have 1 to {LONGEST_TAG} characters, and no control characters")
+    return tags
+
+
+def checked_key(key: str | None) -> str | None:
+    """Returns the key exactly as it was given. An empty one counts as none."""
+    if key and (len(key) > LONGEST_KEY or _NOT_TEXT.search(key)):
+        raise InvalidParameter("key", f"may have {LONGEST_KEY} characters, and no control characters")
+    return key or None
+
+
+def parsed_metadata(text: str) -> dict[str, Any]:
+    """Reads and checks metadata that is still JSON text. An empty text counts as none."""
+    try:
+        value = json.loads(text) if text.strip() else {}
+    except (ValueError, RecursionError):
+        value = None
+    if value is None:
+        raise InvalidParameter("metadata", _AN_OBJECT)
+    return checked_metadata(value)
+
+
+def checked_metadata(value: object) -> dict[str, Any]:
+    """Checks a value that was read from JSON. None counts as none. Its size is that of `compact`, in UTF-8."""
+    if value is None:
+        return {}
+    if not isinstance(value, dict):
+        raise InvalidParameter("metadata", _AN_OBJECT)
+    if _is_deeper(value, MAX_METADATA_LEVELS):
+        raise InvalidParameter("metadata", f"may have {MAX_METADATA_LEVELS} levels of objects and arrays")
+    try:
+        size = len(compact(value).encode())
+    except ValueError:
+        raise InvalidParameter("metadata", "may only have finite numbers and valid Unicode text") from None
+    if size > MAX_METADATA_BYTES:
+        raise InvalidParameter("metadata", f"may have {MAX_METADATA_BYTES} bytes as JSON, and would have {size}")
+    return value
+
+
+def compact(value: object) -> str:
+    """Returns JSON without spaces or needless escapes."""
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
+
+def merged(target: object, patch: object) -> object:
+    """Applies a JSON merge patch (RFC 7396): objects are merged, null removes a member, and anything else replaces."""
+    if not isinstance(patch, dict):
+        return patch
+    result = dict(target) if isinstance(target, dict) else {}
+    for name, value in patch.items():
+        if value is None:
+            result.pop(name, None)
+        else:
+            result[name] = merged(result.get(name), value)
+    return result
+
+
+def _is_deeper(value: object, levels: int) -> bool:
+    if not isinstance(value, dict | list):
+        return False
+    return levels == 0 or any(_is_deeper(each, levels - 1) for each in (value.values() if isinstance(value, dict) else value))

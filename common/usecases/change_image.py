@@ -1,0 +1,23 @@
+"""Change an image's file name, tags or metadata, whatever its status."""
+
+from uuid import UUID
+
+from common.domain.change import Change
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.errors import ImageNotFound, Unavailable
+from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, log
+from common.ports import Ports
+
+
+async def change_image(ports: Ports, principal: Principal, image_id: UUID, change: Change) -> Image:
+    """Returns the changed image. Raises ImageNotFound if the caller can't see it, and what `Change.applied_to` does."""
+    image = await ports.images.change(image_id, None if principal.is_admin else principal.subject, change)
+    if image is None:
+        raise ImageNotFound
+    try:
+        await ports.cache.put(image)
+    except Unavailable as error:
+        CACHE_LOST_INVALIDATIONS.inc()
+        log.debug("cache not updated", reason=error.reason)
+    return image

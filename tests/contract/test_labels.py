@@ -1,0 +1,172 @@
+"""Tags, metadata, keys and uploads without renditions, through the gateway on every ImageStore."""
+
+import asyncio
+import json
+import random
+from dataclasses import replace
+from uuid import UUID
+
+import pytest
+
+from common.adapters.sql.rows import EVENTS
+from common.usecases.sweep import sweep
+from gateway.state import Gateway
+from tests.support.builders import image
+from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, running, slug
+from tests.support.image_stores import HOUR, RESULT, due
+from tests.support.pictures import photo_jpeg
+
+IMAGES = "/api/v1/images"
+OTHER = photo_jpeg(32, 32)
+
+
+@pytest.fixture
+async def world(images):
+    async with running() as world:
+        world.images, world.ports = images, replace(world.ports, images=images, upkeep=images)
+        world.app.state.gateway = Gateway(world.settings, world.ports)
+        yield world
+
+
+async def listed(world, who=ALICE, path=IMAGES, **query):
+    page = (await world.http.get(path, params=query, headers=who)).raise_for_status().json()
+    rest = await listed(world, who, path, **query | {"cursor": page["next_cursor"]}) if page["next_cursor"] else []
+    return [UUID(item["id"]) if path == IMAGES else (item["tag"], item["count"]) for item in page["items"]] + rest
+
+
+async def patch(world, image_id, headers=None, **body):
+    return await world.http.patch(f"{IMAGES}/{image_id}", json=body, headers=ALICE | (headers or {}))
+
+
+async def test_labels_are_kept_and_found(world):
+    metadata = {"z": None, "a": [1.5, 10**30, "\0ü😀"]}
+    odd = "a\"b\\c%,'"
+    one = await world.uploaded(tag=[" GRU\u0308N ", "grün", odd], metadata=json.dumps(metadata), key="A/ü.jpg", rendition=["a=flip", "b=mirror"])
+    two = await world.uploaded(tag="grün")
+    bobs = await world.images.add(image(owner="bob", tags=("grün",), key="A/ü.jpg"), HOUR)
+
+    found = (await world.get(f"{IMAGES}/{one}")).json()
+    assert (found["tags"], found["metadata"], found["key"]) == (["grün", odd], metadata, "A/ü.jpg")
+    assert await listed(world, tag="Grün", limit=1) == [two, one]
+    assert await listed(world, tag=["grün", odd], status="queued", name="CAT") == [one]
+    assert await listed(world, tag="grün", status="failed") == []
+    assert await listed(world, key="A/ü.jpg", tag=[odd, "grün"]) == [one]
+    assert await listed(world, key="A/ü.jpg", tag="red") == await listed(world, key="a/ü.jpg") == []
+    assert await listed(world, ADMIN, key="A/ü.jpg", limit=1) == [bobs.id, one]
+    assert await listed(world, path="/api/v1/tags", limit=1) == [(odd, 1), ("grün", 2)]
+    assert await listed(world, BOB, "/api/v1/tags") == [("grün", 1)]
+    assert await listed(world, ADMIN, "/api/v1/tags") == [(odd, 1), ("grün", 3)]
+    assert slug(await world.get("/api/v1/tags?owner=bob")) == (403, "forbidden")
+
+
+async def test_pages_have_exactly_the_images_with_all_tags(world):
+    dice = random.Random(1)
+    stored = [await world.images.add(image(owner=dice.choice(["alice", "bob"]), tags=tuple(dice.sample("abcd", dice.randrange(5)))), HOUR) for _ in range(30)]
+    for tags in ("a", "ba", "bcd", "ax"):
+        having = sorted((each for each in stored if set(tags) <= set(each.tags)), key=lambda each: each.id, reverse=True)
+        assert await listed(world, ADMIN, tag=list(tags), limit=4) == [each.id for each in having]
+        assert await listed(world, tag=list(tags), limit=4) == [each.id for each in having if each.owner == "alice"]
+
+
+async def test_a_key_means_one_picture_until_that_is_deleted(world):
+    (one,) = set(await asyncio.gather(*(world.uploaded(key="k", tag="a") for _ in range(6))))
+    again = (await world.upload(key="k", tag="b")).json()
+    assert (again["id"], again["tags"]) == (str(one), ["a"])
+    assert slug(await world.upload(OTHER, key="k")) == (409, "key-taken")
+    assert len(world.blobs.objects) == 1
+    assert (await world.images.add(image(key="k", sha256=again["sha256"]), HOUR, max_stored_bytes=1)).id == one
+
+    await world.images.mark_deleted(one, None, HOUR)
+
+    assert await listed(world, tag="a") == await listed(world, path="/api/v1/tags") == []
+    assert [await world.uploaded(content=OTHER, key="k")] == await listed(world, key="k")
+
+
+async def test_a_key_together_with_an_idempotency_key(world):
+    one = await world.uploaded(key="k")
+    world.http.headers["Idempotency-Key"] = "once"
+    assert slug(await world.upload(OTHER, key="k")) == (409, "key-taken")
+    assert await world.uploaded(key="k") == await world.uploaded(key="k") == one
+    assert slug(await world.upload(key="k", tag="a")) == (409, "idempotency-mismatch")
+
+
+async def test_a_change_replaces_and_merges(world):
+    one = await world.uploaded(tag=["a", "b"], metadata='{"x": {"y": 1, "z": 2}, "n": 1}', rendition=["a=flip", "b=mirror"])
+    await world.get(f"{IMAGES}/{one}")
+
+    answer = await patch(world, one, tags=["B", "c"], filename="../dog.jpg", metadata={"x": {"y": None}})
+
+    assert answer.json() == (await world.get(f"{IMAGES}/{one}")).json()
+    assert answer.json()["metadata"] == {"x": {"z": 2}, "n": 1}
+    assert (await world.images.rendition(one, "mirror")).filename == answer.json()["filename"] == "dog.jpg"
+    assert (await patch(world, one, metadata={"n": True})).json()["metadata"]["n"] is True
+    assert await listed(world, path="/api/v1/tags") == [("b", 1), ("c", 1)]
+    assert slug(await patch(world, one, BOB, tags=[])) == (404, "not-found")
+    assert slug(await patch(world, one, metadata={"big": "x" * 4080})) == (422, "validation")
+    emptied = (await patch(world, one, {"Content-Type": "application/merge-patch+json"}, tags=None, metadata=None)).json()
+    assert (emptied["tags"], emptied["metadata"]) == ([], {})
+
+
+async def test_changes_at_once_lose_nothing(world):
+    world.blobs.links = "https://store.example"
+    one = await world.completed()
+    await asyncio.gather(*(patch(world, one, metadata={name: 1}) for name in "abcd"))
+    read = await world.get(f"{IMAGES}/{one}")
+    assert read.json()["metadata"] == dict.fromkeys("abcd", 1)
+
+    answers = await asyncio.gather(*(patch(world, one, {"If-Match": read.headers["ETag"]}, tags=[name]) for name in "abcd"))
+
+    won, *lost = sorted(answers, key=lambda answer: answer.status_code)
+    assert {slug(answer) for answer in lost} == {(412, "precondition-failed")}
+    for condition, status in (("nonsense", 412), ("*", 200), (f'"0", {won.headers["ETag"]}', 200)):
+        assert (await patch(world, one, {"If-Match": condition})).status_code == status
+
+
+async def test_an_upload_without_renditions(world):
+    answer = (await world.upload(processing=" None")).json()
+    one, own = UUID(answer["id"]), answer["links"]["self"]
+
+    nothing = {"status": "completed", "processing": "none", "result": None, "rendition": None, "placeholder": None}
+    assert answer == answer | nothing | {"renditions": {}}
+    assert (await world.get(f"{IMAGES}?status=completed")).json()["items"] == [answer] == [(await world.get(own)).json()]
+    assert slug(await world.get(f"{own}/content")) == slug(await world.get(own, Accept="image/*")) == (404, "not-found")
+    assert (await world.get(f"{own}/original")).content == PICTURE
+    assert (await world.images.usage("alice")).stored_bytes == len(PICTURE)
+    assert await world.images.make_all_due() == 0
+    swept = await sweep(world.ports, HOUR, lambda _: asyncio.sleep(0, True))
+    assert swept.superfluous == swept.without_object == []
+
+    await world.http.put(f"{own}/renditions/small", json={"processing": "resize:8"}, headers=ALICE)
+    job = await world.images.claim((await world.images.rendition(one, "resize:8")).id, HOUR)
+    await world.images.complete(job.id, job.fence, RESULT)
+    (later,) = (await world.get(IMAGES)).json()["items"]
+    assert later == later | nothing
+    assert {name: each["status"] for name, each in later["renditions"].items()} == {"small": "completed"}
+
+    assert (await world.get(own, method="DELETE")).status_code == 200
+    assert not world.blobs.objects
+    assert not await world.images.scan(None, 1)
+
+
+@pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True)
+async def test_an_upload_without_renditions_has_one_event(world):
+    one = await world.uploaded(processing="none")
+    await patch(world, one, tags=["a"])
+    assert [(row.type, row.image_id) for row in await world.images.execute(EVENTS.select())] == [("image.completed", one)]
+
+
+async def test_a_name_is_found_however_its_accents_are_written(world):
+    names = ("Mu\u0308nchen.jpg", "MÜNCHEN.jpg")
+    stored = {(await world.images.add(image(filename=name), HOUR)).id for name in names}
+    await world.uploaded(name="Munchen.jpg")
+    for name in names:
+        assert set(await listed(world, name=name)) == stored
+
+
+async def test_a_ticket_gives_its_labels_and_hides_them(world):
+    terms = {"tags": ["A"], "metadata": {"n": 1}, "processing": "none"}
+    url = (await world.http.post("/api/v1/tickets", json=terms, headers=ALICE)).json()["url"]
+    answer = (await world.http.post(url, files={"image": PICTURE}, data={"tag": "b"})).json()
+    assert not {"tags", "metadata", "key", "owner"} & set(answer)
+    stored = await world.images.get(UUID(answer["id"]))
+    assert (stored.tags, stored.metadata, stored.renditions) == (("a",), {"n": 1}, ())
