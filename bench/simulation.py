@@ -21,7 +21,7 @@ from rich.table import Table
 from bench.results import show, write_results
 
 # CPU ms an image of 640×480, by `scripts/bench pipeline` (docs/reference/performance.md). Other results take its place.
-DEFAULT_CPU_MS = {"gateway": 5.4, "worker": 8.7, "postgres": 1.4, "rabbitmq": 1.1, "redis": 0.4, "minio": 4.4}
+DEFAULT_CPU_MS = {"gateway": 7.9, "worker": 14.3, "postgres": 2.0, "rabbitmq": 1.4, "redis": 0.4, "minio": 5.4}
 # Assumed, not measured: an upload, its result, and what the database writes to its log for an image.
 UPLOAD_BYTES, RESULT_BYTES, WAL_BYTES = 300_000, 60_000, 6_000
 # The cores that one of it can be given, and why: assumptions, too. None: as many as are added.
@@ -29,7 +29,7 @@ PARTS: dict[str, tuple[int | None, str]] = {
     "gateway": (None, "more of them"),
     "worker": (None, "more of them"),
     "postgres": (32, "one primary"),
-    "rabbitmq": (3, "a queue is one process: three lines"),
+    "rabbitmq": (3, "three queues of one process each"),
     "redis": (1, "one thread"),
     "minio": (None, "more servers"),
 }

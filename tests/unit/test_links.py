@@ -6,9 +6,11 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md"), *(ROOT / "keycloak").glob("*.md")]
+_PLACES = ("*.md", "docs/**/*.md", "keycloak/*.md", "client/*.md", "client/*/README.md", "examples/*/*.md")
+PAGES = [page for place in _PLACES for page in sorted(ROOT.glob(place))]
 _LINK = re.compile(r"\]\((?!https?:|mailto:)([^)#\s]*)(?:#([^)\s]+))?\)")
-_RUNBOOK = re.compile(r"\b(docs/[a-z]+\.md)#([a-z0-9-]+)")
+_SOURCE = re.compile(r"`((?:bench|cli|client|common|gateway|migrations|scripts|tests|worker)/[\w/.-]*)`")
+_RUNBOOK = re.compile(r"\b(docs/[a-z/-]+\.md)#([a-z0-9-]+)")
 
 
 def anchors(page: Path) -> set[str]:
@@ -23,7 +25,7 @@ def leads_nowhere(page: Path, path: str, anchor: str) -> bool:
     return not target.exists() or (bool(anchor) and anchor not in anchors(target))
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_the_links_of_a_page(page: Path) -> None:
     links = _LINK.findall(page.read_text())
 
@@ -36,6 +38,19 @@ def test_the_runbooks_of_alerts() -> None:
 
     assert len(runbooks) > 3
     assert not [f"{path}#{anchor}" for path, anchor in runbooks if leads_nowhere(ROOT / "README.md", path, anchor)]
+
+
+def test_the_readme_links_every_page() -> None:
+    linked = {ROOT / path for path, _ in _LINK.findall((ROOT / "README.md").read_text())}
+
+    assert not set(ROOT.glob("docs/**/*.md")) - linked
+
+
+def test_the_source_files_that_pages_name_exist() -> None:
+    named = {(page.name, path) for page in PAGES if page.name != "CHANGELOG.md" for path in _SOURCE.findall(page.read_text())}
+
+    assert named
+    assert not [(page, path) for page, path in named if not (ROOT / path).exists()]
 
 
 def test_a_wrong_link_would_be_found() -> None:

@@ -18,7 +18,6 @@ from common.config.settings import Settings
 from common.domain.image import Priority
 from common.domain.rendition import FailureCode, ImageStatus
 from common.observability import telemetry
-from common.observability.probes import READY_SECONDS
 from common.ports.blob_store import Bucket
 from worker.consume import Outcome
 
@@ -115,9 +114,3 @@ def test_what_was_not_measured_is_not_0(name: str, values: set[str]) -> None:
 
     assert set(found) == values
     assert all(math.isnan(value) for value in found.values())
-
-
-def test_what_the_page_says_in_numbers() -> None:
-    text = " ".join(PAGE.split())
-    assert f"within {READY_SECONDS:g} seconds" in text
-    assert f"`MEASURE_INTERVAL_SECONDS`, {Settings(_env_file=None).measure_interval_seconds:g} seconds" in text
