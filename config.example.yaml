@@ -193,7 +193,7 @@
 ## a proxy that passes only GET and HEAD to MinIO, for download links without a token; default: no such links
 # minio_public_endpoint:
 
-## the store as clients reach it for direct uploads; default, or off: the gateway takes their files
+## where direct uploads go: the store's address, or proxy for nginx at PUBLIC_URL; default or off: the gateway
 # minio_upload_endpoint:
 
 ## the buckets' region; on AWS, the endpoint or AWS_REGION can name it

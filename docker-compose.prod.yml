@@ -63,6 +63,7 @@ x-settings: &settings
   RABBITMQ_URL_FILE: /run/secrets/rabbitmq_url
   STORAGE_TYPE: s3
   MINIO_ENDPOINT: minio:9000
+  MINIO_UPLOAD_ENDPOINT: ${MINIO_UPLOAD_ENDPOINT:-proxy}
   MINIO_ACCESS_KEY_FILE: /run/secrets/minio_access_key
   MINIO_SECRET_KEY_FILE: /run/secrets/minio_secret_key
   LINK_KEYS_FILE: /run/secrets/link_keys

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from bench import brokers, installed
+from bench import brokers, direct_uploads, installed
 from bench import costs as each
 from bench import engine as engines
 from bench import events as event_streams
@@ -114,6 +114,15 @@ def gateway(
 ) -> None:
     """Uploads and status reads per second of a gateway, beside an empty route; its memory under many large uploads."""
     gateways.run(out, quick=quick)
+
+
+@app.command()
+def direct(
+    quick: Annotated[bool, typer.Option("--quick", help="one short turn each: whether it works, not how fast")] = False,
+    out: Out = Path("bench-results"),
+) -> None:
+    """The gateway's CPU time for a direct upload, beside an upload as a form."""
+    direct_uploads.run(out, quick=quick)
 
 
 @app.command()

@@ -172,6 +172,7 @@ def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
         return FileBlobStore(settings.storage_path)
     from common.adapters.minio import MinioBlobStore
 
+    is_proxied = settings.minio_upload_endpoint == "proxy"
     blobs = MinioBlobStore(
         settings.minio_endpoint,
         settings.minio_access_key.get_secret_value() if settings.uses_minio_keys else None,
@@ -179,7 +180,8 @@ def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
         settings.s3_region,
         settings.service_timeout_seconds,
         public_endpoint=settings.minio_public_endpoint,
-        upload_endpoint=settings.minio_upload_endpoint,
+        upload_endpoint=settings.minio_endpoint if is_proxied else settings.minio_upload_endpoint,
+        upload_proxy=settings.base_url if is_proxied else None,
         locations=settings.s3_locations,
         ca_file=settings.tls_ca_file,
     )

@@ -30,7 +30,8 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
         description="a proxy that passes only GET and HEAD to MinIO, for download links without a token; default: no such links",
     )
     minio_upload_endpoint: str | None = Field(
-        None, description="the store as clients reach it for direct uploads; default, or off: the gateway takes their files"
+        None,
+        description="where direct uploads go: the store's address, or proxy for nginx at PUBLIC_URL; default or off: the gateway",
     )
     minio_access_key: SecretStr = Field(SecretStr(DEVELOPMENT_KEY), description="MinIO access key")
     minio_secret_key: SecretStr = Field(SecretStr(DEVELOPMENT_KEY), description="MinIO secret key")
@@ -54,8 +55,9 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
 
     @field_validator("minio_upload_endpoint")
     @classmethod
-    def _off(cls, value: str | None) -> str | None:
-        return None if value and value.lower() in ("off", "false", "no", "none") else value
+    def _upload_endpoint(cls, value: str | None) -> str | None:
+        word = (value or "").lower()
+        return None if word in ("off", "false", "no", "none") else word
 
     @field_validator("minio_endpoint", "minio_public_endpoint", "minio_upload_endpoint")
     @classmethod

@@ -373,3 +373,18 @@ async def test_a_walk_through_the_keys_that_is_broken_off_leaves_the_store_usabl
 async def test_it_says_that_it_can_work(blobs: BlobStore) -> None:
     await blobs.check()
     await blobs.check()
+
+
+async def test_a_copy_outlasts_its_source(blobs, new_key, tmp_path):
+    source, copy, file = new_key(), new_key(), tmp_path / "file"
+    file.write_bytes(b"content")
+    await blobs.put(Bucket.RAW, source, file, "application/octet-stream")
+
+    await blobs.copy(Bucket.RAW, source, copy, "image/jpeg")
+    await blobs.delete(Bucket.RAW, source)
+
+    await blobs.fetch(Bucket.RAW, copy, tmp_path / "copy")
+    assert (tmp_path / "copy").read_bytes() == b"content"
+    assert not await blobs.has_verified(Bucket.RAW, copy, 7, "00" * 32)
+    with pytest.raises(BlobNotFound):
+        await blobs.copy(Bucket.RAW, source, new_key(), "image/jpeg")

@@ -53,6 +53,7 @@ def nginx_before(gateway_port, folder, **variables):
         "KEYCLOAK_LISTEN": f"127.0.0.1:{keycloak_port}",
         "GATEWAY_ADDRESS": f"127.0.0.1:{gateway_port}",
         "KEYCLOAK_ADDRESS": nowhere,
+        "STORE_ADDRESS": nowhere,
     }
     # Root's nginx would work as nobody, who can't enter a test's folder.
     arguments = ["-g", "user root root;"] if os.getuid() == 0 else []

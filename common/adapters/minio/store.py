@@ -80,12 +80,13 @@ class MinioBlobStore(ObjectReader):
         ca_file: Path | None = None,
         locations: Mapping[str, tuple[str, str]] | None = None,
         upload_endpoint: str | None = None,
+        upload_proxy: str | None = None,
     ) -> None:
         """`endpoint`: HOST:PORT, or with http:// or https:// before it. `public_endpoint`: the same as clients reach it, for links.
         `concurrency`: how many calls run at the same time. `ca_file`: see common/runtime/tls.py. Without keys, the credentials
         come from AWS's chain. `locations`: for each Bucket, the store's bucket and the prefix of all its keys; nothing outside of
-        that prefix is listed or changed. `upload_endpoint`: the store as clients reach it, for uploads.
-        Raises WrongConfiguration."""
+        that prefix is listed or changed. `upload_endpoint`: the address that uploads are signed for. `upload_proxy`: the URL of
+        a proxy that passes them on to it. Raises WrongConfiguration."""
         self._region = region
         self._locations = locations or {bucket.value: (bucket.value, "") for bucket in Bucket}
         self._patience = timeout_seconds / 2
@@ -106,6 +107,7 @@ class MinioBlobStore(ObjectReader):
         self._url = _base_url("MINIO_ENDPOINT", endpoint, region)
         self._public_url = _base_url("MINIO_PUBLIC_ENDPOINT", public_endpoint, region) if public_endpoint else None
         self._upload_url = _base_url("MINIO_UPLOAD_ENDPOINT", upload_endpoint, region) if upload_endpoint else None
+        self._upload_proxy = upload_proxy
         self._client = Minio(
             self._url.host, secure=self._url.is_https, region=region, http_client=self._http, credentials=self._credentials
         )
@@ -134,6 +136,8 @@ class MinioBlobStore(ObjectReader):
             answer = self._request("PUT", bucket, key, headers)
             # S3 may answer 200 before it has copied, and report a failure in the body.
             if answer.status != HTTPStatus.OK or b"<CopyObjectResult" not in answer.data:
+                # Raises NoSuchKey for a missing source, which SeaweedFS reports as an invalid argument.
+                self._client.stat_object(*self._locate(bucket, source_key))
                 raise S3Error.fromxml(answer)
 
         await self._call(copy)
@@ -186,7 +190,9 @@ class MinioBlobStore(ObjectReader):
             return None
         name, path = self._locate(bucket, key)
         url = self._upload_url.build(method="PUT", region=self._region, bucket_name=name, object_name=path)
-        return presigned_put(url, size_bytes, sha256, seconds, self._region, credentials)
+        signed, headers = presigned_put(url, size_bytes, sha256, seconds, self._region, credentials)
+        origin = f"{url.scheme}://{url.netloc}"
+        return UploadLink((self._upload_proxy or origin) + signed.removeprefix(origin), headers)
 
     async def has_verified(self, bucket: Bucket, key: str, size_bytes: int, sha256: str) -> bool:
         found = (await self._call(lambda: self._request("HEAD", bucket, key, {"X-Amz-Checksum-Mode": "ENABLED"}))).headers

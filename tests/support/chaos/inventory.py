@@ -63,7 +63,16 @@ class Inventory:
         self.with_ports(remove)
 
     def sweep(self) -> Findings:
-        """Everything that is superfluous now, at once; so nothing may be under way."""
+        """Everything that is superfluous now, at once; so nothing may be under way. Abandoned direct uploads end now."""
+
+        async def end_tickets() -> None:
+            connection = await asyncpg.connect(self._settings.postgres_url.get_secret_value())
+            try:
+                await connection.execute("UPDATE tickets SET expires_at = now()")
+            finally:
+                await connection.close()
+
+        asyncio.run(end_tickets())
 
         async def without_pause(seconds: float) -> bool:
             return True

@@ -7,21 +7,22 @@ import asyncio
 import hashlib
 import random
 import re
+from collections import Counter
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 import httpx
 
-from common.domain.processing import DEFAULT
 from tests.support.chaos.ledger import FINAL, Accepted, Ledger
 from tests.support.chaos.samples import CORRUPT, GOOD, Sample, choose
+from tests.support.chaos.ways import SECOND, WAYS
 
 # Of uploads: with an idempotency key, sent twice at once, deleted some time later, watched by a second reader, with a second
 # rendition, and with one that is added when the first is final.
 KEYED, DOUBLED, DELETED, WATCHED, SEVERAL, ADDED = 0.4, 0.05, 0.06, 0.3, 0.2, 0.2
-SECOND, LATER = "resize:40", "resize:50"
+LATER = "resize:50"
 PRIORITIES = {"high": 1, "normal": 3, "low": 1}
 UPLOADS_AT_ONCE = 64
 GIVES_UP_AFTER = 30  # tries of an upload with a key
@@ -48,6 +49,8 @@ class Order:
     is_watched: bool
     has_second: bool
     adds_later: bool
+    way: Any
+    permits: list[httpx.Response] = field(default_factory=list)
 
     @property
     def filename(self) -> str:
@@ -74,6 +77,7 @@ def make_orders(seed: int, rate: float, seconds: float, samples: dict[str, list[
             is_watched=dice.random() < WATCHED,
             has_second=dice.random() < SEVERAL and may_have_more,
             adds_later=dice.random() < ADDED and may_have_more,
+            way=dice.choices(list(WAYS), list(WAYS.values()))[0],
         )
         at, number = at + dice.expovariate(rate), number + 1
 
@@ -84,6 +88,7 @@ class Load:
     def __init__(self, urls: list[str], ledger: Ledger, http: httpx.AsyncClient) -> None:
         self.authorization: dict[str, str] = {}
         self.sent = 0
+        self.accepted_by_way = Counter()
         self._urls = urls
         self._ledger = ledger
         self._http = http
@@ -122,29 +127,24 @@ class Load:
 
     async def _upload(self, order: Order, twin: int) -> Accepted | None:
         """→ the image, where it was accepted. Without a key a client whose upload failed cannot try again safely, and does not."""
-        headers = {"Idempotency-Key": order.key} if order.key else {}
-        form = {"processing": order.sample.processing or DEFAULT, "priority": order.priority}
-        if order.has_second:
-            form["rendition"] = f"second={SECOND}"
         for attempt in range(GIVES_UP_AFTER if order.key else 1):
             if attempt:
                 await asyncio.sleep(min(0.2 * attempt, 2.0))
             try:
-                answer = await self._http.post(
-                    f"{self._urls[(order.gateway + attempt + twin) % len(self._urls)]}/api/v1/upload",
-                    headers=self.authorization | headers,
-                    files={"image": (order.filename, order.sample.content)},
-                    data=form,
-                )
+                gateway = self._urls[(order.gateway + attempt + twin) % len(self._urls)]
+                answer = await order.way(self._http, gateway, self.authorization, order)
             except httpx.TransportError as error:
                 self._ledger.refused[f"no answer ({type(error).__name__})"] += 1
                 continue
             if answer.status_code == 202:
                 entry = self._ledger.accept(answer.json()["id"], order.filename, order.sample)
                 entry.further |= {SECOND} if order.has_second else set()
+                self.accepted_by_way[order.way.__name__.replace("_", " ")] += 1
                 return entry
             self._ledger.refused[str(answer.status_code)] += 1
-            if answer.status_code not in PUT_OFF:
+            # The refusal of its twin has removed the file of a direct upload.
+            is_removed = order.is_doubled and not order.sample.is_accepted and "not-uploaded" in answer.text
+            if answer.status_code not in PUT_OFF and not is_removed:
                 if answer.status_code not in REFUSALS or order.sample.is_accepted:
                     self._complain("upload", answer, f"{order.sample.name} demands to be {order.sample.demand}")
                 return None

@@ -86,6 +86,7 @@ class Run:
         leftovers = await asyncio.to_thread(self.leftovers.count, rows)
         ledger.wrong_answers.extend(self.injection.ended_by_themselves)
         ledger.wrong_answers.extend(judge_told(receiver, ledger.accepted.values(), rows))
+        self.console.print("Accepted:", ", ".join(f"{count} {way}" for way, count in load.accepted_by_way.items()))
         undisturbed, disturbed = self._times(rows)
         return Report(
             seed=self.options.seed,

@@ -247,6 +247,7 @@ def running_system(folder: Path, servers: Servers, *, gateways: int = 1, workers
             direct[variable] = url
             environment[variable.upper()] = url.replace(f":{server.port}", f":{proxies[server.name].port}")
         environment |= {"KEYCLOAK_URL": f"http://127.0.0.1:{proxies['keycloak'].port}", "KEYCLOAK_PUBLIC_URL": usual.keycloak_url}
+        environment["MINIO_UPLOAD_ENDPOINT"] = environment["MINIO_ENDPOINT"]
         system = System(folder, servers, proxies, SHORT | environment | settings, load(**direct))
         stack.callback(system.close)
         _prepare(system, name)

@@ -1,0 +1,55 @@
+"""The ways in which the clients of a chaos run send a picture. Each returns the last answer that it got."""
+
+import httpx
+
+from common.domain.processing import DEFAULT
+from tests.support.direct_uploads import UPLOADS, announcement
+
+SECOND = "resize:40"
+
+
+async def as_form(http, gateway, authorization, order):
+    form = {"processing": order.sample.processing or DEFAULT, "priority": order.priority}
+    if order.has_second:
+        form["rendition"] = f"second={SECOND}"
+    return await _post(http, f"{gateway}/api/v1/upload", authorization, order, form)
+
+
+async def by_ticket(http, gateway, authorization, order):
+    ticket = await _permit(http, f"{gateway}/api/v1/tickets", authorization, order, {})
+    if not ticket.is_success:
+        return ticket
+    return await _post(http, gateway + httpx.URL(ticket.json()["url"]).path, {}, order, {})
+
+
+async def directly(http, gateway, authorization, order):
+    content = order.sample.content
+    announced = await _permit(http, gateway + UPLOADS, authorization, order, announcement(content, filename=order.filename))
+    if not announced.is_success:
+        return announced
+    upload = announced.json()
+    sent = await http.request(**upload["upload"], content=content)
+    if not sent.is_success:
+        # A store that is being broken may say anything. That is no answer of the service.
+        raise httpx.RemoteProtocolError(sent.text)
+    return await http.post(gateway + upload["links"]["complete"], headers=authorization)
+
+
+async def _permit(http, url, authorization, order, body):
+    """All attempts of an order use the first ticket or announcement, so they have to make one image."""
+    if not order.permits:
+        terms = {"processing": order.sample.processing or DEFAULT, "priority": order.priority}
+        terms["renditions"] = {"second": SECOND} if order.has_second else {}
+        answer = await http.post(url, headers=authorization, json=body | terms)
+        if not answer.is_success:
+            return answer
+        order.permits.append(answer)
+    return order.permits[0]
+
+
+async def _post(http, url, authorization, order, form):
+    headers = authorization | ({"Idempotency-Key": order.key} if order.key else {})
+    return await http.post(url, headers=headers, files={"image": (order.filename, order.sample.content)}, data=form)
+
+
+WAYS = {as_form: 3, by_ticket: 1, directly: 1}
