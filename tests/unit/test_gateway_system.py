@@ -18,6 +18,12 @@ OPERATIONS = {
     ("post", "/api/v1/upload"),
     ("post", "/api/v1/images"),
     ("post", "/upload"),
+    ("post", "/api/v1/tickets"),
+    ("post", "/t/{secret}"),
+    ("get", "/t/{secret}/images/{id}"),
+    ("post", "/api/v1/uploads"),
+    ("put", "/t/{secret}/file"),
+    ("post", "/api/v1/uploads/{id}/complete"),
     ("get", "/api/v1/images"),
     ("get", "/api/v1/images/{id}"),
     ("delete", "/api/v1/images/{id}"),
@@ -139,7 +145,7 @@ async def test_the_description_names_every_operation(world: World) -> None:
     for method, path in OPERATIONS:
         operation = description["paths"][path][method]
         of_images = not path.startswith(("/health", "/metrics"))
-        assert bool(operation.get("security")) == (of_images and not path.startswith("/i/"))
+        assert bool(operation.get("security")) == (of_images and not path.startswith(("/i/", "/t/")))
         if of_images:
             assert "application/problem+json" in operation["responses"]["default"]["content"]
     form = description["paths"]["/api/v1/upload"]["post"]["requestBody"]["content"]["multipart/form-data"]["schema"]
