@@ -10,6 +10,7 @@ from cli.push.finding import find
 from cli.push.notes import open_notes
 from cli.push.pushing import Pushing
 from cli.push.report import Report
+from cli.stopping import finishes
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
 
@@ -22,6 +23,8 @@ async def push(
     stop: asyncio.Event,
     *,
     again: bool = False,
+    tags: Sequence[str] = (),
+    exclude: Sequence[str] = (),
 ) -> bool:
     """Sends files and folders, writes the results to `out`, and reports on each file. Returns False if `stop` ended it early.
 
@@ -29,15 +32,11 @@ async def push(
     service doesn't let this go on, and WrongUsage if `out` or a rendition's name can't be used."""
     with open_notes(out) as notes:
         is_counted = report.may_have_bar and any(path.is_dir() for path in given)
-        total = await asyncio.to_thread(lambda: sum(1 for _ in find(given, out))) if is_counted else 0
+        total = await asyncio.to_thread(lambda: sum(1 for _ in find(given, out, exclude))) if is_counted else 0
         with report.bar(total) if is_counted else nullcontext():
-            work = Pushing(client, out, renditions, notes, report, again=again).run(find(given, out))
-            pushing, stopping = asyncio.create_task(work), asyncio.create_task(stop.wait())
+            pushing = Pushing(client, out, renditions, notes, report, again=again, tags=tags)
             try:
-                await asyncio.wait([pushing, stopping], return_when=asyncio.FIRST_COMPLETED)
-                if pushing.done():
-                    pushing.result()
-                return pushing.done()
+                return await finishes(pushing.run(find(given, out, exclude)), stop)
             except ExceptionGroup as group:
                 error = group.exceptions[0]
                 if isinstance(error, Refused) and error.slug == "validation":
@@ -45,7 +44,3 @@ async def push(
                 if isinstance(error, ImageProcessorError):
                     raise RequestFailed(f"{error} Then run the same command again to go on.") from None
                 raise
-            finally:
-                pushing.cancel()
-                stopping.cancel()
-                await asyncio.wait([pushing, stopping])

@@ -2,7 +2,7 @@
 
 import asyncio
 import socket
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -15,6 +15,7 @@ from cli.push import push
 from cli.push.report import Report
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
+from common.domain.labels import checked_tags
 from common.errors import InvalidParameter
 from common.runtime.loopback import DIRECT
 from gateway.inputs.renditions import check_name
@@ -33,10 +34,20 @@ def wanted_renditions(processing: str | None, given: Sequence[str]) -> dict[str,
             check_name(name)
         except InvalidParameter as error:
             raise WrongUsage(f"--{error.detail}") from None
+        if steps.strip().lower() == "none":
+            raise WrongUsage("none makes no result; to keep only the originals, use image-processor import")
         if name in renditions:
             raise WrongUsage(f"--rendition: the name {name} is given twice")
         renditions[name] = steps if has_steps else f"@{name}"
     return renditions
+
+
+def wanted_tags(given: Sequence[str]) -> tuple[str, ...]:
+    """Returns the tags as the service keeps them. Raises WrongUsage."""
+    try:
+        return checked_tags(given, "tag")
+    except InvalidParameter as error:
+        raise WrongUsage(f"--{error.detail}") from None
 
 
 async def run_push(
@@ -50,17 +61,19 @@ async def run_push(
     *,
     again: bool,
     as_json: bool,
+    tags: Sequence[str] = (),
+    exclude: Sequence[str] = (),
 ) -> None:
     """Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
     report = Report(as_json=as_json)
     is_stopped = False
-    async with _service(settings, url, stop) as address:
+    async with service_address(settings, url, stop) as address:
         # A wrong address or password is noticed at once.
         await fetch_token(settings, address, login)
         async with connect(settings, address, login) as client:
-            await _check(client, renditions)
+            await check_steps(client, renditions.values())
             try:
-                is_stopped = not await push(client, given, out, renditions, report, stop, again=again)
+                is_stopped = not await push(client, given, out, renditions, report, stop, again=again, tags=tags, exclude=exclude)
             finally:
                 report.summarize()
     if is_stopped:
@@ -70,10 +83,10 @@ async def run_push(
         raise typer.Exit(EXIT_FAILED)
 
 
-async def _check(client: AsyncClient, renditions: dict[str, str]) -> None:
+async def check_steps(client: AsyncClient, processings: Iterable[str]) -> None:
     """Raises WrongUsage, so that a mistake in the steps doesn't fail each picture. Raises RequestFailed, too."""
     try:
-        for steps in renditions.values():
+        for steps in processings:
             await client.check(steps)
     except ImageProcessorError as error:
         if isinstance(error, Refused) and error.slug == "invalid-processing":
@@ -82,7 +95,7 @@ async def _check(client: AsyncClient, renditions: dict[str, str]) -> None:
 
 
 @asynccontextmanager
-async def _service(settings: Settings, url: str | None, stop: asyncio.Event) -> AsyncIterator[str]:
+async def service_address(settings: Settings, url: str | None, stop: asyncio.Event) -> AsyncIterator[str]:
     """Yields the address of the service: the given one, that of the one on this machine, or else of one that runs only for this."""
     usual = f"http://localhost:{settings.gateway_port}"
     if url or _is_service(usual):

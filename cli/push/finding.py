@@ -1,14 +1,18 @@
 """Finds the files to send."""
 
+import re
 import stat
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from pathlib import Path
+from pathlib import Path, PurePath
 
+from common.domain.labels import folded
 from common.formats import sniff
 
 # Enough to recognize every format.
 HEAD_BYTES = 64
+# Thumbnails and deleted files of Synology and Windows.
+SYSTEM_FOLDERS = ("@eadir", "#recycle", "$recycle.bin")
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,41 +27,73 @@ class Source:
 
     def is_picture(self) -> bool:
         """Raises OSError."""
-        # Opening a pipe would wait for a writer.
-        if not stat.S_ISREG(self.path.stat().st_mode):
-            return False
-        with self.path.open("rb") as file:
-            return sniff(file.read(HEAD_BYTES)) is not None
+        return is_picture(self.path)
 
 
-def find(given: Sequence[Path], out: Path) -> Iterator[Source]:
-    """Yields the given files, and all files in the given folders. Follows links to folders.
+def is_picture(path: Path) -> bool:
+    """Raises OSError."""
+    # Opening a pipe would wait for a writer.
+    if not stat.S_ISREG(path.stat().st_mode):
+        return False
+    with path.open("rb") as file:
+        return sniff(file.read(HEAD_BYTES)) is not None
 
-    Leaves out `out`, and names that begin with a dot. With several folders, each keeps its own name."""
-    are_several = len([path for path in given if path.is_dir()]) > 1
-    for path in given:
-        if path.is_dir():
-            place = Path(path.resolve().name) if are_several else Path()
-            yield from _below(path, place, {_identity(path), _identity(out)})
+
+def find(given: Sequence[Path], out: Path | None, exclude: Sequence[str] = ()) -> Iterator[Source]:
+    """Yields the given files, and all files in the given folders, in the order of `_rank`. Follows links to folders.
+
+    Leaves out `out`, and what `is_left_out` says. With several folders, each keeps its own name."""
+    folders = {path for path in given if path.is_dir()}
+    files = iter(sorted((path for path in given if path not in folders), key=lambda path: _rank(path.name)))
+    for each in given:
+        path = each if each in folders else next(files)
+        # A shell's * names these too.
+        if folded(path.name) in SYSTEM_FOLDERS and len(given) > 1:
+            continue
+        if _is_named_by(path, exclude):
+            continue
+        if path in folders:
+            place = Path(path.resolve().name) if len(folders) > 1 else Path()
+            yield from _below(path, place, {_identity(path), _identity(out) if out else None}, exclude)
         else:
             yield Source(path, Path(path.name), is_named=True)
 
 
-def _below(folder: Path, place: Path, passed: set[tuple[int, int] | None]) -> Iterator[Source]:
+def is_left_out(place: PurePath, exclude: Sequence[str], *, also_hidden: bool = True) -> bool:
+    """Returns whether a pattern matches the end of this path, or of one of its folders, in any letter case.
+
+    `also_hidden`: also leave out names that begin with a dot, and SYSTEM_FOLDERS."""
+    if also_hidden and any(name.startswith(".") or folded(name) in SYSTEM_FOLDERS for name in place.parts):
+        return True
+    return bool(exclude) and any(_is_named_by(path, exclude) for path in (place, *place.parents))
+
+
+def _is_named_by(path: PurePath, patterns: Sequence[str]) -> bool:
+    # A pattern matches at any depth, so **/ before it adds nothing.
+    wanted = (folded(pattern).removeprefix("**/") for pattern in patterns)
+    return any(PurePath(folded(str(path))).match(pattern) for pattern in wanted if PurePath(pattern).parts)
+
+
+def _rank(name: str) -> str:
+    """Sorts by name, but HEIC after its namesakes. Its result can't keep its name anyway, so IMG_1.JPG should."""
+    return re.sub(r"\.(?=heic$|heif$|hif$)", ".~", folded(name)) + "\0" + name
+
+
+def _below(folder: Path, place: Path, passed: set[tuple[int, int] | None], exclude: Sequence[str]) -> Iterator[Source]:
     """`passed`: folders that aren't entered, because a link may lead back to them."""
     try:
-        names = sorted(path.name for path in folder.iterdir())
+        names = sorted((path.name for path in folder.iterdir()), key=_rank)
     except OSError as error:
         yield Source(folder, place, error=error)
         return
     for name in names:
-        if name.startswith("."):
-            continue
         path = folder / name
+        if is_left_out(Path(name), ()) or _is_named_by(path, exclude):
+            continue
         if not path.is_dir():
             yield Source(path, place / name)
         elif (identity := _identity(path)) not in passed:
-            yield from _below(path, place / name, passed | {identity})
+            yield from _below(path, place / name, passed | {identity}, exclude)
 
 
 def _identity(folder: Path) -> tuple[int, int] | None:

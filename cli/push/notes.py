@@ -4,6 +4,7 @@ Before a picture is sent, its idempotency key is noted. If the answer is lost, t
 and gets the same image. A result is noted when its file is complete.
 """
 
+import filecmp
 import os
 import shutil
 import sqlite3
@@ -26,12 +27,25 @@ CREATE TABLE IF NOT EXISTS results (
     target TEXT PRIMARY KEY COLLATE NOCASE, source TEXT NOT NULL, name TEXT NOT NULL, version TEXT NOT NULL
 ) WITHOUT ROWID;
 CREATE INDEX IF NOT EXISTS results_of_source ON results (source, name);
+CREATE INDEX IF NOT EXISTS results_of_version ON results (version);
+CREATE TABLE IF NOT EXISTS links (
+    target TEXT PRIMARY KEY COLLATE NOCASE, version TEXT NOT NULL, image_id TEXT NOT NULL, link TEXT NOT NULL
+) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS locations (folder TEXT PRIMARY KEY) WITHOUT ROWID;
 """
 
 
 class Upload(NamedTuple):
     key: str
     image_id: str | None
+
+
+class Made(NamedTuple):
+    """A result. Notes of version 0.1 have no id and link."""
+
+    path: Path
+    image_id: str | None = None
+    link: str | None = None
 
 
 class Owner(NamedTuple):
@@ -52,6 +66,32 @@ class Notes:
         self._database = database
         self._folder = folder
         self.parts = folder / FOLDER / "parts"
+        database.execute("INSERT OR IGNORE INTO locations VALUES (?)", (_text(folder),))
+        self._earlier = [_path(text) for (text,) in database.execute("SELECT folder FROM locations") if text != _text(folder)]
+
+    def follow(self, source: Path, stamp: str) -> None:
+        """Gives a file the notes that it had under another path. `stamp`: how its versions begin, whatever is made from it."""
+        if self._knows(source):
+            return
+        if earlier := self._earlier_path(source, stamp):
+            names = _text(source), _text(earlier)
+            self._database.execute("UPDATE results SET source = ? WHERE source = ?", names)
+            self._database.execute("UPDATE uploads SET source = ? WHERE source = ?", names)
+
+    def _earlier_path(self, source: Path, stamp: str) -> Path | None:
+        # It was moved or copied together with the results.
+        for folder in self._earlier:
+            path = _path(_text(folder / os.path.relpath(source, self._folder)))
+            if self._knows(path) and (not path.exists() or filecmp.cmp(path, source, shallow=False)):
+                return path
+        # It was moved alone, or is reached through a link. Its name isn't enough: every memory card has an IMG_1.JPG.
+        query = "SELECT source FROM results WHERE version >= ? AND version < ?"
+        paths = [_path(text) for (text,) in self._database.execute(query, (stamp, stamp + "\U0010ffff"))]
+        return next((path for path in paths if not path.exists() or path.samefile(source)), None)
+
+    def _knows(self, source: Path) -> bool:
+        query = "SELECT 1 FROM results WHERE source = :source UNION SELECT 1 FROM uploads WHERE source = :source"
+        return self._database.execute(query, {"source": _text(source)}).fetchone() is not None
 
     def upload(self, source: Path, version: str) -> Upload:
         """Returns the upload that was begun, or notes a new one."""
@@ -69,14 +109,20 @@ class Notes:
         """The next upload of this file makes a new image."""
         self._database.execute("DELETE FROM uploads WHERE source = ?", (_text(source),))
 
-    def result(self, source: Path, name: str, version: str) -> Path | None:
-        """Returns the file of a result, if it is there."""
-        query = "SELECT target FROM results WHERE source = ? AND name = ? AND version = ?"
-        for (target,) in self._database.execute(query, (_text(source), name, version)):
-            path = self._folder / os.fsdecode(target.encode("latin-1"))
+    def result(self, source: Path, name: str, version: str) -> Made | None:
+        """Returns a result, if its file is there."""
+        query = """SELECT target, image_id, link FROM results LEFT JOIN links USING (target, version)
+            WHERE source = ? AND name = ? AND version = ?"""
+        for target, image_id, link in self._database.execute(query, (_text(source), name, version)):
+            path = self._folder / _path(target)
             if path.exists():
-                return path
+                return Made(path, image_id, link)
         return None
+
+    def note_link(self, made: Made, version: str) -> None:
+        self._database.execute(
+            "REPLACE INTO links VALUES (?, ?, ?, ?)", (self._below(made.path), version, made.image_id, made.link)
+        )
 
     def reserve(self, target: Path, source: Path, name: str) -> None:
         """Notes whose result a file will be. Without this, the run after a kill could take it for a file of the user."""
@@ -96,6 +142,10 @@ class Notes:
 def _text(path: Path) -> str:
     """Returns a text for each path, even if its name isn't text."""
     return os.fsencode(os.path.normpath(path.absolute())).decode("latin-1")
+
+
+def _path(text: str) -> Path:
+    return Path(os.fsdecode(text.encode("latin-1")))
 
 
 @contextmanager

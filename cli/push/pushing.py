@@ -2,16 +2,20 @@
 
 import asyncio
 import mimetypes
+import re
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import cast
+from uuid import uuid4
 
 from cli.push.finding import Source
-from cli.push.notes import Notes, Owner
+from cli.push.notes import Made, Notes, Owner
 from cli.push.report import Report
 from common.domain.image import DEFAULT_NAME
+from common.domain.labels import folded
 from common.domain.rendition import FailureCode
-from image_processor_client import AsyncClient, Image, NotFinished, ProcessingFailed, Refused
+from image_processor_client import AsyncClient, Image, NotFinished, ProcessingFailed, Refused, Result
 
 # Enough to keep a dozen workers busy. The HTTP library takes longer for each request if there are more connections.
 PICTURES_AT_ONCE = 16
@@ -35,17 +39,20 @@ class Pushing:
         report: Report,
         *,
         again: bool,
+        tags: Sequence[str] = (),
     ) -> None:
         self._client, self._out, self._renditions = client, out, renditions
         self._notes, self._report, self._again = notes, report, again
         self._uploads = asyncio.Semaphore(UPLOADS_AT_ONCE)
+        self._tags = tags
+        self._latest: dict[str, asyncio.Event] = {}
 
     async def run(self, sources: Iterator[Source]) -> None:
         """Raises the client's errors that don't concern a single picture, in a group. What was done until then is noted."""
 
         async def take_next() -> None:
             for source in sources:
-                await self._push(source)
+                await self._push_in_order(source)
                 # Files without a picture don't wait for anything, and there may be thousands in a row.
                 await asyncio.sleep(0)
 
@@ -53,7 +60,19 @@ class Pushing:
             for _ in range(PICTURES_AT_ONCE):
                 tasks.create_task(take_next())
 
-    async def _push(self, source: Source) -> None:
+    async def _push_in_order(self, source: Source) -> None:
+        """Files whose results could get the same name are sent at once, but take their names in the order of finding."""
+        stem = re.sub(r"(-\d+)+$", "", folded(str(source.place.parent / source.place.stem)))
+        earlier = self._latest.get(stem)
+        self._latest[stem] = done = asyncio.Event()
+        await self._push(source, earlier)
+        if earlier:
+            await earlier.wait()
+        done.set()
+        if self._latest[stem] is done:
+            del self._latest[stem]
+
+    async def _push(self, source: Source, earlier: asyncio.Event | None) -> None:
         """Sends a picture if it is one, and tells what became of it."""
         started = time.monotonic()
         try:
@@ -62,13 +81,15 @@ class Pushing:
             if not source.is_named and (not source.is_picture() or self._notes.owner_of(source.path)):
                 self._report.note_no_picture(source.path)
                 return
-            versions = self._versions(source)
-            there = {} if self._again else self._there(source, versions)
+            stamp = _stamp(source)
+            self._notes.follow(source.path, stamp)
+            versions = {name: stamp + steps for name, steps in self._renditions.items()}
+            there = {} if self._again else await self._there(source, versions)
             missing = {name: version for name, version in versions.items() if name not in there}
             if not missing:
                 self._report.note_done_before(source.path, there)
                 return
-            made = await self._make(source, missing)
+            made = await self._make(source, missing, earlier)
             self._report.note_done(source.path, there | made, time.monotonic() - started)
         except OSError as error:
             self._report.note_failed(source.path, error.strerror or str(error))
@@ -82,36 +103,48 @@ class Pushing:
         except NotFinished as error:
             self._report.note_failed(source.path, f"{error} Run the same command again to fetch it.")
 
-    def _versions(self, source: Source) -> dict[str, str]:
-        """Returns a text for each rendition that changes with the file, its place or the steps."""
-        file = source.path.stat()
-        return {
-            name: "\n".join([str(file.st_size), str(file.st_mtime_ns), ascii(str(source.place)), steps])
-            for name, steps in self._renditions.items()
-        }
+    async def _there(self, source: Source, versions: Mapping[str, str]) -> dict[str, Made]:
+        """Returns the results of earlier runs. With tags, only those whose image could be given them."""
+        there = {name: made for name, version in versions.items() if (made := self._notes.result(source.path, name, version))}
+        if not self._tags:
+            return there
+        tagged = {image_id for image_id in {made.image_id for made in there.values()} if image_id and await self._tag(image_id)}
+        return {name: made for name, made in there.items() if made.image_id in tagged}
 
-    def _there(self, source: Source, versions: Mapping[str, str]) -> dict[str, Path]:
-        found = {name: self._notes.result(source.path, name, version) for name, version in versions.items()}
-        return {name: path for name, path in found.items() if path is not None}
+    async def _tag(self, image_id: str) -> bool:
+        """Adds the tags that an image lacks. Returns False if it is gone."""
+        try:
+            tags = (await self._client.get(image_id))["tags"]
+        except Refused as error:
+            if error.slug != "not-found":
+                raise
+            return False
+        if missing := [tag for tag in self._tags if tag not in tags]:
+            await self._client.update(image_id, tags=tags + missing)
+        return True
 
-    async def _make(self, source: Source, versions: Mapping[str, str]) -> dict[str, Path]:
-        """Has the service make these renditions, and writes them."""
+    async def _make(self, source: Source, versions: Mapping[str, str], earlier: asyncio.Event | None) -> dict[str, Made]:
+        """Has the service make these renditions, and writes them after `earlier` is set."""
         image = await self._image(source, versions)
+        parts = {name: await self._client.save(image["id"], self._notes.parts / uuid4().hex, name) for name in versions}
+        if earlier:
+            await earlier.wait()
         targets = {}
         for name, version in versions.items():
-            part = await self._client.save(image["id"], self._notes.parts / f"{image['id']}-{name}", name)
             # From here to the end, no other task runs. So no other picture takes the same name.
-            target = self._target(source, name, _content_type(image, name))
+            result = cast(Result, image["renditions"][name]["result"])
+            target = self._target(source, name, result["content_type"])
             target.parent.mkdir(parents=True, exist_ok=True)
             self._notes.reserve(target, source.path, name)
-            targets[name] = part.replace(target)
+            targets[name] = Made(parts[name].replace(target), image["id"], result["url"])
+            self._notes.note_link(targets[name], version)
             self._notes.note_result(target, source.path, name, version)
         self._notes.forget_upload(source.path)
         return targets
 
     async def _image(self, source: Source, versions: Mapping[str, str]) -> Image:
         """Uploads the picture, if that wasn't done before, and waits until it is processed."""
-        version = "\n\n".join(f"{name}\n{version}" for name, version in versions.items())
+        version = "\n\n".join([*(f"{name}\n{version}" for name, version in versions.items()), *self._tags])
         if self._again:
             self._notes.forget_upload(source.path)
         key, image_id = self._notes.upload(source.path, version)
@@ -124,7 +157,7 @@ class Pushing:
                     raise
         async with self._uploads:
             image = await self._client.upload(
-                source.path, renditions={name: self._renditions[name] for name in versions}, idempotency_key=key
+                source.path, renditions={name: self._renditions[name] for name in versions}, idempotency_key=key, tags=self._tags
             )
         self._notes.note_image(source.path, image["id"])
         return await self._client.wait(image["id"], WAIT_SECONDS)
@@ -146,6 +179,7 @@ class Pushing:
         return not target.exists() if owner is None else owner == Owner.of(source.path, name)
 
 
-def _content_type(image: Image, name: str) -> str:
-    result = image["renditions"][name]["result"]
-    return result["content_type"] if result else ""
+def _stamp(source: Source) -> str:
+    """Returns a text that changes with the file and its place. With the steps after it, it is a version in the notes."""
+    file = source.path.stat()
+    return f"{file.st_size}\n{file.st_mtime_ns}\n{str(source.place)!a}\n"

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
+from cli.push.notes import Made
 from cli.text import counted, printable
 from common.errors import readable_size
 
@@ -46,26 +47,24 @@ class Report:
             yield
         self._progress = None
 
-    def note_done(self, source: Path, results: Mapping[str, Path], seconds: float) -> None:
+    def note_done(self, source: Path, results: Mapping[str, Made], seconds: float) -> None:
         self.done += 1
-        before, after = source.stat().st_size, sum(result.stat().st_size for result in results.values())
+        before, after = source.stat().st_size, sum(result.path.stat().st_size for result in results.values())
         self._bytes_before += before
         self._bytes_after += after
         self._tell(
-            f"{source} → {', '.join(map(str, results.values()))} in {seconds:.1f} s",
+            f"{source} → {', '.join(str(made.path) for made in results.values())} in {seconds:.1f} s",
             file=str(source),
             status="done",
-            results={name: str(path) for name, path in results.items()},
+            **_described(results),
             bytes_before=before,
             bytes_after=after,
         )
 
-    def note_done_before(self, source: Path, results: Mapping[str, Path]) -> None:
+    def note_done_before(self, source: Path, results: Mapping[str, Made]) -> None:
         self.done_before += 1
-        names = {name: str(path) for name, path in results.items()}
-        self._tell(
-            f"{source} → {', '.join(names.values())}, which is there already", file=str(source), status="done-before", results=names
-        )
+        names = ", ".join(str(made.path) for made in results.values())
+        self._tell(f"{source} → {names}, which is there already", file=str(source), status="done-before", **_described(results))
 
     def note_no_picture(self, source: Path) -> None:
         self.no_pictures += 1
@@ -122,3 +121,12 @@ class Report:
                 self._progress.console.print(printable(line), markup=False, highlight=False, soft_wrap=True)
         elif line is not None:
             typer.echo(printable(line), err=is_error)
+
+
+def _described(results: Mapping[str, Made]) -> dict[str, Any]:
+    """Results of several runs belong to several images. Then `id` is that of the first name in the alphabet that has one."""
+    return {
+        "id": next((made.image_id for _, made in sorted(results.items()) if made.image_id), None),
+        "results": {name: str(made.path) for name, made in results.items()},
+        "links": {name: made.link for name, made in results.items()},
+    }

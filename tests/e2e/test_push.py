@@ -2,8 +2,11 @@
 
 import json
 import os
+import shutil
 import signal
+import sqlite3
 import threading
+from contextlib import closing
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -290,3 +293,57 @@ def test_a_mistyped_address_is_a_wrong_option(tmp_path: Path) -> None:
 
     assert ended.returncode == 2
     assert "as in http://localhost:3000" in ended.stderr
+
+
+def test_json_has_ids_and_links_and_tags_reach_what_was_sent_before(embedded_stack, tmp_path):
+    for name in ("cat.jpg", "@eaDir/cat.jpg", "#recycle/a.jpg", "$Recycle.Bin/a.jpg", "a/drafts/a.jpg", "scan.TIF"):
+        write(tmp_path / "in" / name, photo_jpeg(64, 48))
+    options = ["in", "--json", "--exclude", "drafts/", "--exclude", "*.tif", "--tag"]
+
+    first, second = (json.loads(push(embedded_stack, tmp_path, *options, tag).stdout.splitlines()[0]) for tag in "Ab")
+
+    assert files(tmp_path / "out") == ["cat.jpg"]
+    assert (second["status"], second["id"], second["links"]) == ("done-before", first["id"], first["links"])
+    assert embedded_stack.http.get(first["links"]["default"]).content == (tmp_path / "out/cat.jpg").read_bytes()
+    assert embedded_stack.final(embedded_stack.as_user(), first["id"])["tags"] == ["a", "b"]
+
+
+@pytest.mark.parametrize("change", ["renamed", "edited", "copied", "released notes"])
+def test_a_moved_folder_keeps_one_result_for_each_picture(embedded_stack, tmp_path, change):
+    write(tmp_path / "old/in/a.jpg", photo_jpeg(64, 48))
+    push(embedded_stack, tmp_path / "old", "in")
+    (shutil.copytree if change == "copied" else shutil.move)(tmp_path / "old", tmp_path / "new")
+    if change == "edited":
+        write(tmp_path / "new/in/a.jpg", photo_jpeg(48, 64))
+    if change == "released notes":
+        file, notes = (tmp_path / "new/in/a.jpg").stat(), tmp_path / "new/out/.image-processor/notes.db"
+        notes.unlink()
+        with closing(sqlite3.connect(notes, isolation_level=None)) as released:
+            released.execute("CREATE TABLE results (target TEXT PRIMARY KEY COLLATE NOCASE, source TEXT, name TEXT, version TEXT)")
+            row = str(tmp_path / "old/in/a.jpg"), f"{file.st_size}\n{file.st_mtime_ns}\n'a.jpg'\n"
+            released.execute("INSERT INTO results VALUES ('a.jpg', ?, 'default', ?)", row)
+
+    ended = push(embedded_stack, tmp_path / "new", "in")
+
+    assert (ended.returncode, files(tmp_path / "new/out")) == (0, ["a.jpg"])
+    assert ("there already" in ended.stdout) == (change != "edited")
+
+
+def test_a_namesake_from_another_card_replaces_no_result(embedded_stack, tmp_path):
+    for card in "12":
+        write(tmp_path / card / "a.jpg", photo_jpeg(64, 48, seed=int(card)))
+        push(embedded_stack, tmp_path, card)
+        shutil.rmtree(tmp_path / card)
+
+    assert files(tmp_path / "out") == ["a-2.jpg", "a.jpg"]
+
+
+@pytest.mark.parametrize("given", [["in"], ["in/1.HEIC", "in/1.JPG", "in/2.JPG", "in/2.HEIC"]])
+def test_the_jpeg_of_a_pair_gets_the_plain_name_whichever_is_slower(embedded_stack, tmp_path, given):
+    # Only the names count for the rule.
+    for name, side in {"1.HEIC": 8, "1.JPG": 1500, "2.HEIC": 1500, "2.JPG": 8}.items():
+        write(tmp_path / "in" / name, photo_jpeg(side, side))
+
+    push(embedded_stack, tmp_path, "--processing", "blur:2", *given)
+
+    assert files(tmp_path / "out") == ["1-2.jpg", "1.JPG", "2-2.jpg", "2.JPG"]
