@@ -1,0 +1,86 @@
+"""What the command `import` does with its options."""
+
+import asyncio
+import json
+from base64 import urlsafe_b64decode
+from contextlib import AbstractAsyncContextManager, aclosing
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import typer
+
+from cli.connection import Login, connect, fetch_token
+from cli.errors import RequestFailed, WrongUsage
+from cli.importing.entry import Source
+from cli.importing.report import open_report
+from cli.importing.storing import Storing, Wanted
+from cli.push.command import EXIT_FAILED, EXIT_STOPPED, check_steps, service_address
+from cli.stopping import finishes
+from common.config.settings import Settings
+from common.domain.link import asks_for_auto, parse_linked
+from common.errors import InvalidProcessing
+from image_processor_client import AsyncClient, ImageProcessorError, Refused
+
+
+async def run_import(
+    settings: Settings,
+    url: str | None,
+    login: Login,
+    opening: AbstractAsyncContextManager[Source],
+    wanted: Wanted,
+    out: Path,
+    stop: asyncio.Event,
+) -> None:
+    """Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
+    async with opening as source:
+        total = await _count(source, stop)
+        async with service_address(settings, url, stop) as address:
+            await fetch_token(settings, address, login)
+            async with connect(settings, address, login) as client:
+                await check_steps(client, wanted.renditions.values())
+                await _check_link(client, wanted.link)
+                owner = await _owner(client)
+                with TemporaryDirectory() as scratch, open_report(out, total) as report:
+                    try:
+                        is_done = await finishes(Storing(client, owner, source, wanted, Path(scratch)).run(report), stop)
+                    except* (ImageProcessorError, OSError) as group:
+                        raise RequestFailed(f"{group.exceptions[0]} Then run the same command again to go on.") from None
+    if not is_done:
+        typer.echo("Stopped. Run the same command again to go on.", err=True)
+        raise typer.Exit(EXIT_STOPPED)
+    if report.counts["failed"]:
+        raise typer.Exit(EXIT_FAILED)
+
+
+async def _count(source: Source, stop: asyncio.Event) -> int:
+    """Reads the source to its end, so a list that can't be read is refused before anything is stored."""
+    total = 0
+    async with aclosing(source.entries()) as entries:
+        async for _ in entries:
+            total += 1
+            await asyncio.sleep(0)
+            if stop.is_set():
+                raise typer.Exit(EXIT_STOPPED)
+    if not total:
+        raise WrongUsage("the source has no files; check it and --exclude. In a bucket, the prefix must be a folder's whole name")
+    return total
+
+
+async def _check_link(client: AsyncClient, steps: str) -> None:
+    try:
+        await check_steps(client, [parse_linked(steps)[0].canonical if asks_for_auto(steps) else steps])
+    except (InvalidProcessing, WrongUsage) as error:
+        raise WrongUsage(f"--link: {error}") from None
+
+
+async def _owner(client: AsyncClient) -> str | None:
+    """Returns the caller if the service lets them name an owner. Without it, an admin finds other people's keys too."""
+    try:
+        owner = str(json.loads(urlsafe_b64decode((await client.token()).split(".")[1] + "=="))["sub"])
+        async with aclosing(client.images(owner=owner)) as images:
+            await anext(images, None)
+    except ImageProcessorError as error:
+        if isinstance(error, Refused) and error.status == 403:
+            return None
+        raise RequestFailed(str(error)) from None
+    return owner

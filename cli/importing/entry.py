@@ -1,0 +1,39 @@
+"""What every source of an import gives."""
+
+from collections.abc import AsyncGenerator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Protocol
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """One file. `address`: where its source finds it. `error`: why it can't be imported, if that is known already."""
+
+    key: str
+    address: str
+    filename: str = ""
+    tags: tuple[str, ...] = ()
+    metadata: dict[str, str] = field(default_factory=dict)
+    error: str = ""
+
+
+class BadFile(Exception):
+    """This file can't be imported. The text says why."""
+
+
+class NoPicture(Exception):
+    """This file only lies among the pictures, such as a text or a video."""
+
+
+class Source(Protocol):
+    """The methods that take an entry raise BadFile, NoPicture and OSError."""
+
+    def entries(self) -> AsyncGenerator[Entry]:
+        """Yields all files, from the beginning each time. Raises WrongUsage and RequestFailed."""
+
+    async def fetch(self, entry: Entry, scratch: Path) -> Path:
+        """Returns a file with the entry's bytes. It may write to `scratch`, which the caller removes."""
+
+    async def may_differ(self, entry: Entry, size_bytes: int) -> bool:
+        """Returns whether the file should be fetched, although an image of this size has its key."""

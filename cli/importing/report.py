@@ -1,0 +1,78 @@
+"""What an import says: a CSV with a row for each picture, and its progress."""
+
+import csv
+import re
+import sys
+import time
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Literal, NamedTuple, TextIO
+
+import typer
+from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeRemainingColumn
+
+from cli.errors import WrongUsage
+from cli.text import printable
+
+HEADER = "key,id,link,error"
+# How often a log gets a line of progress.
+PROGRESS_SECONDS = 10
+# Also after a semicolon, a tab or a line break, where a spreadsheet of another language begins a new cell.
+FORMULA = re.compile(r"""(?:^|(?<=[;\t\r\n]))(?=[\s"\x00]*[=+\-@'\uff1d\uff0b\uff0d\uff20])""")
+
+
+class Outcome(NamedTuple):
+    status: Literal["imported", "there already", "failed", "without a picture"]
+    key: str
+    image_id: str = ""
+    link: str = ""
+    error: str = ""
+
+
+class Report:
+    def __init__(self, file: TextIO, total: int, bar: Progress | None = None) -> None:
+        self._rows = csv.writer(file)
+        self._rows.writerow(HEADER.split(","))
+        self._total, self._bar = total, bar
+        self._told_at = time.monotonic()
+        self.counts = Counter[str](imported=0)
+
+    def note(self, outcome: Outcome) -> None:
+        self.counts[outcome.status] += 1
+        if outcome.status != "without a picture":
+            self._rows.writerow(FORMULA.sub("'", cell) for cell in outcome[1:])
+        if outcome.error:
+            # The bar replaces sys.stderr, so that lines appear above it.
+            sys.stderr.write(printable(f"{outcome.key}: {outcome.error}") + "\n")
+        if self._bar:
+            self._bar.advance(self._bar.task_ids[0])
+        elif time.monotonic() - self._told_at >= PROGRESS_SECONDS:
+            self._told_at = time.monotonic()
+            typer.echo(self.summary())
+
+    def summary(self) -> str:
+        parts = ", ".join(f"{count:,} {status}" for status, count in self.counts.items())
+        return f"{self.counts.total():,} of {self._total:,} files: {parts}."
+
+
+@contextmanager
+def open_report(path: Path, total: int) -> Iterator[Report]:
+    """Replaces nothing but an earlier report. Raises WrongUsage."""
+    with ExitStack() as stack:
+        try:
+            if path.is_file():
+                with path.open("rb") as earlier:
+                    if earlier.readline(100) not in (b"", f"{HEADER}\r\n".encode(), f"{HEADER}\n".encode()):
+                        raise WrongUsage(f"--out: {path} is not the report of an import; name another file")
+            path.parent.mkdir(parents=True, exist_ok=True)
+            file = stack.enter_context(path.open("w", encoding="utf-8", errors="replace", newline="", buffering=1))
+        except OSError as error:
+            raise WrongUsage(f"--out: cannot write to {path}: {error.strerror}") from None
+        bar = Progress(BarColumn(None), MofNCompleteColumn(), TimeRemainingColumn()) if sys.stdout.isatty() else None
+        report = Report(file, total, bar)
+        stack.callback(lambda: typer.echo(f"{report.summary()} Ids and links are in {printable(path)}."))
+        if bar:
+            stack.enter_context(bar).add_task("", total=total)
+        yield report

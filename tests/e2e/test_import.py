@@ -1,0 +1,183 @@
+"""`image-processor import` from a folder, a list of URLs and a bucket."""
+
+import csv
+import io
+import signal
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from uuid import uuid4
+
+import pytest
+from minio import Minio
+
+from tests.conftest import require_services
+from tests.support.commands import run_command
+from tests.support.pictures import photo_jpeg
+from tests.support.polling import wait_until
+from tests.support.stack import Process
+
+CAT, DOG = photo_jpeg(64, 48), photo_jpeg(32, 32)
+
+
+class Collection:
+    """Imports under a tag and a prefix of its own, because the stack is shared."""
+
+    def __init__(self, stack, folder):
+        self.stack, self.folder, self.name = stack, folder, uuid4().hex
+        self.command = ["import", "--url", stack.url, "--tag", self.name, "--key-prefix", self.name]
+
+    def write(self, files):
+        for name, content in files.items():
+            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.folder / name).write_bytes(content)
+
+    def run(self, *options, exit_code=0, **environment):
+        ended = run_command(*self.command, *options, cwd=self.folder, environment=environment)
+        assert ended.returncode == exit_code, ended.stderr
+        return ended.stdout + ended.stderr
+
+    def rows(self):
+        return self._by_key(csv.DictReader(io.StringIO((self.folder / "imported.csv").read_text())))
+
+    def stored(self):
+        return self._by_key(self.stack.http.get(f"/api/v1/images?tag={self.name}", headers=self.stack.as_user()).json()["items"])
+
+    def _by_key(self, items):
+        return {item["key"].removeprefix(self.name): item for item in items}
+
+
+@pytest.fixture
+def collection(embedded_stack, tmp_path):
+    return Collection(embedded_stack, tmp_path)
+
+
+class OldShop(BaseHTTPRequestHandler):
+    def do_GET(self):
+        is_first = self.path not in self.server.asked
+        self.server.asked.append(self.path)
+        if self.path == "/held" and is_first:
+            self.server.ended.wait(60)
+            return
+        body = {"/page": b"<html>", "/large": CAT * 2}.get(self.path, self.server.picture)
+        self.send_response({"/gone": 404, "/moved": 302, "/busy": 503 if is_first else 200}.get(self.path, 200))
+        for header in {"Location": "/cat.jpg", "Retry-After": "0", "Content-Length": len(body) + (self.path == "/cut")}.items():
+            self.send_header(*header)
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def shop():
+    with ThreadingHTTPServer(("127.0.0.1", 0), OldShop) as server:
+        server.url, server.asked, server.picture = f"http://127.0.0.1:{server.server_port}", [], CAT
+        server.ended = threading.Event()
+        threading.Thread(target=server.serve_forever, args=(0.02,)).start()
+        yield server
+        server.ended.set()
+        server.shutdown()
+
+
+def test_a_folder_is_stored_once(collection):
+    collection.write({"in/a/O\u0308l.jpg": CAT, "in/b.jpg": CAT, "in/empty.jpg": b"", "in/notes.txt": b"x", "in/@eaDir/b.jpg": CAT})
+
+    assert "2 imported, 1 failed, 1 without a picture" in collection.run("in", exit_code=1)
+
+    rows, stored = collection.rows(), collection.stored()
+    assert list(rows) == ["a/Öl.jpg", "b.jpg", "empty.jpg"]
+    assert (rows["b.jpg"]["id"], stored["b.jpg"]["renditions"]) == (stored["b.jpg"]["id"], {})
+    assert collection.stack.http.get(rows["b.jpg"]["link"]).headers["Content-Type"] == "image/jpeg"
+
+    collection.write({"in/b.jpg": DOG})
+    assert "0 imported, 1 there already, 2 failed" in collection.run("in", exit_code=1)
+    assert collection.rows()["a/Öl.jpg"] == rows["a/Öl.jpg"]
+    assert "Another picture has this key" in collection.rows()["b.jpg"]["error"]
+    # An admin sees these keys too, but they aren't theirs.
+    assert "2 imported." in collection.run("in", "--user", "admin-user", "--exclude", "*.txt", "--exclude", "empty*")
+
+
+def test_with_steps_a_damaged_picture_is_reported(collection):
+    collection.write({"in/a.jpg": CAT, "in/b.jpg": photo_jpeg(640, 480)[:9000]})
+
+    assert "b.jpg: corrupt-image" in collection.run("in", "--rendition", "tiny=resize:8", exit_code=1)
+
+    assert collection.stored()["a.jpg"]["result"]["width"] == 8
+
+
+def test_no_bad_row_stops_the_rest(collection, shop, monkeypatch):
+    monkeypatch.setattr("cli.importing.sources.PAUSES_SECONDS", (0, 0))
+    lines = ["URL;Key;Tags;Alt", "http://127.0.0.1:port/a;port", f"{shop.url}/a;tag;{'x' * 65}", f"{shop.url}/a;{'k' * 600}"]
+    lines += [f"{shop.url}/{name};{name};Red, sale;Öl" for name in ("gone", "page", "large", "cut", "moved", "busy")]
+    collection.write({"list.csv": "\r\n".join(lines).encode("utf-16")})
+
+    assert "2 imported, 7 failed" in collection.run("list.csv", exit_code=1, MAX_UPLOAD_BYTES=str(len(CAT)))
+
+    rows, stored = collection.rows(), collection.stored()
+    for key, cause in {"port": "port", "tag": "64", "gone": "404", "page": "415", "large": "MAX_UP", "cut": "download"}.items():
+        assert cause in rows[key]["error"]
+    assert sorted(stored) == ["busy", "moved"]
+    assert (set(stored["busy"]["tags"]), stored["busy"]["metadata"]) == ({collection.name, "red", "sale"}, {"alt": "Öl"})
+
+
+@pytest.mark.parametrize(("number", "exit_code"), [(signal.SIGINT, 130), pytest.param(signal.SIGKILL, -9, marks=pytest.mark.slow)])
+def test_it_goes_on_and_fetches_only_what_is_missing(collection, shop, number, exit_code):
+    collection.write({"list.txt": f"{shop.url}/a\n{shop.url}/held\n{shop.url}/b\n".encode()})
+    first = Process([*collection.command, "list.txt"], {}, collection.folder / "log")
+    try:
+        wait_until(lambda: len(collection.stored()) == 2 and "/held" in shop.asked, "two images", 60)
+    finally:
+        first.send(number)
+    assert first.wait() == exit_code
+    asked = len(shop.asked)
+
+    assert "1 imported, 2 there already" in collection.run("list.txt")
+
+    assert shop.asked[asked:] == ["/held"]
+    assert {row["id"] for row in collection.rows().values()} == {image["id"] for image in collection.stored().values()}
+    shop.picture = DOG
+    assert "3 failed" in collection.run("list.txt", "--verify", exit_code=1)
+
+
+def test_a_folder_of_a_bucket(collection, settings):
+    require_services(settings)
+    keys = settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value()
+    host, bucket = settings.minio_endpoint.removeprefix("http://"), collection.name
+    aws = {"AWS_ENDPOINT_URL_S3": f"http://{host}", "AWS_ACCESS_KEY_ID": keys[0], "AWS_SECRET_ACCESS_KEY": keys[1]}
+    aws["AWS_EC2_METADATA_DISABLED"] = "true"
+    objects = {"in/a/Ö +%.jpg": CAT, "in/b": CAT, "in/c/": b"", "in/notes.txt": b"x", "in/#recycle/a.jpg": CAT, "inner/a.jpg": CAT}
+    assert "NoSuchBucket" in collection.run(f"s3://{bucket}", exit_code=1, **aws)
+    assert "bucket name" in collection.run("s3://a b", exit_code=1, **aws)
+    store = Minio(host, access_key=keys[0], secret_key=keys[1], secure=False)
+    store.make_bucket(bucket)
+    try:
+        for key, content in objects.items():
+            store.put_object(bucket, key, io.BytesIO(content), len(content))
+
+        assert "2 imported, 1 without a picture" in collection.run(f"s3://{bucket}/in", **aws)
+
+        assert {key: image["size_bytes"] for key, image in collection.stored().items()} == {
+            "in/a/Ö +%.jpg": len(CAT),
+            "in/b": len(CAT),
+        }
+        store.put_object(bucket, "in/b", io.BytesIO(DOG), len(DOG))
+        assert "1 imported, 1 there already, 1 failed" in collection.run(f"s3://{bucket}", exit_code=1, **aws)
+    finally:
+        for key in objects:
+            store.remove_object(bucket, key)
+        store.remove_bucket(bucket)
+
+
+def test_wrong_options_store_and_replace_nothing(collection):
+    collection.write({"in/a.jpg": CAT})
+
+    for options, message in (
+        (["nowhere"], "is not a folder"),
+        (["in", "--out", "in/a.jpg"], "is not the report"),
+        (["in", "--link", "melt"], "--link: melt"),
+        (["in", "--tag", " "], "--tag: "),
+    ):
+        assert message in collection.run(*options, exit_code=2)
+
+    assert (collection.stored(), (collection.folder / "in/a.jpg").read_bytes()) == ({}, CAT)

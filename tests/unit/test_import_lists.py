@@ -1,0 +1,92 @@
+"""The lists that `import` reads, and the report that it writes."""
+
+import csv
+import io
+import random
+
+import pytest
+
+from cli.errors import WrongUsage
+from cli.importing.entry import Entry
+from cli.importing.lists import read_list
+from cli.importing.report import Outcome, Report
+
+A, B = "https://shop.example/w_1,h_2/%C3%96l.jpg", "https://shop.example/b.png?v=1;2"
+
+
+@pytest.fixture
+def read(tmp_path):
+    def entries(content, encoding=None):
+        (tmp_path / "list").write_bytes(content if isinstance(content, bytes) else content.encode())
+        return list(read_list(tmp_path / "list", encoding))
+
+    return entries
+
+
+def test_a_table_means_the_same_however_it_is_saved(read):
+    pick, alt = random.Random(1).choice, 'Öl; 5", rund\nzwei'
+    for _ in range(200):
+        header = [pick([str.upper, str.title, " {} ".format])(name) for name in ("url", "key", "tags", "höhe")]
+        title = pick([[], [["URLs", "", "", ""], []], [["Export, May; from https://shop.example"]], [["sep=;"]]])
+        rows = [*title, header, [A, "007", "a, b", alt], pick([[], [""] * 4, header]), [B, "", "", ""]]
+        text, order, margin = io.StringIO(), pick([1, -1]), pick([[], [""]])
+        form = {
+            "delimiter": pick(",;\t|"),
+            "lineterminator": pick(["\n", "\r\n"]),
+            "quoting": pick([csv.QUOTE_ALL, csv.QUOTE_MINIMAL]),
+        }
+        csv.writer(text, **form).writerows(margin + row[::order] + margin for row in rows)
+
+        entries = read(text.getvalue().encode(pick(["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])))
+
+        assert entries == [Entry("007", A, "Öl.jpg", ("a", "b"), {"höhe": alt}), Entry(B, B, "b.png")], text.getvalue()
+
+
+@pytest.mark.parametrize("top", ["", "# May\n", "May\nURL\n"])
+def test_urls_alone_keep_their_commas(read, top):
+    assert [entry.address for entry in read(f'{top}{A} \r\r"{B}"')] == [A, B]
+
+
+def test_a_key_from_a_url_is_short_and_has_no_password(read):
+    first, *long = read(f"https://me:secret@shop.example/a\n{B}{'x' * 600}1\n{B}{'x' * 600}2")
+
+    assert first.key == "https://shop.example/a"
+    assert [(len(entry.key), entry.error) for entry in long] == [(400, "")] * 2
+
+
+def test_bad_rows_name_their_line(read):
+    errors = [entry.error for entry in read(f"url,key\n{B},a\n\n{B}3,a\n{A},b\ncat.jpg,c\n{B},a")]
+
+    assert [error[:18] for error in errors] == ["", "line 4 has the key", "line 5 has more ce", "line 6: the url mu", ""]
+
+
+@pytest.mark.parametrize(
+    ("content", "cause"),
+    [
+        (f"picture;sku\n{A};1", "no column is named url"),
+        (f"picture,sku\n{B},1", "no column is named url"),
+        (f"url,Key,key\n{B},1,2", "two columns are named 'key'"),
+        (f'url,key\n{B},"a\n{B},b', "line 2: a cell that begins with a quote"),
+        (b"url,key\nx,\xd6l", "--encoding cp1252"),
+        (b"PK\x03\x04", "save the sheet as CSV"),
+    ],
+)
+def test_what_is_no_list_names_the_cause(read, content, cause):
+    with pytest.raises(WrongUsage, match=cause):
+        read(content)
+
+
+def test_another_encoding_can_be_named(read):
+    assert read(f"url,key\n{B},Öl".encode("cp1252"), "cp1252")[0].key == "Öl"
+
+
+@pytest.mark.parametrize("delimiter", ",;\t")
+def test_no_cell_of_the_report_becomes_a_formula(delimiter):
+    file, chance = io.StringIO(newline=""), random.Random(1)
+    report = Report(file, 0)
+    for _ in range(2000):
+        key, error = ("".join(chance.choices('=+-@a ,;"\t\r\n', k=6)) for _ in range(2))
+        report.note(Outcome("failed", key, error=error))
+
+    file.seek(0)
+    assert {cell.strip()[:1] for row in csv.reader(file, delimiter=delimiter) for cell in row} & set("=+-@'") == {"'"}
