@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from bench import brokers, direct_uploads, installed
+from bench import brokers, direct_uploads, importing, installed
 from bench import costs as each
 from bench import engine as engines
 from bench import events as event_streams
@@ -160,6 +160,15 @@ def scale(
 ) -> None:
     """What statements cost with few and with many rows, and messages with an empty and with a long queue."""
     scales.run(out, rows, quick=quick)
+
+
+@app.command("import")
+def import_(
+    quick: Annotated[bool, typer.Option("--quick", help="20 and 200 files: whether it works, not how fast")] = False,
+    out: Out = Path("bench-results"),
+) -> None:
+    """Time and memory of `image-processor import` for 2,000 and 20,000 tiny files."""
+    importing.run(out, quick=quick)
 
 
 @app.command()

@@ -48,6 +48,7 @@ class Image(TypedDict):
 
     id: str
     status: Status
+    owner: str
     filename: str
     content_type: str
     size_bytes: int
