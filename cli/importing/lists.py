@@ -34,7 +34,7 @@ def read_list(path: Path, encoding: str | None = None) -> Iterator[Entry]:
             yield from _without_conflicts(_entries(line.lstrip("\ufeff") for line in file))
     except UnicodeError:
         raise WrongUsage(
-            f'{path}: the encoding is not {encoding or "UTF-8 or UTF-16"}; save it as "CSV UTF-8", or name it, as in --encoding cp1252'
+            f'{path}: the encoding is not {encoding or "UTF-8 or UTF-16"}; save it as "CSV UTF-8", or try --encoding cp1252'
         ) from None
     except LookupError:
         raise WrongUsage(f"--encoding: {encoding} is unknown; Windows uses cp1252 for western languages") from None
@@ -61,6 +61,8 @@ def _encoding_of(path: Path) -> str:
 def _entries(lines: Iterator[str]) -> Iterator[tuple[int, Entry]]:
     """Yields each entry with the number of its line."""
     head = list(islice(lines, HEAD_LINES))
+    if len(head) < HEAD_LINES and not any(map(_unquoted, head)):
+        raise csv.Error("the file is empty")
     header_line, delimiter, names = _header(head)
     rest = chain(head[header_line:], lines)
     if len(names) > 1:
@@ -131,7 +133,9 @@ def _entry(number: int, cells: dict[str, str]) -> Entry:
         key = parts[1] + parts[2]
         if len(key) > LONGEST_URL_KEY:
             key = f"{key[: LONGEST_URL_KEY - 65]}#{hashlib.sha256(key.encode()).hexdigest()}"
-    tags = tuple(filter(None, map(_trimmed, re.split(r"[,;|\n]", _composed(cells.pop("tags", ""))))))
+    # Nobody would type a no-break space to find a tag.
+    listed = _composed(cells.pop("tags", "")).replace("\xa0", " ")
+    tags = tuple(filter(None, map(_trimmed, re.split(r"[,;|\n]", listed))))
     filename = unquote(parts[3].rpartition("/")[2]) or "picture"
     return Entry(key, url, filename, tags, {name: _composed(cell) for name, cell in cells.items()})
 

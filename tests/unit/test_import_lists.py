@@ -28,7 +28,7 @@ def test_a_table_means_the_same_however_it_is_saved(read):
     for _ in range(200):
         header = [pick([str.upper, str.title, " {} ".format])(name) for name in ("url", "key", "tags", "höhe")]
         title = pick([[], [["URLs", "", "", ""], []], [["Export, May; from https://shop.example"]], [["sep=;"]]])
-        rows = [*title, header, [A, "007", "a, b", alt], pick([[], [""] * 4, header]), [B, "", "", ""]]
+        rows = [*title, header, [A, "007", pick(["a, b c", "a;b\xa0c;"]), alt], pick([[], [""] * 4, header]), [B, "", "", ""]]
         text, order, margin = io.StringIO(), pick([1, -1]), pick([[], [""]])
         form = {
             "delimiter": pick(",;\t|"),
@@ -39,7 +39,7 @@ def test_a_table_means_the_same_however_it_is_saved(read):
 
         entries = read(text.getvalue().encode(pick(["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])))
 
-        assert entries == [Entry("007", A, "Öl.jpg", ("a", "b"), {"höhe": alt}), Entry(B, B, "b.png")], text.getvalue()
+        assert entries == [Entry("007", A, "Öl.jpg", ("a", "b c"), {"höhe": alt}), Entry(B, B, "b.png")], text.getvalue()
 
 
 @pytest.mark.parametrize("top", ["", "# May\n", "May\nURL\n"])
@@ -68,6 +68,7 @@ def test_bad_rows_name_their_line(read):
         (f"url,Key,key\n{B},1,2", "two columns are named 'key'"),
         (f'url,key\n{B},"a\n{B},b', "line 2: a cell that begins with a quote"),
         (b"url,key\nx,\xd6l", "--encoding cp1252"),
+        (b"", "the file is empty"),
         (b"PK\x03\x04", "save the sheet as CSV"),
     ],
 )
