@@ -7,6 +7,7 @@ empty queue and behind a backlog. All on names of its own, which are removed wha
 
 import asyncio
 import statistics
+import tempfile
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
@@ -23,9 +24,12 @@ from rich.table import Table
 from bench import processes
 from bench.results import show, write_results
 from bench.running import stopped_by_signals
+from bench.scale_pages import pages, pages_table
+from bench.scale_rows import fill_postgres, fill_sqlite
 from bench.services import own_names, server_processes
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql import SqlImageStore
+from common.adapters.sql.migrate import upgrade
 from common.config.settings import load
 from common.domain.ids import uuid7
 from common.domain.image import Priority
@@ -39,20 +43,6 @@ CALLS, QUICK_CALLS = 300, 30
 MESSAGES, QUICK_MESSAGES = 2_000, 200
 AT_ONCE = 200
 HOUR = timedelta(hours=1)
-# One image a second of 200 owners: of 1,000, one failed and one waits. Ten, of the first 500, are due, however many there are.
-_INSERT = """
-INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, priority, fence,
-                    attempts, outages, version, result_key, failure_code, created_at, updated_at, due_at, request_id, queued_at)
-SELECT (lpad(to_hex(1700000000000 + n * 1000), 12, '0') || '7000' || '8' || substr(md5(n::text), 1, 15))::uuid,
-       'owner-' || n % 200, status, 'cat.jpg', 'image/jpeg', 1, repeat('0', 64), 1, 1, '', 'normal', 1, 1, 0, 1,
-       CASE WHEN status = 'completed' THEN 'a/1' END, CASE WHEN status = 'failed' THEN 'corrupt-image' END,
-       to_timestamp(1700000000 + n), to_timestamp(1700000000 + n),
-       CASE WHEN status = 'queued' THEN now() + CASE WHEN n % 50 = 9 THEN - interval '1 s' ELSE interval '1 h' END END, '',
-       CASE WHEN status = 'queued' THEN now() END
-FROM (SELECT n, CASE WHEN n % 1000 = 3 THEN 'failed' WHEN n % 1000 = 7 OR n <= 500 AND n % 50 = 9 THEN 'queued'
-                ELSE 'completed' END AS status
-      FROM generate_series($1::bigint, $2::bigint) AS n) AS numbered
-"""
 Call = Callable[[SqlImageStore, UUID], Awaitable[object]]
 CALLS_TIMED: dict[str, Call] = {
     "status": lambda store, one: store.get(one),
@@ -69,27 +59,38 @@ def run(out: Path, counts: list[int] | None, *, quick: bool) -> None:
     console, settings = Console(), load()
     counts = sorted(counts or (QUICK_ROWS if quick else ROWS))
     with stopped_by_signals(), own_names(settings) as names, Progress(console=console) as progress:
-        task = progress.add_task("rows", total=len(counts) + 2)
+        task = progress.add_task("rows", total=len(counts) + 3)
         rows, there = [], 0
         for count in counts:
             progress.update(task, description=f"{count:,} rows")
             rows += asyncio.run(_statements(names["POSTGRES_URL"], there, count, QUICK_CALLS if quick else CALLS))
             there = count
             progress.advance(task)
+        progress.update(task, description="pages by tag and key")
+        filtered = _pages(names["POSTGRES_URL"], there, QUICK_CALLS if quick else CALLS)
+        progress.advance(task)
         for backlog in (0, QUICK_BACKLOG if quick else BACKLOG):
             progress.update(task, description=f"{backlog:,} messages")
             rows.append(asyncio.run(_messages(names["RABBITMQ_URL"], backlog, QUICK_MESSAGES if quick else MESSAGES)))
             progress.advance(task)
-    show(console, out, "scale", [_table(rows)])
-    console.print(f"Written: {write_results(out, 'scale', rows, x='what', y='median_ms', by='there')}")
+    show(console, out, "scale", [_table(rows), pages_table(filtered)])
+    console.print(f"Written: {write_results(out, 'scale', rows + filtered, x='what', y='median_ms', by='there')}")
+
+
+def _pages(postgres_url: str, count: int, calls: int) -> list[dict[str, Any]]:
+    found = asyncio.run(pages("PostgreSQL", postgres_url, count, calls))
+    with tempfile.TemporaryDirectory(prefix="bench-") as folder:
+        path = Path(folder, "images.db")
+        upgrade(f"sqlite:///{path}")
+        fill_sqlite(path, 0, count)
+        return found + asyncio.run(pages("SQLite", f"sqlite:///{path}", count, calls))
 
 
 async def _statements(url: str, there: int, count: int, calls: int) -> list[dict[str, Any]]:
     connection = await asyncpg.connect(url)
     store = SqlImageStore(url, 1, 60)
     try:
-        await connection.execute(_INSERT, there + 1, count)
-        await connection.execute("VACUUM ANALYZE images")
+        await fill_postgres(connection, there, count)
         query = "SELECT id FROM images WHERE status = $1 AND (due_at IS NULL OR due_at > now()) LIMIT $2"
         some = {name: [row["id"] for row in await connection.fetch(query, name, calls)] for name in ("completed", "queued")}
         found = []
