@@ -23,8 +23,10 @@ from multipart import (  # type: ignore[import-untyped] # it ships no types
 
 from common.errors import BadMultipart, BadRequest, InvalidParameter, TooLarge, Unavailable, UnsupportedMedia, readable_size
 from gateway.http.filenames import readable
+from gateway.http.part_names import header_text, sent_filename
 
-MAX_TEXT_BYTES = 8 * 1024
+# JSON of 4 KiB fits, also if its letters are escaped.
+MAX_TEXT_BYTES = 16 * 1024
 MAX_PARTS = 100
 # RFC 2046, section 5.1.1.
 LONGEST_BOUNDARY = 70
@@ -145,7 +147,7 @@ class _FormReader:
 
     def __init__(self, boundary: str, file: IO[bytes], max_file_bytes: int, fields: FormFields) -> None:
         self._fields = fields
-        self._parser = PushMultipartParser(boundary, max_segment_count=MAX_PARTS)
+        self._parser = PushMultipartParser(boundary, max_segment_count=MAX_PARTS, header_charset="latin-1")
         self._file = file
         self._hash = hashlib.sha256()
         self._size_bytes = 0
@@ -181,14 +183,14 @@ class _FormReader:
             raise InvalidParameter(readable(self._unknown), f"there is no such field; there are {known}")
         return Form(
             path=Path(self._file.name),
-            filename=self._file_part.filename,
+            filename=sent_filename(self._file_part.header("Content-Disposition", ""), self._file_part.filename),
             size_bytes=self._size_bytes,
             sha256=self._hash.hexdigest(),
             texts={name: [_decoded(name, content) for content in contents] for name, contents in self._texts.items()},
         )
 
     def _begin(self, segment: MultipartSegment) -> None:
-        name, self._is_dropped = segment.name or "", False
+        name, self._is_dropped = header_text(segment.name or ""), False
         if name in self._fields.file:
             if self._file_part is not None:
                 what = self._fields.file[0]

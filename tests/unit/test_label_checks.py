@@ -1,0 +1,69 @@
+"""The limits of tags, metadata and keys. tests/contract/test_labels.py has what is done with them."""
+
+import json
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from common.domain.labels import checked_tags, merged
+from tests.support.gateway import ALICE, running, slug
+
+NOT_METADATA = ["[]", "null", "{", '{"a":NaN}', '{"a":1e999}', r'{"a":"\ud800"}', "[" * 5000, '{"a":[[[[[[[[]]]]]]]]}']
+
+
+@pytest.fixture
+async def world():
+    async with running() as world:
+        yield world
+
+
+async def test_an_upload_at_every_limit(world):
+    tags = [f"{number:ü>64}" for number in range(20)]
+    for metadata in ({"a": "ü" * 2044}, {"a": [[[[[[[1]]]]]]]}):
+        found = (await world.upload(tag=[*tags, tags[0]], metadata=json.dumps(metadata), key="")).json()
+        assert (found["tags"], found["metadata"], found["key"]) == (tags, metadata, None)
+    assert (await world.upload(key="😀" * 512, metadata="")).json()["key"] == "😀" * 512
+
+
+@pytest.mark.parametrize(
+    ("field", "values"),
+    [
+        ("tag", [" ", "x" * 65, "a\0", list("abcdefghijklmnopqrstu")]),
+        ("key", ["x" * 513, "a\0", ["a", "b"]]),
+        ("metadata", [*NOT_METADATA, json.dumps({"a": "x" * 4089})]),
+    ],
+)
+async def test_an_upload_beyond_a_limit(world, field, values):
+    for value in values:
+        answer = await world.upload(**{field: value})
+        assert (answer.status_code, answer.json()["errors"][0]["field"]) == (422, field)
+    assert not world.blobs.objects
+
+
+async def test_wrong_filters_and_changes(world):
+    one, _ = await world.uploaded(tag="a"), await world.uploaded(tag="a")
+    cursor = (await world.get("/api/v1/images?tag=a&limit=1")).json()["next_cursor"]
+    for query in (
+        "images?tag=%00",
+        "images?key=%00",
+        "images?key=",
+        "images?key=a&key=b",
+        f"images?name=a&cursor={cursor}",
+        "tags?cursor=x",
+    ):
+        assert slug(await world.get(f"/api/v1/{query}")) == (422, "validation")
+    for body in ({"key": "k"}, {"tags": "a"}, {"filename": ""}, {"filename": None}, {"metadata": []}):
+        assert slug(await world.http.patch(f"/api/v1/images/{one}", json=body, headers=ALICE)) == (422, "validation")
+
+
+@settings(derandomize=True, deadline=None)
+@given(st.lists(st.text("aAİıẞΣςJÅü\u0308\u030c\u0345\u212b", min_size=1, max_size=8), max_size=5))
+def test_a_kept_tag_finds_itself(tags):
+    assert checked_tags(checked_tags(tags)) == checked_tags(tags)
+
+
+def test_merging_follows_rfc_7396():
+    target = {"kept": None, "list": [1, 2], "text": "x", "gone": 1}
+    patch = {"list": [None], "text": {"a": {"b": None}}, "gone": None, "absent": None}
+    assert merged(target, patch) == {"kept": None, "list": [None], "text": {"a": {}}}
