@@ -36,6 +36,8 @@ async def test_a_lists_parameters_say_what_they_take(world: World) -> None:
         "cursor",
         "owner",
         "name",
+        "tag",
+        "key",
     }
     assert not any(parameter.get("required") for parameter in asked.values())
     limit = asked["limit"]["schema"]

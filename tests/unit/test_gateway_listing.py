@@ -269,4 +269,4 @@ async def test_a_page_is_one_read(world: World, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(world.images, "get", not_asked)
 
     assert (await listed(world, limit="10"))[0] == ids[:10]
-    assert reads == [{"owner": "alice", "status": None, "before": None, "limit": 11, "name": None}]
+    assert reads == [{"owner": "alice", "status": None, "before": None, "limit": 11, "name": None, "tags": (), "key": None}]

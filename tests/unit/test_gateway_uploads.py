@@ -139,7 +139,7 @@ async def test_what_the_bytes_are_counts_not_what_they_are_called(world: World) 
         (PICTURE, {"priority": "urgent"}, (422, "validation"), "priority"),
         (PICTURE, {"priority": ""}, (422, "validation"), "priority"),
         (PICTURE, {"colour": "blue"}, (422, "validation"), "colour"),
-        (PICTURE, {"processing": "x" * 9000}, (422, "validation"), "processing"),
+        (PICTURE, {"processing": "x" * 16_385}, (422, "validation"), "processing"),
     ],
     ids=[
         *(
