@@ -27,7 +27,7 @@ OWN = {
     "read_by_ticket_": _BY_TICKET,
     "put_announced_file_": _BY_TICKET,
     "announce_upload_": _ONE_MORE,
-    "complete_upload_": "not-uploaded too-large unsupported-media-type invalid-processing quota-exceeded",
+    "complete_upload_": "not-uploaded key-taken too-large unsupported-media-type invalid-processing quota-exceeded",
     "read_image_": _UNMADE,
     "read_content_": _UNMADE,
     "read_rendition_": _UNMADE,
