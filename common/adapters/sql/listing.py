@@ -97,12 +97,12 @@ class SqlListing(Database):
         return case((func.octet_length(_C.filename) == func.length(_C.filename), lower), else_=func.normalize(lower))
 
     async def tag_counts(self, *, owner: str | None, after: str | None, limit: int) -> Sequence[tuple[str, int]]:
-        counts = select(TAGS.c.tag, func.count()).group_by(TAGS.c.tag).order_by(TAGS.c.tag).limit(limit)
+        counts = select(TAGS.c.tag, func.count().label("images")).group_by(TAGS.c.tag).order_by(TAGS.c.tag).limit(limit)
         if owner is not None:
             counts = counts.where(TAGS.c.owner == owner)
         if after is not None:
             counts = counts.where(TAGS.c.tag > after)
-        return [(tag, count) for tag, count in await self.execute(counts)]
+        return [(row.tag, row.images) for row in await self.execute(counts)]
 
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
         rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, NOT_COMPLETED).order_by(_C.id.desc()).limit(limit)
