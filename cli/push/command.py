@@ -107,7 +107,8 @@ async def service_address(settings: Settings, url: str | None, stop: asyncio.Eve
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]
-    own = embedded_settings(port=port)
+    # Links outlive this service. They work when it is next started in the usual way.
+    own = embedded_settings(port=port).model_copy(update={"public_url": usual})
     is_told = False
     while (other := service_using(own.data_dir)) is not None and not stop.is_set():
         if other and _is_service(other):

@@ -163,10 +163,12 @@ def test_ctrl_c_ends_it_with_130(stack: Stack, tmp_path: Path) -> None:
 
 def test_it_needs_no_service(tmp_path: Path) -> None:
     write(tmp_path / "photos/cat.jpg", photo_jpeg(64, 48))
+    port = free_port()
 
-    ended = run_command("push", "photos", cwd=tmp_path, environment={"GATEWAY_PORT": str(free_port())})
+    ended = run_command("push", "photos", "--json", cwd=tmp_path, environment={"GATEWAY_PORT": str(port)})
 
     assert ended.returncode == 0, ended.stderr
+    assert json.loads(ended.stdout.splitlines()[0])["links"]["default"].startswith(f"http://localhost:{port}/i/")
     assert ended.stderr.startswith("No service answers at http://localhost:")
     assert files(tmp_path / "processed") == ["cat.jpg"]
 
