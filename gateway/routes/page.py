@@ -2,6 +2,7 @@
 
 import html
 import json
+from collections.abc import Iterable
 from http import HTTPStatus
 from pathlib import Path
 from string import Template
@@ -19,6 +20,7 @@ from gateway.answers.reading import add_read
 
 STATIC = "/static"
 FILES = Path(__file__).parents[1] / "static"
+CLIENT = Path(__file__).parents[2] / "client/js"
 # After an upgrade, a page must not run with files of two versions.
 NOT_REUSED = {"Cache-Control": "no-cache"}
 
@@ -33,7 +35,9 @@ def add_page(app: FastAPI, settings: Settings) -> None:
         return Response(text, headers=headers, media_type="text/html")
 
     add_read(app.router, "/", page, include_in_schema=False)
-    app.mount(STATIC, KnownFiles(FILES, NOT_REUSED))
+    files = KnownFiles(FILES, NOT_REUSED)
+    files.add("/client", CLIENT.glob("*.js"))
+    app.mount(STATIC, files)
 
 
 async def endpoints_of(request: Request, settings: Settings) -> Endpoints:
@@ -81,6 +85,10 @@ class KnownFiles(StaticFiles):
         super().__init__(directory=folder)
         self._files = {f"/{file.name}": file for file in folder.iterdir() if file.is_file()}
         self._headers = headers or {}
+
+    def add(self, path: str, files: Iterable[Path]) -> None:
+        """Serves files of another folder below `path`."""
+        self._files |= {f"{path}/{file.name}": file for file in files}
 
     def get_path(self, scope: Scope) -> str:
         return str(scope["path"].removeprefix(scope["root_path"]))

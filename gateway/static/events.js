@@ -1,6 +1,7 @@
 // What happens to pictures, live: from the stream of events, or by asking every few seconds where a stream doesn't get through.
 
-import { request, sleep } from "./api.js"
+import { service, sleep } from "./api.js"
+import { Unreachable } from "./client/index.js"
 import { token } from "./session.js"
 
 const PATH = "api/v1/events"
@@ -15,7 +16,7 @@ export async function follow({ begin, tell, say }) {
   let last = null
 
   async function ask() {
-    const answer = await request(last ? `${PATH}?after=${last}` : PATH, { headers: { Accept: "application/json" } })
+    const answer = await service.request(last ? `${PATH}?after=${last}` : PATH, { headers: { Accept: "application/json" } })
     const { items, next } = await answer.json()
     if (!last) await begin()
     for (const event of items) await tell(event)
@@ -35,7 +36,7 @@ export async function follow({ begin, tell, say }) {
     try {
       heard()
       const headers = { Accept: "text/event-stream", "Last-Event-ID": last }
-      const answer = await request(PATH, { headers, signal: stopping.signal })
+      const answer = await service.request(PATH, { headers, signal: stopping.signal })
       say("live")
       const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader()
       for (let text = ""; ; ) {
@@ -78,7 +79,7 @@ export async function follow({ begin, tell, say }) {
         asks = 1
         continue
       }
-      const isAway = error.status === 0 || error instanceof TypeError
+      const isAway = error instanceof Unreachable || error instanceof TypeError
       say(isAway ? "away" : "asking")
       // When the service is back, one answer shows it, and the stream can go on.
       asks = isAway ? 1 : ASK_BEFORE_STREAM

@@ -1,14 +1,17 @@
 // The list of pictures, newest first: pages that come as one scrolls, uploads on top, and changes as events tell of them.
 
-import { addRendition, imagePath, read, request, sleep } from "./api.js"
-import { confirmed, find, make, say, sayError, settled } from "./dom.js"
+import { IMAGES, patient, service, sleep } from "./api.js"
+import { confirmed, find, make, say, sayError } from "./dom.js"
+import { filter, hasChosenTags, isFiltered, matches, recount } from "./filter.js"
 import { Row } from "./row.js"
 import { chosenSizes } from "./sizes.js"
 import { upload } from "./uploads.js"
 import { isFinal } from "./words.js"
 
-const IMAGES = "api/v1/images"
 const PAGE = 100
+// Every number of columns in pictures.css divides this, so a group ends with a full row.
+const GROUP = 120
+const ID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i
 const LOOK_MILLISECONDS = 1500
 
 const list = find("pictures")
@@ -18,19 +21,32 @@ const newestFirst = (a, b) => (a.image.id < b.image.id ? 1 : -1)
 const does = { retry, remove }
 let cursor = null
 let reading = null
+let readingMore = null
 
-const filter = () => ({ name: find("name").value.trim(), status: find("status").value })
+export const imageOf = (id) => rows.get(id)?.image
 
-async function readPage(after) {
-  const { name, status } = filter()
-  const query = new URLSearchParams({ limit: PAGE, ...(name && { name }), ...(status && { status }), ...(after && { cursor: after }) })
+// If no name matches, the text may be a key, an id or a link.
+async function readPage(cursor) {
   reading?.abort()
   reading = new AbortController()
-  return read(`${IMAGES}?${query}`, { signal: reading.signal })
+  const { signal } = reading
+  const { name, ...others } = filter()
+  const search = (query) => service.read(IMAGES, { query: { limit: PAGE, ...others, ...query }, signal })
+  const page = await search({ name, cursor })
+  if (!name || cursor || page.items.length || page.next_cursor) return page
+  const byKey = await search({ key: name })
+  if (byKey.items.length || !ID.test(name)) return byKey
+  try {
+    return { ...page, items: [await service.read(`${IMAGES}/${name.match(ID)[0]}`, { signal })].filter(matches) }
+  } catch (error) {
+    if (error.status !== 404) throw error
+    return page
+  }
 }
 
 // Reads the list anew. Uploads stay on top, and known rows are only updated.
 export async function readList() {
+  cursor = null
   const page = await readPage().catch((error) => {
     // Somebody typed on, and a newer list is on its way.
     if (error.name !== "AbortError") throw error
@@ -43,7 +59,6 @@ export async function readList() {
   afterChange()
 }
 
-// Each page is a list of its own, which the browser leaves out while it is far from the window.
 function elementsOf(page, known) {
   cursor = page.next_cursor
   return page.items.map((image) => listed(image, known.get(image.id)))
@@ -67,7 +82,8 @@ async function readMore() {
   const asked = cursor
   cursor = null
   try {
-    list.append(make("ul", {}, ...elementsOf(await readPage(asked), rows)))
+    const page = await readPage(asked)
+    list.lastElementChild.append(...elementsOf(page, rows))
   } catch (error) {
     if (error.name === "AbortError") return
     cursor = asked
@@ -76,22 +92,43 @@ async function readMore() {
   afterChange()
 }
 
-const end = new IntersectionObserver(([{ isIntersecting }]) => isIntersecting && cursor && readMore(), { rootMargin: "1500px" })
+const end = new IntersectionObserver(([{ isIntersecting }]) => isIntersecting && cursor && (readingMore = readMore()), { rootMargin: "1500px" })
+
+// Returns the id of the next (1) or previous (-1) picture, if there is one.
+export async function neighbour(id, step) {
+  const look = () => {
+    const ids = [...list.querySelectorAll(".row:not([hidden]) .pick:enabled")].map(({ value }) => value)
+    return ids[ids.indexOf(id) + step]
+  }
+  if (!rows.has(id)) return undefined
+  if (step > 0 && !look()) await (cursor ? (readingMore = readMore()) : readingMore)
+  return look()
+}
+
+// The pictures are in groups, which the browser leaves out while they are far from the window.
+function regroup() {
+  const focused = document.activeElement
+  for (let group = list.firstElementChild; group; group = group.nextElementSibling) {
+    const surplus = [...group.children].slice(GROUP)
+    if (surplus.length) (group.nextElementSibling ?? list.appendChild(make("ul"))).prepend(...surplus)
+    while (group.childElementCount < GROUP && group.nextElementSibling) {
+      const next = group.nextElementSibling
+      if (next.firstElementChild) group.append(next.firstElementChild)
+      else next.remove()
+    }
+  }
+  if (focused !== document.activeElement) focused.focus({ preventScroll: true })
+}
 
 function afterChange() {
-  const isFiltered = Object.values(filter()).some(Boolean)
-  find("empty").hidden = isFiltered || Boolean(list.querySelector("li"))
-  find("nothing").hidden = !isFiltered || rows.size > 0
+  regroup()
+  list.dispatchEvent(new Event("listed"))
+  find("empty").hidden = isFiltered() || Boolean(list.querySelector("li"))
+  find("nothing").hidden = !isFiltered() || rows.size > 0
   find("reading").hidden = true
   // Observing it anew tells whether it is still near.
   end.unobserve(find("end"))
   if (cursor) end.observe(find("end"))
-}
-
-export function watchFilter() {
-  const changed = () => readList().catch(sayError)
-  find("name").oninput = settled(changed)
-  find("status").onchange = changed
 }
 
 export function add(files) {
@@ -106,12 +143,12 @@ export function add(files) {
 
 async function send(file, row) {
   const stopping = new AbortController()
-  const forget = () => {
+  const cancel = () => {
     stopping.abort()
     row.element.remove()
     afterChange()
   }
-  const tell = (part) => row.sending(part, forget)
+  const tell = (part) => row.sending(part, cancel)
   tell("Waiting to be sent …")
   try {
     const image = await upload(file, chosenSizes(), tell, stopping.signal)
@@ -119,8 +156,9 @@ async function send(file, row) {
     const other = rows.get(image.id)
     other?.element.remove()
     listed(other?.image ?? image, row)
+    afterChange()
   } catch (error) {
-    row.refused(error, () => sent.set(file.name, send(file, row)), forget)
+    row.refused(error, () => sent.set(file.name, send(file, row)), cancel)
   }
 }
 
@@ -128,12 +166,24 @@ export function tell({ data }) {
   const row = rows.get(data.image_id ?? data.id)
   if (data.renditions) update(data)
   else if (data.name) row?.show({ ...row.image, renditions: { ...row.image.renditions, [data.name]: data } })
-  else if (data.id) {
-    // Only the id is left: it is deleted.
-    row?.element.remove()
-    rows.delete(data.id)
-    afterChange()
-  }
+  // Only the id is left: it is deleted.
+  else if (data.id) forget(data.id)
+}
+
+export function forget(id) {
+  rows.get(id)?.element.remove()
+  rows.delete(id)
+  afterChange()
+}
+
+// Adds or removes one tag, and keeps those that others set meanwhile. Returns the image.
+export async function retag(image, text, isAdded) {
+  const tag = text.trim().toLowerCase().normalize()
+  const changed = await patient.update(image, ({ tags }) => ({ tags: isAdded ? [...new Set([...tags, tag])] : tags.filter((each) => each !== tag) }))
+  if (hasChosenTags(changed)) update(changed)
+  else forget(changed.id)
+  recount()
+  return changed
 }
 
 export function update(image) {
@@ -142,8 +192,7 @@ export function update(image) {
     row.show(image)
     return
   }
-  const { name, status } = filter()
-  if ((status && status !== image.status) || !image.filename.toLowerCase().includes(name.toLowerCase())) return
+  if (!matches(image)) return
   // Ids grow with time. What is older than all pages that were read will come with its own page.
   const [older] = [...rows.values()].filter((each) => each.image.id < image.id).sort(newestFirst)
   if (!older && cursor) return
@@ -159,7 +208,7 @@ export async function watchProgress() {
     const unfinished = [...rows.values()].filter(({ image }) => !isFinal(image))
     if (!unfinished.length || document.hidden) continue
     try {
-      const { items } = await read(`${IMAGES}?status=processing&limit=${PAGE}`)
+      const { items } = await service.read(`${IMAGES}?status=processing&limit=${PAGE}`)
       const begun = new Map(items.map((image) => [image.id, image]))
       let before = 0
       for (const row of unfinished.sort(newestFirst).reverse()) {
@@ -176,9 +225,9 @@ export async function watchProgress() {
 async function retry({ image }) {
   try {
     for (const [name, { status, processing }] of Object.entries(image.renditions)) {
-      if (status === "failed") await addRendition(image.id, name, processing)
+      if (status === "failed") await service.addRendition(image.id, name, processing)
     }
-    update(await read(imagePath(image.id)))
+    update(await service.get(image))
   } catch (error) {
     sayError(error)
   }
@@ -188,7 +237,7 @@ export async function remove({ image, element }) {
   const question = `Delete ${image.filename}? Its pictures are deleted, too, and links to them stop working.`
   if (!(await confirmed(question, "Delete"))) return false
   try {
-    await request(imagePath(image.id), { method: "DELETE" })
+    await service.delete(image)
   } catch (error) {
     if (error.status !== 404) {
       sayError(error)
@@ -198,6 +247,6 @@ export async function remove({ image, element }) {
   say(`${image.filename} is deleted.`)
   // The focus goes on from where it was.
   ;(element?.nextElementSibling ?? element?.previousElementSibling)?.querySelector("a").focus()
-  tell({ data: { id: image.id } })
+  forget(image.id)
   return true
 }

@@ -1,8 +1,10 @@
 import { sleep } from "./api.js"
 import { openAddressed, tell as tellDetail, watchDetail } from "./detail.js"
-import { button, find, make } from "./dom.js"
+import { button, find, make, sayError } from "./dom.js"
 import { follow } from "./events.js"
-import { add, readList, tell as tellList, watchFilter, watchProgress } from "./list.js"
+import { recount, watchFilter } from "./filter.js"
+import { add, readList, tell as tellList, watchProgress } from "./list.js"
+import { watchSelection } from "./selection.js"
 import { DEMO_USERS, become, logIn, logOut, login, returned, settings, token, user } from "./session.js"
 import { showSizes } from "./sizes.js"
 import { isSending } from "./uploads.js"
@@ -70,7 +72,7 @@ function takeFiles() {
   onbeforeunload = () => isSending() || null
 }
 
-// The sample is drawn here, because a photo would be larger than the rest of the page.
+// The sample is a drawing, and the service takes no SVG.
 async function sample() {
   const picture = make("img", { src: "static/sample.svg" })
   await picture.decode()
@@ -101,14 +103,19 @@ async function start() {
   await reached(showSizes)
   find("page").hidden = false
   takeFiles()
-  watchFilter()
+  watchFilter(() => readList().catch(sayError))
+  watchSelection()
   watchDetail()
   openAddressed()
   watchProgress()
   await follow({
-    begin: readList,
+    begin() {
+      recount()
+      return readList()
+    },
     async tell(event) {
       try {
+        if (event.type.startsWith("image.")) recount()
         tellList(event)
         await tellDetail(event)
       } catch (error) {

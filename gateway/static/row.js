@@ -1,19 +1,31 @@
 // One picture in the list: a file on its way, or an image that the service has. Whatever happens to it, it keeps its place.
 
-import { shown } from "./api.js"
-import { button, copy, make } from "./dom.js"
-import { drawThumbHash } from "./thumbhash.js"
-import { done, isFinal, mayRetry, progress, results } from "./words.js"
+import { linkOf, patient, shown } from "./api.js"
+import { drawThumbHash } from "./client/index.js"
+import { button, copy, make, sayError } from "./dom.js"
+import { done, isFinal, isShownByBrowsers, mayRetry, progress, results } from "./words.js"
+
+const TILE_PIXELS = 200 * Math.min(devicePixelRatio, 2)
+const TILE = "resize:400x400:fill:down|format:webp"
+
+const inWindow = new IntersectionObserver((entries) => {
+  for (const { target } of entries.filter(({ isIntersecting }) => isIntersecting)) {
+    inWindow.unobserve(target)
+    target.dispatchEvent(new Event("seen"))
+  }
+})
 
 export class Row {
   image = null
+  #hasPicture = false
   #preview = make("img", { alt: "", loading: "lazy", decoding: "async" })
   #thumb = make("span", { className: "thumb" }, this.#preview)
+  #pick = make("input", { type: "checkbox", className: "pick", disabled: true })
   #name = make("a", { className: "name" })
   #bar = make("progress", { max: 1, "aria-label": "Sent", hidden: true })
   #state = make("span", { className: "state" })
   #actions = make("span", { className: "actions" })
-  element = make("li", { className: "row" }, this.#thumb, this.#name, this.#bar, this.#state, this.#actions)
+  element = make("li", { className: "row" }, this.#thumb, this.#pick, this.#name, this.#bar, this.#state, this.#actions)
 
   constructor(name, does) {
     this.#name.textContent = this.#name.title = name
@@ -48,10 +60,13 @@ export class Row {
     this.image = image
     this.#bar.hidden = true
     this.#name.href = `#${image.id}`
+    this.#name.textContent = this.#name.title = image.filename
+    Object.assign(this.#pick, { disabled: false, value: image.id, ariaLabel: `Select ${image.filename}` })
     this.#show(image)
     const remove = ["Delete", () => this.does.remove(this)]
     if (image.status === "completed") {
-      this.#tell("completed", done(image), [["Copy link", () => copy(image.result.url, "Link")], remove])
+      const copyLink = () => linkOf(this.image).then((url) => copy(url, "Link"), sayError)
+      this.#tell("completed", done(image), [["Copy link", copyLink], remove])
     } else if (image.status === "failed") {
       const retry = mayRetry(image.error) && ["Try again", () => this.does.retry(this)]
       this.#tell("failed", image.error.detail, [retry, remove])
@@ -61,15 +76,32 @@ export class Row {
   }
 
   #show(image) {
-    const made = results(image).sort((a, b) => a.width - b.width)
+    const made = results(image).filter(isShownByBrowsers).sort((a, b) => a.width - b.width)
     if (image.placeholder && !this.#thumb.style.background) {
       this.#thumb.style.background = image.placeholder.color
       const canvas = make("canvas")
       drawThumbHash(canvas, image.placeholder.thumbhash)
       this.#thumb.prepend(canvas)
     }
-    const smallest = made.length && isFinal(image) ? shown(made[0].url) : null
-    if (smallest && this.#preview.getAttribute("src") !== smallest) this.#preview.src = smallest
+    if (this.#hasPicture || !isFinal(image) || (image.error && !made.length)) return
+    this.#hasPicture = true
+    const sharp = made.find(({ width, height }) => Math.min(width, height) >= TILE_PIXELS) ?? made.at(-1)
+    if (sharp) {
+      this.#preview.src = shown(sharp.url)
+    } else {
+      // This costs a rendition, so it waits until somebody looks. If it fails, the tile stays empty.
+      this.element.addEventListener("seen", () => this.#makeTile().catch(() => {}))
+      inWindow.observe(this.element)
+    }
+  }
+
+  async #makeTile() {
+    try {
+      this.#preview.src = shown(await patient.link(this.image, TILE))
+    } catch (error) {
+      // The operator allows only presets.
+      if (error.status === 422) this.preview(await patient.download(this.image, { original: true }))
+    }
   }
 
   #tell(state, text, actions) {

@@ -10,12 +10,14 @@ export function bytes(count) {
   return count < KB * KB ? `${Math.round(count / KB)} KB` : `${number.format(count / KB / KB)} MB`
 }
 
-const plural = (count, word) => `${number.format(count)} ${word}${count === 1 ? "" : "s"}`
+export const plural = (count, word) => `${number.format(count)} ${word}${count === 1 ? "" : "s"}`
 
 export const format = (type) => type.replace("image/", "").toUpperCase().replace("WEBP", "WebP")
 
 export const results = (image) =>
   Object.entries(image.renditions).flatMap(([name, { result, processing }]) => (result ? [{ name, processing, ...result }] : []))
+
+export const isShownByBrowsers = ({ content_type }) => /^image\/(jpeg|png|webp|gif|avif|bmp)$/.test(content_type)
 
 export const isFinal = ({ status }) => status === "completed" || status === "failed"
 
@@ -26,6 +28,7 @@ export const when = ({ created_at }) => times.format(new Date(created_at))
 // "3 pictures · 2.1 MB → 184 KB · 18 Dec 2026, 19:40"
 export function done(image) {
   const made = results(image)
+  if (!made.length) return `Original only · ${bytes(image.size_bytes)} · ${when(image)}`
   const total = made.reduce((sum, { size_bytes }) => sum + size_bytes, 0)
   const saved = total < image.size_bytes ? `${bytes(image.size_bytes)} → ` : ""
   return `${plural(made.length, "picture")} · ${saved}${bytes(total)} · ${when(image)}`

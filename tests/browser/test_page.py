@@ -77,6 +77,7 @@ def test_an_opened_picture(opened: Page) -> None:
     assert detail.locator(".after").evaluate("(after) => getComputedStyle(after).clipPath") != before
 
     # Other sizes can be added, and copied in every form. A srcset has only those that look alike.
+    detail.get_by_text("More options").click()
     for name, steps, made in (("gray", "resize:100|grayscale", "100 × 75"), ("tiny", "resize:64|format:png", "64 × 48 · PNG")):
         detail.get_by_label("Name", exact=True).fill(name)
         detail.get_by_label("Steps").fill(steps)
@@ -125,6 +126,7 @@ def test_deleting_asks_first(opened: Page) -> None:
 
 def test_a_size_is_checked_while_it_is_typed(opened: Page) -> None:
     opened.get_by_role("button", name="+ size").click()
+    opened.get_by_text("More options").click()
     opened.get_by_label("Name", exact=True).fill("gray")
     steps = opened.get_by_label("Steps")
 
@@ -134,9 +136,9 @@ def test_a_size_is_checked_while_it_is_typed(opened: Page) -> None:
     expect(opened.locator("output")).to_have_text("✓")
     steps.press("Enter")
 
-    expect(opened.get_by_role("checkbox", name="gray")).to_be_checked()
+    expect(opened.get_by_role("checkbox", name="gray", exact=True)).to_be_checked()
     for name in ("large", "medium", "thumb"):
-        opened.get_by_role("checkbox", name=name).uncheck()
+        opened.get_by_role("checkbox", name=name, exact=True).uncheck()
     send(opened, file("gray.jpg"))
     expect(row(opened, "gray.jpg")).to_contain_text("1 picture ·")
 

@@ -1,0 +1,201 @@
+// The operations of the API.
+
+import { ImageProcessorError, NotFinished, ProcessingFailed } from "./errors.js"
+import { tokensOf } from "./login.js"
+import { addressOf, jsonOf, pause, retrying, send } from "./network.js"
+
+const API = "api/v1"
+const LONGEST_WAIT_SECONDS = 25
+
+export class Client {
+  #url
+  #token
+  #limits
+
+  constructor(url, login, limits = {}) {
+    this.#url = addressOf(url)
+    this.#token = tokensOf(this.#url, login)
+    this.#limits = limits
+  }
+
+  request(path, options = {}) {
+    return retrying(() => this.#send(path, options), { ...this.#limits, ...options })
+  }
+
+  read(path, options = {}) {
+    return retrying(async () => jsonOf(await this.#send(path, options), options.signal), { ...this.#limits, ...options })
+  }
+
+  async #send(path, { method, query, json, body = JSON.stringify(json), headers, signal, onProgress }) {
+    const url = new URL(`${this.#url}/${path.replace(/^\//, "")}`)
+    for (const [name, value] of pairsOf(query ?? {})) url.searchParams.append(name, value)
+    const given = { ...(json && { "Content-Type": "application/json" }), ...headers }
+    const sendWith = (token) => send(url, { method, body, signal, onProgress, headers: { Authorization: `Bearer ${token}`, ...given } })
+    const token = await this.#token()
+    try {
+      return await sendWith(token)
+    } catch (error) {
+      if (error?.status !== 401) throw error
+      // The computer may have slept, or the issuer may have new keys.
+      return sendWith(await this.#token(token))
+    }
+  }
+
+  async upload(picture, options = {}) {
+    const [{ filename, renditions = {}, tags, metadata, ...terms }, sending] = split(options)
+    const rendition = Object.entries(renditions).map((named) => named.join("="))
+    const body = formOf(fileOf(picture, filename), { ...terms, rendition, tag: tags, metadata: metadata && JSON.stringify(metadata) })
+    return this.read(`${API}/images`, { ...readingAgain(picture, sending), method: "POST", body, headers: once(sending) })
+  }
+
+  async uploadDirect(picture, options = {}) {
+    const [{ filename, ...terms }, { onProgress, ...sending }] = split(options)
+    const body = fileOf(picture, filename)
+    const sha256 = hex(await crypto.subtle.digest("SHA-256", await body.arrayBuffer()))
+    const json = { ...terms, filename: body.name, content_type: body.type || "application/octet-stream", size_bytes: body.size, sha256 }
+    const { id, upload } = await this.read(`${API}/uploads`, { ...sending, method: "POST", json })
+    // The length comes from the body. Browsers don't let a page set it.
+    const headers = Object.entries(upload.headers).filter(([name]) => name.toLowerCase() !== "content-length")
+    const put = () => send(new URL(upload.url, this.#url), { method: upload.method, headers, body, onProgress, signal: sending.signal })
+    await retrying(put, { ...this.#limits, ...sending })
+    return this.read(`${API}/uploads/${id}/complete`, { ...sending, method: "POST" })
+  }
+
+  async importUrl(url, options = {}) {
+    const [terms, sending] = split(options)
+    return this.read(`${API}/images`, { ...sending, method: "POST", json: { url, ...terms }, headers: once(sending) })
+  }
+
+  async ticket({ expiresIn, maxUploads, maxBytes, ...options } = {}) {
+    const [terms, sending] = split(options)
+    const json = { expires_in: expiresIn, max_uploads: maxUploads, max_bytes: maxBytes, ...terms }
+    return this.read(`${API}/tickets`, { ...sending, method: "POST", json })
+  }
+
+  async get(image) {
+    return this.read(pathOf(image))
+  }
+
+  async wait(image, options = {}) {
+    return untilFinal((headers) => this.read(pathOf(image), { headers, signal: options.signal }), options)
+  }
+
+  async update(image, changes) {
+    const patch = (json, headers) => this.read(pathOf(image), { method: "PATCH", json, headers })
+    if (typeof changes !== "function") return patch(changes)
+    for (let attempt = 1; ; attempt++) {
+      const answer = await this.request(pathOf(image))
+      try {
+        // A proxy that compresses the answer marks its ETag as weak.
+        return await patch(changes(await jsonOf(answer)), { "If-Match": answer.headers.get("ETag").replace(/^W\//, "") })
+      } catch (error) {
+        if (error.status !== 412 || attempt === 10) throw error
+      }
+    }
+  }
+
+  async delete(image) {
+    await this.read(pathOf(image), { method: "DELETE" })
+  }
+
+  async download(image, { rendition, original, signal } = {}) {
+    const part = original ? "original" : rendition ? `renditions/${encodeURIComponent(rendition)}` : "content"
+    return (await this.request(`${pathOf(image)}/${part}`, { signal })).blob()
+  }
+
+  async addRendition(image, name, processing, { waitSeconds } = {}) {
+    const headers = waitSeconds && { Prefer: `wait=${Math.ceil(waitSeconds)}` }
+    return this.read(`${pathOf(image)}/renditions/${encodeURIComponent(name)}`, { method: "PUT", json: { processing }, headers })
+  }
+
+  async link(image, processing, { expiresIn } = {}) {
+    return (await this.read(`${pathOf(image)}/links`, { method: "POST", json: { processing, expires_in: expiresIn } })).url
+  }
+
+  images({ tags, ...filter } = {}) {
+    return this.#items(`${API}/images`, { tag: tags, ...filter })
+  }
+
+  tags() {
+    return this.#items(`${API}/tags`)
+  }
+
+  async *#items(path, query) {
+    let cursor
+    do {
+      const page = await this.read(path, { query: { limit: 100, ...query, cursor } })
+      yield* page.items
+      cursor = page.next_cursor
+    } while (cursor)
+  }
+}
+
+export async function uploadWithTicket(ticket, picture, { filename, wait = true, ...options } = {}) {
+  const url = addressOf(ticket?.url ?? ticket)
+  const { signal, onProgress } = options
+  const read = (address, request, limits) => retrying(async () => jsonOf(await send(address, { ...request, signal }), signal), limits)
+  const upload = { method: "POST", body: formOf(fileOf(picture, filename), {}), headers: once(options), onProgress }
+  const image = await read(url, upload, readingAgain(picture, options))
+  return wait ? untilFinal((headers) => read(`${url}/images/${image.id}`, { headers }, options), options) : image
+}
+
+async function untilFinal(read, { seconds = 300, signal }) {
+  const deadline = Date.now() + seconds * 1000
+  while (true) {
+    const asked = Date.now()
+    const image = await read({ Prefer: `wait=${Math.min(LONGEST_WAIT_SECONDS, Math.max(0, Math.ceil((deadline - asked) / 1000)))}` })
+    if (image.status === "completed") return image
+    if (image.status === "failed") throw new ProcessingFailed(image)
+    if (Date.now() >= deadline) throw new NotFinished(image)
+    // A busy service answers without waiting.
+    if (Date.now() - asked < 1000) await pause(1, signal)
+  }
+}
+
+// Returns what is for the service, and what is for the client. The service names a misspelt option when it refuses it.
+function split(options) {
+  const terms = { ...options, tags: typeof options.tags === "string" ? [options.tags] : options.tags }
+  const sending = {}
+  for (const name of ["signal", "onProgress", "onRetry", "maxAttempts", "maxSeconds", "idempotencyKey"]) {
+    if (name in terms) sending[name] = terms[name]
+    delete terms[name]
+  }
+  return [terms, sending]
+}
+
+// A file that can't be read fails like a broken connection, but sending it again can't help.
+function readingAgain(picture, options) {
+  const onRetry = async (error) => {
+    try {
+      if (picture instanceof Blob) await picture.slice(0, 1).arrayBuffer()
+    } catch (cause) {
+      throw new ImageProcessorError("This is a folder, or a file that was moved or changed. Choose the picture again.", { cause })
+    }
+    await options.onRetry?.(error)
+  }
+  return { ...options, onRetry }
+}
+
+function fileOf(picture, filename) {
+  if (!(picture instanceof Blob || picture instanceof ArrayBuffer || ArrayBuffer.isView(picture))) {
+    throw new TypeError("The picture must be a File, a Blob or bytes. For a path, give `await readFile(path)`.")
+  }
+  return picture.name && !filename ? picture : new File([picture], filename || "image", { type: picture.type })
+}
+
+function formOf(file, fields) {
+  const form = new FormData()
+  for (const [name, value] of pairsOf(fields)) form.append(name, value)
+  form.append("image", file)
+  return form
+}
+
+// A list repeats its name.
+const pairsOf = (fields) => Object.entries(fields).flatMap(([name, values]) => [values ?? []].flat().map((value) => [name, value]))
+
+const pathOf = (image) => `${API}/images/${encodeURIComponent(image.id ?? image)}`
+
+const hex = (bytes) => Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, "0")).join("")
+
+// Pages without HTTPS have no randomUUID.
+const once = ({ idempotencyKey }) => ({ "Idempotency-Key": idempotencyKey ?? hex(crypto.getRandomValues(new Uint8Array(16))) })

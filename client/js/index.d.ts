@@ -1,0 +1,190 @@
+export type Status = "uploaded" | "queued" | "processing" | "completed" | "failed"
+export type Priority = "high" | "normal" | "low"
+export type Picture = Blob | ArrayBuffer | ArrayBufferView
+/** An image, or its id. */
+export type Id = string | { id: string }
+
+export interface Content {
+  content_type: string
+  size_bytes: number
+  sha256: string
+  width: number
+  height: number
+}
+
+export interface Rendition {
+  status: Status
+  processing: string
+  attempts: number
+  error: { code: string; detail: string } | null
+  /** `url` works without a token. Events and tickets have no `download_url`. */
+  result: (Content & { url: string; download_url?: string }) | null
+}
+
+/** What a visitor with a ticket sees. `processing`, `attempts` and `result` are those of the first rendition. */
+export interface TicketImage extends Content, Rendition {
+  id: string
+  filename: string
+  priority: Priority
+  rendition: string | null
+  renditions: Record<string, Rendition>
+  placeholder: { color: string; thumbhash: string } | null
+  created_at: string
+  updated_at: string
+  completed_at: string | null
+}
+
+export interface Image extends TicketImage {
+  owner: string
+  tags: string[]
+  metadata: Record<string, unknown>
+  key: string | null
+  links: Record<"self" | "status" | "content" | "original", string>
+}
+
+/** If the image was deleted before the event was sent, `data` has only its id. */
+export type Event = { id: string; timestamp: string } & (
+  | { type: "image.completed" | "image.failed"; data: { id: string } & Partial<Image> }
+  | { type: "image.deleted"; data: { id: string } }
+  | { type: "rendition.completed" | "rendition.failed"; data: { image_id: string; name?: string } & Partial<Rendition> }
+  | { type: "test"; data: Record<string, unknown> }
+)
+
+export interface Ticket {
+  url: string
+  expires_at: string
+}
+
+/** Without `tokenUrl`, the service supplies the defaults of all three. */
+export interface Issuer {
+  tokenUrl?: string
+  scope?: string
+  audience?: string
+}
+
+/** A function is called before each request. After a 401, it is called again with the token that was refused. */
+export type Login =
+  | (Issuer & { clientId: string; clientSecret: string })
+  | (Issuer & { username: string; password: string; clientId?: string })
+  | string
+  | ((refused?: string) => string | Promise<string>)
+
+/** How often (10) and how long (120 seconds) a request is sent while the service is busy or away. */
+export interface Limits {
+  maxAttempts?: number
+  maxSeconds?: number
+}
+
+export interface Sending extends Limits {
+  signal?: AbortSignal
+  /** Gets the part that is sent, from 0 to 1. */
+  onProgress?: (part: number) => void
+  /** Is called before the request is sent again. */
+  onRetry?: (error: Refused | Unreachable) => void
+}
+
+export interface Terms {
+  /** Steps, as in `resize:800|format:webp`, or `none` to keep only the original. */
+  processing?: string
+  /** Steps by name. */
+  renditions?: Record<string, string>
+  priority?: Priority
+  tags?: string | string[]
+  metadata?: Record<string, unknown>
+}
+
+export interface UploadOptions extends Terms, Sending {
+  filename?: string
+  /** Your own name for the image. The same key and bytes give the same image. */
+  key?: string
+  /** By default, a random one for this call. */
+  idempotencyKey?: string
+}
+
+export interface RequestOptions extends Sending {
+  method?: string
+  query?: Record<string, string | number | string[] | null | undefined>
+  headers?: Record<string, string>
+  json?: object
+}
+
+/** `tags` and `filename` replace. `metadata` is merged, and null removes a member. */
+export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata">>
+
+/** Every method can throw Refused and Unreachable. */
+export class Client {
+  constructor(url: string | URL, login: Login, limits?: Limits)
+  /** Returns as soon as the image is stored. */
+  upload(picture: Picture, options?: UploadOptions): Promise<Image>
+  /** Sends the bytes straight to the object store. */
+  uploadDirect(picture: Picture, options?: Omit<UploadOptions, "idempotencyKey">): Promise<Image>
+  /** Lets the service fetch the picture. IMPORT_HOSTS must allow its host. */
+  importUrl(url: string | URL, options?: Omit<UploadOptions, "onProgress">): Promise<Image>
+  /** Lets somebody without an account upload. `expiresIn` is in seconds. */
+  ticket(terms?: Terms & { expiresIn?: number; maxUploads?: number; maxBytes?: number }): Promise<Ticket>
+  /** Waits for the upload's renditions. Throws ProcessingFailed, or NotFinished after `seconds` (300). */
+  wait(image: Id, options?: { seconds?: number; signal?: AbortSignal }): Promise<Image>
+  get(image: Id): Promise<Image>
+  /** A function gets the current image, and is called again if somebody else changes that meanwhile. */
+  update(image: Id, changes: Changes | ((image: Image) => Changes)): Promise<Image>
+  delete(image: Id): Promise<void>
+  download(image: Id, options?: { rendition?: string; original?: boolean; signal?: AbortSignal }): Promise<Blob>
+  /** Returns the rendition when it is final, or as it is after `waitSeconds` (0, at most 30). */
+  addRendition(image: Id, name: string, processing: string, options?: { waitSeconds?: number }): Promise<Rendition>
+  /** Asks the service for a link. `Links` makes one without a request. */
+  link(image: Id, processing: string, options?: { expiresIn?: number }): Promise<string>
+  /** Newest first. An image must have all of the `tags`. */
+  images(filter?: { tags?: string | string[]; key?: string; name?: string; status?: Status; owner?: string }): AsyncGenerator<Image>
+  tags(): AsyncGenerator<{ tag: string; count: number }>
+  /** Sends any other request with a token, and returns its JSON. */
+  read<T = unknown>(path: string, options?: RequestOptions): Promise<T>
+  /** Like `read`, but returns the answer unread. */
+  request(path: string, options?: RequestOptions): Promise<Response>
+}
+
+/** Uploads without a token. Unless `wait` is false, it then waits like `Client.wait`. */
+export function uploadWithTicket(
+  ticket: string | Ticket,
+  picture: Picture,
+  options?: Sending & { filename?: string; idempotencyKey?: string; wait?: boolean; seconds?: number },
+): Promise<TicketImage>
+
+export class Links {
+  /** `url` and `keys` are the service's PUBLIC_URL and LINK_KEYS. */
+  constructor(url: string | URL, keys: string)
+  /** `expiresIn` is in seconds. */
+  sign(image: Id, processing: string, options?: { expiresIn?: number }): Promise<string>
+  /**
+   * Returns the value of a `srcset`. Given a whole image, it offers nothing wider than that.
+   * `ratio` (width / height) crops. `processing` (`format:auto`) follows the resize.
+   */
+  srcset(image: Id, widths: number[], options?: { processing?: string; ratio?: number; expiresIn?: number }): Promise<string>
+}
+
+/** Returns the event, if the service sent it in the last five minutes. Give the body as it came. Throws InvalidWebhook. */
+export function verifyWebhook(
+  body: string | ArrayBuffer | ArrayBufferView,
+  headers: Headers | Record<string, string | string[] | undefined>,
+  secret: string,
+): Promise<Event>
+
+/** Draws `placeholder.thumbhash` on a browser's canvas. Stretch that to the picture's size with CSS. */
+export function drawThumbHash(canvas: { width: number; height: number; getContext(kind: "2d"): unknown }, thumbhash: string): void
+
+export class ImageProcessorError extends Error {}
+export class Refused extends ImageProcessorError {
+  status: number
+  slug: string | null
+  requestId: string | null
+  /** In seconds. */
+  retryAfter: number | null
+}
+export class Unreachable extends ImageProcessorError {}
+export class ProcessingFailed extends ImageProcessorError {
+  code: string
+  image: TicketImage
+}
+export class NotFinished extends ImageProcessorError {
+  image: TicketImage
+}
+export class InvalidWebhook extends ImageProcessorError {}

@@ -1,0 +1,6 @@
+// A client of the image processor, for Node.js and browsers. index.d.ts describes every argument.
+
+export { Client, uploadWithTicket } from "./client.js"
+export { ImageProcessorError, InvalidWebhook, NotFinished, ProcessingFailed, Refused, Unreachable } from "./errors.js"
+export { Links, verifyWebhook } from "./signatures.js"
+export { drawThumbHash } from "./thumbhash.js"

@@ -1,0 +1,72 @@
+// Signs links and verifies webhooks. Both need a secret, so they belong on a server.
+
+import { InvalidWebhook } from "./errors.js"
+import { addressOf } from "./network.js"
+
+const TOLERANCE_SECONDS = 300
+const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
+
+const keyOf = (bytes) => crypto.subtle.importKey("raw", bytes, { name: "HMAC", hash: "SHA-256" }, false, ["sign", "verify"])
+const fromBase64 = (text) => Uint8Array.from(atob(text), (char) => char.charCodeAt(0))
+const toBase64Url = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes))).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")
+
+export class Links {
+  #url
+  #key
+
+  constructor(url, keys) {
+    const key = String(keys).split(",")[0].trim()
+    if (!/^([0-9a-f]{2}){16,}$/i.test(key)) throw new TypeError("The key must be the service's LINK_KEYS: 32 hex digits or more.")
+    this.#url = addressOf(url)
+    this.#key = keyOf(Uint8Array.from(key.match(/../g), (pair) => parseInt(pair, 16)))
+  }
+
+  async sign(image, processing, { expiresIn } = {}) {
+    const id = image.id ?? image
+    if (!UUID.test(id)) throw new TypeError(`${id} isn't the id of an image.`)
+    const steps = (processing ?? "").split(/[|/]/).map((step) => step.trim()).filter(Boolean)
+    if (!steps.length) throw new TypeError("A link needs at least one step, such as resize:400.")
+    if (expiresIn != null) {
+      if (!Number.isFinite(Number(expiresIn))) throw new TypeError("expiresIn must be a number of seconds.")
+      steps.push(`expires:${Math.floor(Date.now() / 1000 + Number(expiresIn))}`)
+    }
+    const signature = await crypto.subtle.sign("HMAC", await this.#key, new TextEncoder().encode(`/${id}/${steps.join("/")}`))
+    const written = steps.map((step) => encodeURIComponent(step).replaceAll("%3A", ":").replaceAll("%2B", "+"))
+    return `${this.#url}/i/${toBase64Url(signature)}/${id}/${written.join("/")}`
+  }
+
+  async srcset(image, widths, { processing = "format:auto", ratio, expiresIn } = {}) {
+    if (!widths?.length || !widths.every((width) => Number.isInteger(Number(width)) && width > 0)) {
+      throw new TypeError("The widths must be whole numbers, as in [400, 800].")
+    }
+    if (ratio != null && !(ratio > 0)) throw new TypeError("The ratio must be a number, as in 4 / 3.")
+    const widest = image.width ? Math.min(image.width, ratio ? Math.ceil(image.height * ratio) : Infinity) : Infinity
+    const offered = [...new Set(widths.map((width) => Math.min(width, widest)))].sort((a, b) => a - b)
+    const source = async (width) => {
+      const size = ratio ? `${width}x${Math.max(1, Math.round(width / ratio))}:fill` : width
+      return `${await this.sign(image, `resize:${size}|${processing}`, { expiresIn })} ${width}w`
+    }
+    return (await Promise.all(offered.map(source))).join(", ")
+  }
+}
+
+// https://www.standardwebhooks.com, version 1.0.
+export async function verifyWebhook(body, headers, secret) {
+  if (!(typeof body === "string" || body instanceof ArrayBuffer || ArrayBuffer.isView(body))) {
+    throw new TypeError("The body must be the text or bytes as they came, not parsed JSON. In Express, use express.raw().")
+  }
+  const encoded = secret?.trim().match(/^(?:whsec_)?([A-Za-z0-9+/]{16,}=*)$/)?.[1]
+  if (!encoded) throw new TypeError("The secret must be the webhook's own, which begins with whsec_.")
+  const given = new Map([...(headers.entries?.call ? headers.entries() : Object.entries(headers))].map(([name, value]) => [name.toLowerCase(), value]))
+  const timestamp = given.get("webhook-timestamp")
+  const signed = await new Blob([`${given.get("webhook-id")}.${timestamp}.`, body]).arrayBuffer()
+  const key = await keyOf(fromBase64(encoded))
+  // There are several while the secret is being replaced.
+  const signatures = String(given.get("webhook-signature")).split(" ").filter((each) => /^v1,[A-Za-z0-9+/]{43}=$/.test(each))
+  const verdicts = await Promise.all(signatures.map((each) => crypto.subtle.verify("HMAC", key, fromBase64(each.slice(3)), signed)))
+  if (!verdicts.includes(true)) throw new InvalidWebhook("The signature is missing or wrong.")
+  if (!(Math.abs(Date.now() / 1000 - timestamp) <= TOLERANCE_SECONDS)) {
+    throw new InvalidWebhook("The request is more than five minutes old, or one of the clocks is wrong.")
+  }
+  return JSON.parse(await new Blob([body]).text())
+}
