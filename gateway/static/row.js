@@ -32,6 +32,7 @@ export class Row {
     this.does = does
     // Not every browser shows every format. Then the colour stays.
     this.#preview.onerror = () => this.#preview.removeAttribute("src")
+    this.#preview.addEventListener("load", () => this.#preview.classList.add("loaded"))
   }
 
   preview(file) {
@@ -106,7 +107,9 @@ export class Row {
 
   #tell(state, text, actions) {
     this.element.dataset.state = state
-    if (this.#state.textContent !== text) this.#state.textContent = this.#state.title = text
+    const parts = [text].flat()
+    this.#state.title = parts.join("")
+    if (this.#state.textContent !== this.#state.title) this.#state.replaceChildren(...parts.map((part) => make("span", {}, part)))
     const wanted = actions.filter(Boolean)
     const labels = wanted.map(([label]) => label).join()
     // The buttons stay if they can, because one of them may have the focus.

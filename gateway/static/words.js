@@ -25,13 +25,13 @@ const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyl
 
 export const when = ({ created_at }) => times.format(new Date(created_at))
 
-// "3 pictures · 2.1 MB → 184 KB · 18 Dec 2026, 19:40"
+// "3 pictures · 2.1 MB → 184 KB · 18 Dec 2026, 19:40", in parts. The grid has no room for the second and the fourth.
 export function done(image) {
   const made = results(image)
-  if (!made.length) return `Original only · ${bytes(image.size_bytes)} · ${when(image)}`
+  if (!made.length) return ["Original only · ", "", bytes(image.size_bytes), ` · ${when(image)}`]
   const total = made.reduce((sum, { size_bytes }) => sum + size_bytes, 0)
   const saved = total < image.size_bytes ? `${bytes(image.size_bytes)} → ` : ""
-  return `${plural(made.length, "picture")} · ${saved}${bytes(total)} · ${when(image)}`
+  return [`${plural(made.length, "picture")} · `, saved, bytes(total), ` · ${when(image)}`]
 }
 
 // `before`: how many of the user's pictures wait in front of this one.

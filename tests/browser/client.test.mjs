@@ -1,0 +1,106 @@
+// The JavaScript client in Node.js, against the embedded mode. test_js_client.py installs and runs it.
+
+import assert from "node:assert/strict"
+import { createHash } from "node:crypto"
+import { once } from "node:events"
+import { readFile } from "node:fs/promises"
+import { createServer } from "node:http"
+import { test } from "node:test"
+import { Client, InvalidWebhook, Links, NotFinished, Unreachable, uploadWithTicket, verifyWebhook } from "image-processor-client"
+
+const { SERVICE_URL } = process.env
+const service = new Client(`${SERVICE_URL}/`, { clientId: "my-backend", clientSecret: "secret" })
+const links = new Links(SERVICE_URL, "646576656c6f706d656e74206b657921, 00")
+const photo = await readFile("samples/sample.jpg")
+const small = { processing: "resize:30" }
+
+async function serving(t, answer) {
+  const server = createServer(async (request, response) => answer(request, response, Buffer.concat(await request.toArray())))
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  t.after(() => server.close().closeAllConnections())
+  return `http://localhost:${server.address().port}`
+}
+
+for (const way of ["upload", "uploadDirect"]) {
+  test(`${way} reports progress, and the image is found, changed and deleted`, async () => {
+    const parts = []
+    const terms = { filename: "Zoë.jpg", renditions: { a: "resize:30" }, tags: way, metadata: { sku: 1 }, key: `a&b/${way}` }
+    const image = await service.wait(await service[way](photo, { ...terms, onProgress: (part) => parts.push(part) }))
+    assert.ok(parts[0] < 0.5 && parts.at(-1) === 1, String(parts))
+    assert.equal(image.sha256, createHash("sha256").update(photo).digest("hex"))
+    assert.deepEqual([image.filename, image.metadata, image.renditions.a.result.width], ["Zoë.jpg", { sku: 1 }, 30])
+    assert.equal((await service.images({ tags: [way], key: terms.key }).next()).value.id, image.id)
+    assert.equal((await service.download(image, { rendition: "a" })).size, image.result.size_bytes)
+
+    await Promise.all(["x", "y", "z"].map((tag) => service.update(image, ({ tags }) => ({ tags: [...tags, tag] }))))
+    assert.deepEqual((await service.get(image.id)).tags.sort(), [way.toLowerCase(), "x", "y", "z"])
+    await service.delete(image)
+    await assert.rejects(service.get(image), { status: 404, slug: "not-found" })
+  })
+}
+
+test("a ticket allows its uploads and no more", async () => {
+  const ticket = await service.ticket({ ...small, maxUploads: 1, expiresIn: 120 })
+  assert.equal((await uploadWithTicket(ticket, photo)).result.width, 30)
+  await assert.rejects(uploadWithTicket(ticket.url, photo), { slug: "ticket-expired" })
+})
+
+test("the service accepts the links that the client signs", async () => {
+  const image = await service.wait(await service.upload(photo, small))
+  assert.equal(await links.sign(image, "resize:30"), image.result.url)
+  assert.equal((await fetch(await links.sign(image, " Resize: 20×20 | crop:5x5+1+1|background:#ff0000", { expiresIn: 90 }))).status, 200)
+  assert.equal((await fetch(await links.sign(image.id, "resize:30", { expiresIn: -5 }))).status, 410)
+  const sources = (await links.srcset(image, [9000, 40, 8000], { ratio: 1 })).split(", ").map((each) => each.split(" "))
+  assert.deepEqual(sources.map(([, width]) => width), ["40w", "1600w"])
+  assert.equal((await fetch(sources[0][0])).status, 200)
+})
+
+test("a webhook is accepted only as the service sent it", async (t) => {
+  let receive
+  const received = new Promise((resolve) => (receive = resolve))
+  const url = await serving(t, ({ headers }, response, body) => response.end(() => receive([body, headers])))
+  const { id, secret } = await service.read("api/v1/webhooks", { method: "POST", json: { url, types: ["image.failed"] } })
+  await service.read(`api/v1/webhooks/${id}/test`, { method: "POST" })
+  const [body, headers] = await received
+  await service.read(`api/v1/webhooks/${id}`, { method: "DELETE" })
+
+  assert.equal((await verifyWebhook(body, headers, secret)).type, "test")
+  const several = new Headers({ ...headers, "webhook-signature": `v1,? ${headers["webhook-signature"]}` })
+  assert.equal((await verifyWebhook(String(body), several, secret)).type, "test")
+  await assert.rejects(verifyWebhook(`${body} `, headers, secret), InvalidWebhook)
+  await assert.rejects(verifyWebhook(body, {}, secret), InvalidWebhook)
+  await assert.rejects(verifyWebhook(JSON.parse(body), headers, secret), /not parsed JSON/)
+  const later = Date.now() + 302_000
+  t.mock.method(Date, "now", () => later)
+  await assert.rejects(verifyWebhook(body, headers, secret), /five minutes/)
+})
+
+test("mistakes are named", async (t) => {
+  assert.throws(() => new Client("localhost:3000", "token"), /must begin with http/)
+  assert.throws(() => new Client(SERVICE_URL, { clientId: "a" }), /clientSecret/)
+  await assert.rejects(new Client(SERVICE_URL, { username: "user", password: "wrong" }).get("a"), { slug: "invalid_grant" })
+  await assert.rejects(service.upload("cat.jpg"), /readFile/)
+  await assert.rejects(service.upload(photo, { procesing: "flip" }), /procesing/)
+  await assert.rejects(service.upload(Buffer.alloc(12e6), { onProgress() {} }), { slug: "too-large" })
+  await assert.rejects(service.wait(await service.upload(photo.subarray(0, 30_000))), { code: "corrupt-image" })
+  await assert.rejects(service.importUrl(await serving(t, (_, response) => response.end(photo))), { slug: "import-failed" })
+})
+
+test("an upload is repeated with one key after a lost answer, a busy service and an old token", async (t) => {
+  const seen = []
+  const url = await serving(t, ({ headers }, response) => {
+    const status = [0, 503, 401, 202][seen.push(headers) - 1]
+    status ? response.writeHead(status).end('{"id": "a"}') : response.destroy()
+  })
+  assert.equal((await new Client(url, (refused) => (refused ? "new" : "old")).upload(photo, { onProgress() {} })).id, "a")
+  assert.deepEqual([...new Set(seen.map((headers) => headers["idempotency-key"]))].map((key) => key.length), [32])
+  assert.equal(seen[3].authorization, "Bearer new")
+})
+
+test("waiting and repeating end at their limits", async (t) => {
+  const url = await serving(t, ({ method }, response) => (method === "GET" ? response.end('{"status": "queued"}') : response.destroy()))
+  const stuck = new Client(url, "token", { maxAttempts: 2 })
+  await assert.rejects(stuck.wait("a", { seconds: 0 }), NotFinished)
+  await assert.rejects(stuck.upload(photo), Unreachable)
+  await assert.rejects(stuck.upload(photo, { maxAttempts: 9, signal: AbortSignal.timeout(50) }), { name: "TimeoutError" })
+})
