@@ -1,0 +1,65 @@
+"""examples/shop, started by its one command."""
+
+import re
+from contextlib import contextmanager
+from pathlib import Path
+
+import httpx
+import pytest
+from playwright.sync_api import expect
+
+from tests.browser.test_page import file
+from tests.support.node import node_path
+from tests.support.polling import wait_until
+from tests.support.stack import PROGRAM, Process, free_port
+
+SHOP = Path(__file__).parents[2] / "examples/shop"
+
+
+@contextmanager
+def running_shop(folder, command, port, **environment):
+    environment |= {"SHOP_PORT": str(port), "PATH": f"{Path(PROGRAM).parent}:{node_path()}"}
+    shop = Process([], environment, folder / f"shop-{port}.log", command)
+    try:
+        wait_until(lambda: "The shop is at" in shop.log.read_text() or not shop.is_running(), f"the shop; see {shop.log}", 120)
+        assert shop.is_running(), shop.log.read_text()
+        yield f"http://localhost:{port}"
+    finally:
+        shop.stop()
+
+
+def add_a_photo(page, shop):
+    page.goto(shop)
+    page.get_by_label("Add your photo").set_input_files(file("notes.txt", b"Buy milk."))
+    expect(page.get_by_role("status")).to_contain_text("not an image")
+    page.get_by_label("Add your photo").set_input_files(file("tent &amp; <b>.jpg"))
+
+    photo = page.get_by_alt_text("tent &amp; <b>.jpg")
+    expect(photo).to_have_attribute("srcset", re.compile(r"\S+ 320w, \S+ 640w, \S+ 1200w"), timeout=60_000)
+    expect(photo).to_have_js_property("naturalWidth", 320)
+    assert photo.evaluate("(img) => img.currentSrc").endswith("/resize:320x240:fill/format:auto")
+    page.wait_for_load_state()
+    assert page.locator("canvas").evaluate("(canvas) => canvas.getContext('2d').getImageData(0, 0, 1, 1).data[3]") == 255
+    assert "<img" not in httpx.get(f"{shop}/products/canoe").raise_for_status().text
+
+
+@pytest.mark.timeout(300)
+def test_a_visitors_photo_appears_stays_and_goes(page, tmp_path):
+    port = free_port()
+    service = f"http://localhost:{port}"
+    with running_shop(tmp_path, [SHOP / "run", "--data", "data"], free_port(), GATEWAY_PORT=str(port)) as shop:
+        add_a_photo(page, shop)
+        image_id = page.locator("figure").get_attribute("id")
+        assert httpx.post(f"{shop}/webhook", json={"data": {"id": image_id}}).status_code == 400
+
+        with running_shop(tmp_path, ["node", SHOP / "shop.mjs"], free_port(), SERVICE_URL=service) as restarted:
+            assert image_id in httpx.get(restarted).text
+
+        login = {"grant_type": "client_credentials", "client_id": "my-backend", "client_secret": "secret"}
+        token = httpx.post(f"{service}/realms/ImageProcessor/protocol/openid-connect/token", data=login).json()["access_token"]
+        httpx.delete(f"{service}/api/v1/images/{image_id}", headers={"Authorization": f"Bearer {token}"})
+        wait_until(lambda: image_id not in httpx.get(shop).text, "the photo to go", 30)
+
+    for stopped in (service, shop):
+        with pytest.raises(httpx.ConnectError):
+            httpx.get(stopped)
