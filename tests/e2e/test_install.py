@@ -85,6 +85,7 @@ def test_the_wheel_brings_everything(wheel, programs, tmp_path):
         stack.start()
         run(program, "push", "--url", stack.url, "--out", "pushed", PHOTO)
         assert "<title>" in stack.http.get("/", headers={"Accept": "text/html"}, follow_redirects=True).text
+        assert stack.http.get("/static/client/index.js").text == (ROOT / "client/js/index.js").read_text()
     assert_processed("pushed/sample.jpg")
 
 
