@@ -12,6 +12,7 @@ spec:
     - matches:
         - path: { type: PathPrefix, value: /api }
         - path: { type: PathPrefix, value: /i }
+        - path: { type: PathPrefix, value: /t }
         - path: { type: PathPrefix, value: /upload }
         - path: { type: PathPrefix, value: /status }
         - path: { type: PathPrefix, value: /image }

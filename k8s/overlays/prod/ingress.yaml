@@ -26,6 +26,9 @@ spec:
           - path: /i
             pathType: Prefix
             backend: { service: { name: gateway, port: { name: http } } }
+          - path: /t
+            pathType: Prefix
+            backend: { service: { name: gateway, port: { name: http } } }
           - path: /upload
             pathType: Prefix
             backend: { service: { name: gateway, port: { name: http } } }
