@@ -14,7 +14,7 @@ from common.usecases.sweep import Findings, sweep
 
 
 def run_sweep(settings: Settings, grace_seconds: float, *, dry_run: bool, however_many: bool) -> None:
-    """Raises RequestFailed if nothing was removed because the database doesn't know a large part of the objects."""
+    """Raises RequestFailed if nothing was removed because the database may be the wrong one."""
 
     async def pause(seconds: float) -> bool:
         if seconds:

@@ -6,12 +6,13 @@ superfluous after a grace, which is longer than an upload takes from its object 
 so a wrong clock deletes nothing.
 
 This never removes a row. If a final image has lost an object, that is counted and logged, because a wrong mount or an empty disk
-looks the same. For a similar reason, this removes nothing if the database doesn't know a large part of the objects: it may be the
-wrong database, or an old copy.
+looks the same. For a similar reason, this removes nothing if the database doesn't know a large part of the objects, or a picture
+from before its oldest row: it may be the wrong database, or an old copy.
 """
 
 import asyncio
 import re
+import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -32,6 +33,8 @@ MOST = 100_000
 # If no row names more than both of these, another installation may use the same store, and nothing is removed.
 FEW = 100
 LARGE_PART = 0.1
+# What a failed upload leaves is usually swept long before it is this old.
+LONG_KEPT = timedelta(days=1)
 ID_LENGTH = 36
 _ID = "[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 # What this service's keys look like.
@@ -44,7 +47,7 @@ class Findings:
     """What a sweep has found. `objects` counts all objects, `unknown` those that no row names, and `foreign` those whose keys this
     service never uses.
 
-    `is_doubtful`: nothing was removed, because too many objects are unknown. `superfluous`: bucket and key of objects that no row
+    `is_doubtful`: nothing was removed, because the database may be wrong. `superfluous`: bucket and key of objects that no row
     names. `without_object`: ids of final images that have lost an object. The last two have at most MOST entries."""
 
     objects: int = 0
@@ -68,12 +71,13 @@ async def sweep(
 
     `pause` waits for some seconds, and returns whether to go on; if not, no objects are removed. With `dry_run`, this only returns
     what it would remove. With `however_many`, it removes objects even if the database knows few of them."""
-    found = await _survey(ports)
+    found, oldest = await _survey(ports)
     if not dry_run:
         while (expired := await ports.upkeep.forget_expired_keys(BATCH)) > 0:
             found.keys_expired += expired
         KEYS_EXPIRED.inc(found.keys_expired)
-    if not however_many and found.unknown > max(FEW, LARGE_PART * (found.objects - found.foreign)):
+    are_many = found.unknown > max(FEW, LARGE_PART * (found.objects - found.foreign))
+    if not however_many and (are_many or _has_earlier_picture(found.superfluous, oldest)):
         log.error("nothing swept: the database does not know many of the objects", unknown=found.unknown, objects=found.objects)
         found.is_doubtful = True
         return found
@@ -100,12 +104,25 @@ async def sweep(
     return found
 
 
-async def _survey(ports: Ports) -> Findings:
+def _has_earlier_picture(unknown: list[tuple[Bucket, str]], oldest: UUID | None) -> bool:
+    """Returns whether an original is older than every row, and unlike a failed upload's: it has a result, or was kept for long."""
+    processed = {_id_in(key) for bucket, key in unknown if bucket is Bucket.PROCESSED}
+    originals = (_id_in(key) for bucket, key in unknown if bucket is Bucket.RAW and not key.startswith(INCOMING))
+    earlier = (each for each in originals if oldest is None or each < oldest)
+    # An id begins with its time in milliseconds.
+    long_ago = (time.time() - LONG_KEPT.total_seconds()) * 1000
+    return any(each in processed or each.int >> 80 < long_ago for each in earlier)
+
+
+async def _survey(ports: Ports) -> tuple[Findings, UUID | None]:
+    """Also returns the id of the oldest row."""
+    oldest: UUID | None = None
     found = Findings()
     buckets = [(bucket, _Keys(ports.blobs.keys(bucket))) for bucket in Bucket]
     after: UUID | None = None
     while True:
         rows = {row.id: row for row in await ports.upkeep.scan(after, BATCH)}
+        oldest = oldest or min(rows, default=None)
         after = max(rows, default=None)
         stored: set[tuple[Bucket, str]] = set()
         for bucket, keys in buckets:
@@ -129,7 +146,7 @@ async def _survey(ports: Ports) -> Findings:
         ]
         del found.without_object[MOST:]
         if after is None:
-            return found
+            return found, oldest
         await asyncio.sleep(len(rows) / ROWS_PER_SECOND)
 
 

@@ -125,7 +125,7 @@ async def test_any_rows_beside_any_objects(world: World, monkeypatch: pytest.Mon
         is_there = row.result is None or (Bucket.PROCESSED, row.result.key) in before
         return is_there and (Bucket.RAW, row.upload.raw_key) in before
 
-    found = await swept(world)
+    found = await swept(world, however_many=True)
 
     assert left(world) == {place for place in before if not is_superfluous(*place)}
     final = [row for row in rows.values() if row.status.is_final and not row.deleted]
@@ -420,3 +420,21 @@ async def test_a_sweep_of_many_rows_leaves_time_for_pictures(world: World) -> No
         await asyncio.sleep(0)
     assert not sweeping.done()
     assert (await sweeping).objects == 200
+
+
+@pytest.mark.parametrize("uploads_since", [0, 30])
+@pytest.mark.parametrize("has_result", [True, False])
+async def test_a_new_database_does_not_empty_a_small_installation(world, uploads_since, has_result):
+    earlier = uuid7() if has_result else UUID(int=uuid7().int - (25 * 3600 * 1000 << 80))
+    await litter(world, Bucket.RAW, str(earlier))
+    if has_result:
+        await litter(world, Bucket.PROCESSED, f"{earlier}/1")
+    for _ in range(uploads_since):
+        await world.submit()
+    before = left(world)
+
+    assert (await swept(world)).is_doubtful
+    assert left(world) == before
+
+    await swept(world, however_many=True)
+    assert len(left(world)) == uploads_since
