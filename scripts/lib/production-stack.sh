@@ -27,7 +27,9 @@ with_objects() {
         "umask 077; . /run/secrets/client.env; $2" < /dev/null > /dev/null
 }
 
-# Prints what the backup in a folder consists of, so that a damaged or partial copy is noticed. Objects are only counted.
+# Prints what the backup in a folder consists of, so that a damaged or partial copy is noticed.
 contents_of() (
-    cd "$1" && cksum image_processor.dump keycloak.dump secrets.tar && echo "$(($(find objects -type f ! -name '.*' | wc -l))) objects"
+    cd "$1" && cksum image_processor.dump keycloak.dump secrets.tar &&
+        find objects -type f ! -name '.*' -exec cksum {} + | LC_ALL=C sort -k 3 &&
+        echo "$(($(find objects -type f ! -name '.*' | wc -l))) objects"
 )

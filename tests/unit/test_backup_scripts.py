@@ -1,0 +1,61 @@
+"""What scripts/backup and scripts/restore refuse. Compose only reads its files; a stand-in notes its other commands."""
+
+import os
+import subprocess
+
+import pytest
+
+from tests.support.docker_engine import ROOT
+from tests.support.programs import from_conda_forge
+
+DOCKER = """#!/bin/sh
+case "$*" in
+    *" config") shift; exec "$REAL_COMPOSE" "$@" ;;
+    *"copy()"*) printf picture > "$HERE/last night/objects/one" ;;
+    *" down") touch "$HERE/changed" ;;
+    *) echo something ;;
+esac
+"""
+
+
+@pytest.fixture
+def script(tmp_path):
+    compose = from_conda_forge("docker-compose", "5.5.1") / "docker-compose"
+    (tmp_path / "docker").write_text(DOCKER)
+    (tmp_path / "docker").chmod(0o700)
+    (tmp_path / "env").write_text("RETENTION_DAYS=30\n")
+    own = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "HERE": tmp_path, "ENV_FILE": tmp_path / "env", "REAL_COMPOSE": compose}
+
+    def run(name, *options, status=0, **environment):
+        command = [ROOT / "scripts" / name, *options, tmp_path / "last night"]
+        ended = subprocess.run(command, env=os.environ | own | environment, capture_output=True, text=True)
+        assert ended.returncode == status, ended.stderr
+        return ended.stdout + ended.stderr
+
+    return run
+
+
+def test_a_truncated_picture_is_noticed(script, tmp_path):
+    script("backup")
+    (tmp_path / "last night/objects/one").write_text("pic")
+    assert "damaged" in script("restore", "--replace", status=1)
+    assert not (tmp_path / "changed").exists()
+
+
+def test_only_a_stack_with_the_backups_settings_is_replaced(script, tmp_path):
+    script("backup")
+    for name in ("COMPOSE_PROJECT_NAME", "S3_BUCKET_NAME", "S3_PREFIX", "RETENTION_DAYS"):
+        (tmp_path / "env").write_text(f"RETENTION_DAYS=30\n{name}=7\n")
+        assert f"{name} is 7" in script("restore", "--replace", status=1)
+    assert not (tmp_path / "changed").exists()
+
+    (tmp_path / "env").write_text('export RETENTION_DAYS="30" # a month\nCOMPOSE_PROJECT_NAME=image-processor\n')
+    assert "Replacing the data of the stack image-processor." in script("restore", "--replace")
+    (tmp_path / "env").unlink()
+    assert "Replacing the data of the stack trial." in script("restore", "--replace", COMPOSE_PROJECT_NAME="trial")
+
+
+@pytest.mark.parametrize(("name", "lacking"), [("MINIO_ENDPOINT", "pictures"), ("POSTGRES_URL", "database")])
+def test_a_backup_without_the_data_is_no_success(script, tmp_path, name, lacking):
+    (tmp_path / "own.yml").write_text(f"services:\n  gateway:\n    environment:\n      {name}: other.invalid\n")
+    assert f"lacks the {lacking}," in script("backup", status=3, COMPOSE_FILE=f"docker-compose.prod.yml:{tmp_path}/own.yml")
