@@ -1,5 +1,7 @@
 """The client with which the commands call the service."""
 
+import re
+from contextlib import suppress
 from dataclasses import replace
 
 import httpx
@@ -56,13 +58,15 @@ async def fetch_token(settings: Settings, url: str, login: Login) -> str:
             is_client = isinstance(login, ClientCredentials) or "client" in error.detail.lower()
             options = "--client-id and --client-secret" if is_client else "--user and --password"
             advice = f"; check {options}" if error.status in (400, 401, 403) else ""
-            raise RequestFailed(f"No token: {error}{advice}") from None
+            raise RequestFailed(f"No token: {error} (asked {url}){advice}") from None
         except ImageProcessorError as error:
             raise RequestFailed(f"No token: {error}") from None
 
 
 async def token_from_issuer(settings: Settings, url: str | None, login: Login) -> str:
-    """Returns an access token from Keycloak or the service at `url`, or else from the issuer in the settings."""
+    """Returns an access token from Keycloak or the service at `url`, or else from the issuer in the settings. If they name
+    none, a running embedded service comes before the default."""
+    url = with_scheme(url) if url else _embedded_issuer(settings)
     if url or not settings.oidc_issuer:
         issuer = f"{url.rstrip('/')}/realms/{settings.keycloak_realm}" if url else settings.issuer
         return await fetch_token(settings, url or issuer, replace(login, token_url=token_url_of(issuer)))
@@ -79,3 +83,38 @@ async def token_from_issuer(settings: Settings, url: str | None, login: Login) -
 
 def token_url_of(issuer: str) -> str:
     return f"{issuer}/protocol/openid-connect/token"
+
+
+def with_scheme(url: str) -> str:
+    """Only this machine gets http, so that no password travels unencrypted by accident."""
+    if "://" in url:
+        return url
+    is_local = re.match(r"(localhost|127(\.\d+){3}|\[::1\])([:/]|$)", url, re.IGNORECASE)
+    return f"{'http' if is_local else 'https'}://{url}"
+
+
+def _embedded_issuer(settings: Settings) -> str | None:
+    """Returns the address of the service that `push` would find, if it issues tokens itself and the settings name no issuer."""
+    if settings.oidc_issuer or settings.keycloak_public_url or "keycloak_url" in settings.model_fields_set:
+        return None
+    address = f"http://localhost:{settings.gateway_port}"
+    if not is_service(address):
+        # This loads the whole service.
+        from cli.standalone import service_using
+
+        address = service_using(settings.data_dir) or ""
+    with httpx.Client(mounts=DIRECT, timeout=5) as client, suppress(httpx.TransportError):
+        if address and client.get(f"{address}/realms/{settings.keycloak_realm}/protocol/openid-connect/certs").is_success:
+            return address
+    return None
+
+
+def is_service(address: str) -> bool:
+    """Returns whether a service listens there, and not another program. One that is too busy to answer counts."""
+    with httpx.Client(mounts=DIRECT, timeout=2) as client:
+        try:
+            return client.get(f"{address}/health").text == '{"status":"ok"}'
+        except httpx.TimeoutException:
+            return True
+        except httpx.TransportError:
+            return False

@@ -220,7 +220,9 @@ def token(
     password: Annotated[str, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password")] = "password",  # noqa: S107 - the demo user's
     url: Annotated[
         str | None,
-        typer.Option(help="address of Keycloak or of the service; default: the issuer in the settings"),
+        typer.Option(
+            help="address of Keycloak or of the service; default: the issuer you have set, a running standalone, or Keycloak"
+        ),
     ] = None,
     client_id: CLIENT_ID = None,
     client_secret: CLIENT_SECRET = None,
@@ -240,7 +242,7 @@ def push(
     rendition: RENDITION = None,
     tag: TAG = None,
     exclude: EXCLUDE = None,
-    again: Annotated[bool, typer.Option("--again", help="also make what is there already")] = False,
+    again: Annotated[bool, typer.Option("--again", help="also make what is there already, even over your edits")] = False,
     as_json: Annotated[
         bool, typer.Option("--json", help="one JSON object a file, with its id and links; the last has the sums")
     ] = False,

@@ -6,10 +6,9 @@ from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-import httpx
 import typer
 
-from cli.connection import Login, connect, fetch_token
+from cli.connection import Login, connect, fetch_token, is_service, with_scheme
 from cli.errors import RequestFailed, WrongUsage
 from cli.push import push
 from cli.push.report import Report
@@ -17,7 +16,6 @@ from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.domain.labels import checked_tags
 from common.errors import InvalidParameter
-from common.runtime.loopback import DIRECT
 from gateway.inputs.renditions import check_name
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
@@ -98,8 +96,8 @@ async def check_steps(client: AsyncClient, processings: Iterable[str]) -> None:
 async def service_address(settings: Settings, url: str | None, stop: asyncio.Event) -> AsyncIterator[str]:
     """Yields the address of the service: the given one, that of the one on this machine, or else of one that runs only for this."""
     usual = f"http://localhost:{settings.gateway_port}"
-    if url or _is_service(usual):
-        yield url or usual
+    if url or is_service(usual):
+        yield with_scheme(url or usual)
         return
     # This loads the whole service.
     from cli.standalone import address_of, embedded_service, embedded_settings, service_using
@@ -111,7 +109,7 @@ async def service_address(settings: Settings, url: str | None, stop: asyncio.Eve
     own = embedded_settings(port=port).model_copy(update={"public_url": usual})
     is_told = False
     while (other := service_using(own.data_dir)) is not None and not stop.is_set():
-        if other and _is_service(other):
+        if other and is_service(other):
             yield other
             return
         if not is_told:
@@ -123,14 +121,3 @@ async def service_address(settings: Settings, url: str | None, stop: asyncio.Eve
     )
     async with embedded_service(own, stop):
         yield address_of(own)
-
-
-def _is_service(address: str) -> bool:
-    """Returns whether a service listens there, and not another program. One that is too busy to answer counts."""
-    with httpx.Client(mounts=DIRECT, timeout=2) as client:
-        try:
-            return client.get(f"{address}/health").text == '{"status":"ok"}'
-        except httpx.TimeoutException:
-            return True
-        except httpx.TransportError:
-            return False

@@ -5,6 +5,7 @@ and gets the same image. A result is noted when its file is complete.
 """
 
 import filecmp
+import hashlib
 import os
 import shutil
 import sqlite3
@@ -31,6 +32,7 @@ CREATE INDEX IF NOT EXISTS results_of_version ON results (version);
 CREATE TABLE IF NOT EXISTS links (
     target TEXT PRIMARY KEY COLLATE NOCASE, version TEXT NOT NULL, image_id TEXT NOT NULL, link TEXT NOT NULL
 ) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS digests (target TEXT PRIMARY KEY COLLATE NOCASE, version TEXT NOT NULL, digest BLOB) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS locations (folder TEXT PRIMARY KEY) WITHOUT ROWID;
 """
 
@@ -124,6 +126,15 @@ class Notes:
             "REPLACE INTO links VALUES (?, ?, ?, ?)", (self._below(made.path), version, made.image_id, made.link)
         )
 
+    def note_content(self, target: Path, version: str) -> None:
+        self._database.execute("REPLACE INTO digests VALUES (?, ?, ?)", (self._below(target), version, _digest(target)))
+
+    def is_edited(self, target: Path) -> bool:
+        """Returns False if the notes can't tell, as those of version 0.1."""
+        query = "SELECT digest FROM results JOIN digests USING (target, version) WHERE target = ?"
+        row = self._database.execute(query, (self._below(target),)).fetchone()
+        return row is not None and target.is_file() and row[0] != _digest(target)
+
     def reserve(self, target: Path, source: Path, name: str) -> None:
         """Notes whose result a file will be. Without this, the run after a kill could take it for a file of the user."""
         self.note_result(target, source, name, version="")
@@ -137,6 +148,11 @@ class Notes:
 
     def _below(self, target: Path) -> str:
         return os.fsencode(os.path.relpath(target, self._folder)).decode("latin-1")
+
+
+def _digest(path: Path) -> bytes:
+    with path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").digest()
 
 
 def _text(path: Path) -> str:

@@ -138,6 +138,7 @@ class Pushing:
             self._notes.reserve(target, source.path, name)
             targets[name] = Made(parts[name].replace(target), image["id"], result["url"])
             self._notes.note_link(targets[name], version)
+            self._notes.note_content(target, version)
             self._notes.note_result(target, source.path, name, version)
         self._notes.forget_upload(source.path)
         return targets
@@ -163,7 +164,7 @@ class Pushing:
         return await self._client.wait(image["id"], WAIT_SECONDS)
 
     def _target(self, source: Source, name: str, content_type: str) -> Path:
-        """Returns the file for a result. Adds a number to its name if that would replace any file but its own earlier result."""
+        """Returns the file for a result. Adds a number to its name if that would replace any file but its own unedited result."""
         folder = self._out if list(self._renditions) == [DEFAULT_NAME] else self._out / name
         wanted = folder / source.place
         if mimetypes.guess_type(wanted.name, strict=False)[0] != content_type:
@@ -176,7 +177,9 @@ class Pushing:
 
     def _may_write(self, target: Path, source: Source, name: str) -> bool:
         owner = self._notes.owner_of(target)
-        return not target.exists() if owner is None else owner == Owner.of(source.path, name)
+        if owner is None:
+            return not target.exists()
+        return owner == Owner.of(source.path, name) and (self._again or not self._notes.is_edited(target))
 
 
 def _stamp(source: Source) -> str:

@@ -349,3 +349,26 @@ def test_the_jpeg_of_a_pair_gets_the_plain_name_whichever_is_slower(embedded_sta
     push(embedded_stack, tmp_path, "--processing", "blur:2", *given)
 
     assert files(tmp_path / "out") == ["1-2.jpg", "1.JPG", "2-2.jpg", "2.JPG"]
+
+
+@pytest.mark.parametrize("stack", ["embedded"], indirect=True)
+def test_other_steps_keep_a_result_that_was_edited(stack, tmp_path):
+    (tmp_path / "cat.jpg").write_bytes(photo_jpeg(64, 48))
+    for width in (10, 20, 30):
+        ended = run_command(
+            "push", "--url", stack.url.removeprefix("http://"), "--processing", f"resize:{width}", "cat.jpg", cwd=tmp_path
+        )
+        assert ended.returncode == 0, ended.stderr
+        if width == 10:
+            (tmp_path / "processed/cat.jpg").write_bytes(b"edited")
+    assert (tmp_path / "processed/cat.jpg").read_bytes() == b"edited"
+    assert {path.name for path in tmp_path.glob("processed/*.jpg")} == {"cat.jpg", "cat-2.jpg"}
+
+
+@pytest.mark.parametrize("stack", ["embedded"], indirect=True)
+def test_token_finds_the_service_that_push_finds(stack, tmp_path):
+    environment = {"GATEWAY_PORT": str(free_port()), "DATA_DIR": str(stack.folder / "data")}
+    token = run_command("token", environment=environment, cwd=tmp_path).stdout.strip()
+    assert stack.http.get("/api/v1/images", headers={"Authorization": f"Bearer {token}"}).status_code == 200
+    wrong = run_command("token", "--user", "nobody", "--url", stack.url.removeprefix("http://"), cwd=tmp_path)
+    assert f"(asked {stack.url}); check --user" in wrong.stderr
