@@ -41,7 +41,9 @@ async def patch(world, image_id, headers=None, **body):
 async def test_labels_are_kept_and_found(world):
     metadata = {"z": None, "a": [1.5, 10**30, "\0ü😀"]}
     odd = "a\"b\\c%,'"
-    one = await world.uploaded(tag=[" GRU\u0308N ", "grün", odd], metadata=json.dumps(metadata), key="A/ü.jpg", rendition=["a=flip", "b=mirror"])
+    one = await world.uploaded(
+        tag=[" GRU\u0308N ", "grün", odd], metadata=json.dumps(metadata), key="A/ü.jpg", rendition=["a=flip", "b=mirror"]
+    )
     two = await world.uploaded(tag="grün")
     bobs = await world.images.add(image(owner="bob", tags=("grün",), key="A/ü.jpg"), HOUR)
 
@@ -61,7 +63,10 @@ async def test_labels_are_kept_and_found(world):
 
 async def test_pages_have_exactly_the_images_with_all_tags(world):
     dice = random.Random(1)
-    stored = [await world.images.add(image(owner=dice.choice(["alice", "bob"]), tags=tuple(dice.sample("abcd", dice.randrange(5)))), HOUR) for _ in range(30)]
+    stored = [
+        await world.images.add(image(owner=dice.choice(["alice", "bob"]), tags=tuple(dice.sample("abcd", dice.randrange(5)))), HOUR)
+        for _ in range(30)
+    ]
     for tags in ("a", "ba", "bcd", "ax"):
         having = sorted((each for each in stored if set(tags) <= set(each.tags)), key=lambda each: each.id, reverse=True)
         assert await listed(world, ADMIN, tag=list(tags), limit=4) == [each.id for each in having]
