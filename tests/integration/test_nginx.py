@@ -7,16 +7,17 @@ import ssl
 import struct
 import subprocess
 import threading
-from contextlib import ExitStack, contextmanager
-from http.client import HTTPResponse
+from contextlib import ExitStack, closing, contextmanager
+from http.client import HTTPConnection, HTTPResponse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from socketserver import BaseRequestHandler, UDPServer
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import httpx
 import pytest
 import trustme
 
+from common.config.spelling import SECONDS
 from common.formats import Format
 from gateway.answers.links import picture_formats
 from tests.support.nginx import NGINX, START, nginx_before
@@ -26,6 +27,7 @@ from tests.support.sockets import free_port
 
 STRANGER = {"X-Forwarded-For": "192.0.2.1"}
 CHROME = "image/avif,image/webp,image/apng,image/svg+xml,image/*,*/*;q=0.8"
+DIRECT_UPLOAD = f"/raw/uploads/{UUID(int=1)}?{'X-Amz-Date=1&' * 5}X-Amz-Signature={'0' * 64}"
 client = httpx.Client(trust_env=False, timeout=30, headers={"Connection": "close"})
 
 
@@ -45,6 +47,20 @@ class Echo(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
+
+    def do_POST(self):
+        """Answers with the path, and without a token before the body. At /crash, it doesn't answer."""
+        if self.path == "/crash":
+            return
+        if has_token := "Authorization" in self.headers:
+            self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(200 if has_token else 401)
+        self.send_header("Content-Length", str(len(self.path)))
+        self.end_headers()
+        self.wfile.write(self.path.encode())
+
+    def do_PUT(self):
+        self.do_POST()
 
 
 class Names(BaseRequestHandler):
@@ -81,7 +97,8 @@ def program(request):
 
 @pytest.fixture(scope="module")
 def nginx(gateway, program, tmp_path_factory):
-    with nginx_before(gateway, tmp_path_factory.mktemp("nginx"), NGINX_PROGRAM=program, LINK_CACHE_SECONDS="600") as running:
+    variables = {"NGINX_PROGRAM": program, "LINK_CACHE_SECONDS": "600", "STORE_ADDRESS": f"127.0.0.1:{gateway}"}
+    with nginx_before(gateway, tmp_path_factory.mktemp("nginx"), **variables) as running:
         yield running
 
 
@@ -146,6 +163,28 @@ def test_only_a_trusted_proxy_may_name_the_client(gateway, tmp_path, trusted, se
             assert client.get(nginx.url + path, headers={"X-Forwarded-For": "10.0.0.1, 192.0.2.1"}).json()["client"] == [seen]
 
 
+def test_a_stranger_stays_one_behind_two_proxies(nginx):
+    headers = {"X-Forwarded-For": "10.9.9.9, 203.0.113.7, 10.1.1.1"}
+
+    assert client.get(nginx.url, headers=headers).json()["client"] == ["203.0.113.7"]
+    for url in (f"{nginx.url}/metrics", f"http://127.0.0.1:{nginx.keycloak_port}/admin/"):
+        assert problem_of(client.get(url, headers=headers)) == (404, "not-found")
+
+
+@pytest.mark.parametrize("length", [{"Content-Length": "5000000"}, {"Content-Length": "9"}, {"Transfer-Encoding": "chunked"}])
+@pytest.mark.parametrize(("method", "path", "status"), [("POST", "/", 401), ("PUT", DIRECT_UPLOAD, 401), ("POST", "/crash", 503)])
+def test_a_retry_works_after_an_answer_that_came_before_the_body(nginx, length, method, path, status):
+    with closing(HTTPConnection("127.0.0.1", nginx.port, timeout=10)) as connection:
+        connection.request(method, path, headers=length)
+        with connection.getresponse() as refused:
+            assert (refused.status, refused.getheader("Connection")) == (status, "close")
+            assert path.encode() in refused.read()
+
+        connection.request("POST", "/a%2Fb?c=%20", b"picture", {"Authorization": "Bearer new"})
+        with connection.getresponse() as accepted:
+            assert (accepted.status, accepted.getheader("Connection"), accepted.read()) == (200, "keep-alive", b"/a%2Fb?c=%20")
+
+
 def test_one_address_meets_the_rate_and_others_go_on(gateway, tmp_path):
     with nginx_before(gateway, tmp_path, PROXY_REQUESTS_PER_SECOND="1") as nginx:
         refused = next(answer for _ in range(50) if (answer := client.get(nginx.url, headers=STRANGER)).is_error)
@@ -175,6 +214,17 @@ def test_a_cached_link_ends_after_the_seconds_that_are_set(gateway, tmp_path):
     with nginx_before(gateway, tmp_path, LINK_CACHE_SECONDS="1") as nginx:
         first = client.get(f"{nginx.url}/i/a").text
         wait_until(lambda: client.get(f"{nginx.url}/i/a").text != first, "a new answer", 10)
+
+
+def test_the_time_of_the_cache_is_spelt_like_other_times(tmp_path):
+    times = {"300": 300, "5m": 300, "1h30m": 5400, " 1.5 Hours ": 5400, "500ms": 1, "0s": 0, "Off": 0}
+    for spelt, seconds in (times | {f"2 {unit}": 2 * each for unit, each in SECONDS.items() if each >= 1}).items():
+        variables = {"LINK_CACHE_SECONDS": spelt, "PROXY_DIR": str(tmp_path), "NGINX_PROGRAM": "true"}
+        subprocess.run([START], env=os.environ | variables, check=True, timeout=30)
+        written = (tmp_path / "gateway.conf").read_text()
+
+        assert f"proxy_cache_valid 200 {seconds}s;" in written, spelt
+        assert ("default links;" in written) == bool(seconds), spelt
 
 
 def test_queries_and_made_up_accept_headers_share_one_copy(nginx):
