@@ -1,5 +1,5 @@
 # One Kafka node as the broker, in RabbitMQ's place:
-#   docker compose -f docker-compose.prod.yml -f compose/kafka.yml up -d --build --wait --scale worker=3
+#   COMPOSE_FILE=docker-compose.prod.yml:compose/kafka.yml in `.env`, then: docker compose up -d --build --wait
 services:
   gateway: &program
     environment:

@@ -1,5 +1,5 @@
 # Redis as the broker, in RabbitMQ's place:
-#   docker compose -f docker-compose.prod.yml -f compose/redis.yml up -d --build --wait --scale worker=3
+#   COMPOSE_FILE=docker-compose.prod.yml:compose/redis.yml in `.env`, then: docker compose up -d --build --wait
 services:
   gateway: &program
     environment:
