@@ -134,7 +134,7 @@ def _read_yaml(path: Path) -> dict[object, object]:
     # YAML takes a bare * for the start of an alias.
     text = re.sub(r"(?m)([:-] +|: +\[ *)\*(?= *\]? *(?: #.*)?$)", r'\1"*"', path.read_text(encoding=encoding_of(path)))
     try:
-        content = yaml.load(text, _TextLoader) or {}  # noqa: S506 - a SafeLoader
+        content = yaml.load(text, _TextLoader) or {}  # noqa: S506 - a SafeLoader  # nosec B506
     except yaml.YAMLError as error:
         place = getattr(error, "problem_mark", None)
         raise WrongConfiguration(

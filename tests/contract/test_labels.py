@@ -13,7 +13,7 @@ from common.usecases.sweep import sweep
 from gateway.state import Gateway
 from tests.support.builders import image
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, running, slug
-from tests.support.image_stores import HOUR, RESULT, due
+from tests.support.image_stores import HOUR, RESULT
 from tests.support.pictures import photo_jpeg
 
 IMAGES = "/api/v1/images"

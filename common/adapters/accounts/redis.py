@@ -35,7 +35,7 @@ class RedisAccounts(Accounts):
     def _acl(self, command: str, *arguments: str) -> bool:
         try:
             with self._redis:
-                return bool(self._redis.execute_command("ACL", command, *arguments))
+                return bool(self._redis.execute_command("ACL", command, *arguments))  # type: ignore[no-untyped-call]  # in redis
         except ResponseError as error:
             if command == "SAVE":
                 return False
