@@ -36,9 +36,12 @@ class Receiver:
         head = (await reader.readuntil(b"\r\n\r\n")).decode().split("\r\n")[1:]
         headers = {name.lower(): value for name, _, value in (line.partition(": ") for line in head if line)}
         self.received.append(Message(headers, await reader.readexactly(int(headers["content-length"]))))
-        status = HTTPStatus(self.statuses.pop(0) if self.statuses else 204)
+        status = HTTPStatus(self.next_status())
         writer.write(http_answer(f"{status} {status.phrase}"))
         await writer.drain()
+
+    def next_status(self):
+        return self.statuses.pop(0) if self.statuses else 204
 
     @property
     def ids(self) -> list[str]:

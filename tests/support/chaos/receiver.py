@@ -24,10 +24,17 @@ RECONNECT_SECONDS = 0.2
 EVENTS = "/api/v1/events"
 
 
+class _RefusingOnce(Receiver):
+    """Refuses no event twice, because its next attempt would come five minutes later."""
+
+    def next_status(self):
+        return super().next_status() if self.statuses and self.ids.count(self.ids[-1]) == 1 else 204
+
+
 @asynccontextmanager
 async def receiving(system: System) -> AsyncIterator[Receiver]:
     """→ a receiver that gets all events of the run's user."""
-    receiver = Receiver([503] * REFUSED)
+    receiver = _RefusingOnce([503] * REFUSED)
     async with Server(receiver) as server:
         hook = {"url": f"http://localhost:{server.address.partition(':')[2]}/"}
         headers = await asyncio.to_thread(system.as_user)
