@@ -86,8 +86,7 @@ export class Client {
     for (let attempt = 1; ; attempt++) {
       const answer = await this.request(pathOf(image))
       try {
-        // A proxy that compresses the answer marks its ETag as weak.
-        return await patch(changes(await jsonOf(answer)), { "If-Match": answer.headers.get("ETag").replace(/^W\//, "") })
+        return await patch(changes(await jsonOf(answer)), { "If-Match": answer.headers.get("ETag") })
       } catch (error) {
         if (error.status !== 412 || attempt === 10) throw error
       }

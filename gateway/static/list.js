@@ -9,6 +9,7 @@ import { upload } from "./uploads.js"
 import { isFinal } from "./words.js"
 
 const PAGE = 100
+const LONGEST_NAME = 255
 // Every number of columns in pictures.css divides this, so a group ends with a full row.
 const GROUP = 120
 const ID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i
@@ -32,7 +33,7 @@ async function readPage(cursor) {
   const { signal } = reading
   const { name, ...others } = filter()
   const search = (query) => service.read(IMAGES, { query: { limit: PAGE, ...others, ...query }, signal })
-  const page = await search({ name, cursor })
+  const page = name?.length > LONGEST_NAME ? { items: [] } : await search({ name, cursor })
   if (!name || cursor || page.items.length || page.next_cursor) return page
   const byKey = await search({ key: name })
   if (byKey.items.length || !ID.test(name)) return byKey
