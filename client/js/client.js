@@ -86,7 +86,7 @@ export class Client {
     for (let attempt = 1; ; attempt++) {
       const answer = await this.request(pathOf(image))
       try {
-        return await patch(changes(await jsonOf(answer)), { "If-Match": answer.headers.get("ETag") })
+        return await patch(await changes(await jsonOf(answer)), { "If-Match": answer.headers.get("ETag") })
       } catch (error) {
         if (error.status !== 412 || attempt === 10) throw error
       }
@@ -111,7 +111,11 @@ export class Client {
     return (await this.read(`${pathOf(image)}/links`, { method: "POST", json: { processing, expires_in: expiresIn } })).url
   }
 
-  images({ tags, ...filter } = {}) {
+  images(wanted = {}) {
+    // Ignoring it would list every image, to a caller who may go on to delete them.
+    const empty = Object.keys(wanted).find((name) => wanted[name] == null)
+    if (empty) throw new TypeError(`The filter ${empty} has no value. Give it one, or leave it out.`)
+    const { tags, ...filter } = wanted
     return this.#items(`${API}/images`, { tag: tags, ...filter })
   }
 
@@ -153,6 +157,9 @@ async function untilFinal(read, { seconds = 300, signal }) {
 
 // Returns what is for the service, and what is for the client. The service names a misspelt option when it refuses it.
 function split(options) {
+  for (const name of ["tag", "rendition"]) {
+    if (name in options) throw new TypeError(`The option is called ${name}s, not ${name}.`)
+  }
   const terms = { ...options, tags: typeof options.tags === "string" ? [options.tags] : options.tags }
   const sending = {}
   for (const name of ["signal", "onProgress", "onRetry", "maxAttempts", "maxSeconds", "idempotencyKey"]) {

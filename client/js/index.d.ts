@@ -126,14 +126,14 @@ export class Client {
   wait(image: Id, options?: { seconds?: number; signal?: AbortSignal }): Promise<Image>
   get(image: Id): Promise<Image>
   /** A function gets the current image, and is called again if somebody else changes that meanwhile. */
-  update(image: Id, changes: Changes | ((image: Image) => Changes)): Promise<Image>
+  update(image: Id, changes: Changes | ((image: Image) => Changes | Promise<Changes>)): Promise<Image>
   delete(image: Id): Promise<void>
   download(image: Id, options?: { rendition?: string; original?: boolean; signal?: AbortSignal }): Promise<Blob>
   /** Returns the rendition when it is final, or as it is after `waitSeconds` (0, at most 30). */
   addRendition(image: Id, name: string, processing: string, options?: { waitSeconds?: number }): Promise<Rendition>
   /** Asks the service for a link. `Links` makes one without a request. */
   link(image: Id, processing: string, options?: { expiresIn?: number }): Promise<string>
-  /** Newest first. An image must have all of the `tags`. */
+  /** Newest first. An image must have all of the `tags`. A filter that is undefined or null is a TypeError. */
   images(filter?: { tags?: string | string[]; key?: string; name?: string; status?: Status; owner?: string }): AsyncGenerator<Image>
   tags(): AsyncGenerator<{ tag: string; count: number }>
   /** Sends any other request with a token, and returns its JSON. */

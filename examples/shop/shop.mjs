@@ -18,15 +18,16 @@ const photos = new Map() // by id; a real shop has a table
 const escaped = (text) => text.replace(/[&<>"]/g, (char) => `&#${char.charCodeAt(0)};`)
 
 async function figure(image) {
-  const { url, width, height } = image.result
-  return `<figure id="${image.id}" style="background: ${image.placeholder.color}">
-    <canvas data-thumbhash="${image.placeholder.thumbhash}"></canvas>
+  const { color = "#ddd", thumbhash } = image.placeholder ?? {} // an image without renditions has none
+  const url = await links.sign(image, "resize:640x480:fill|format:webp")
+  return `<figure id="${image.id}" style="background: ${color}">
+    ${thumbhash ? `<canvas data-thumbhash="${thumbhash}"></canvas>` : ""}
     <img src="${url}" srcset="${await links.srcset(image, [320, 640, 1280], { ratio: 4 / 3 })}" sizes="320px"
-      width="${width}" height="${height}" alt="${escaped(image.filename)}" loading="lazy"></figure>`
+      width="640" height="480" alt="${escaped(image.filename)}" loading="lazy"></figure>`
 }
 
 async function productPage(product) {
-  const own = [...photos.values()].filter(({ tags, placeholder }) => placeholder && tags.includes(`product:${product}`))
+  const own = [...photos.values()].filter(({ tags }) => tags.includes(`product:${product}`))
   return `<!doctype html><html lang="en"><meta name="viewport" content="width=device-width"><title>${products.get(product)}</title>
     <style>
       body { font-family: system-ui; max-width: 64rem; margin: 2rem auto; padding: 0 1rem }

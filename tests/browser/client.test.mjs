@@ -32,7 +32,7 @@ for (const way of ["upload", "uploadDirect"]) {
     assert.equal((await service.images({ tags: [way], key: terms.key }).next()).value.id, image.id)
     assert.equal((await service.download(image, { rendition: "a" })).size, image.result.size_bytes)
 
-    await Promise.all(["x", "y", "z"].map((tag) => service.update(image, ({ tags }) => ({ tags: [...tags, tag] }))))
+    await Promise.all(["x", "y", "z"].map((tag) => service.update(image, async ({ tags }) => ({ tags: [...tags, tag] }))))
     assert.deepEqual((await service.get(image.id)).tags.sort(), [way.toLowerCase(), "x", "y", "z"])
     await service.delete(image)
     await assert.rejects(service.get(image), { status: 404, slug: "not-found" })
@@ -79,6 +79,9 @@ test("mistakes are named", async (t) => {
   assert.throws(() => new Client("localhost:3000", "token"), /must begin with http/)
   assert.throws(() => new Client(SERVICE_URL, { clientId: "a" }), /clientSecret/)
   await assert.rejects(new Client(SERVICE_URL, { username: "user", password: "wrong" }).get("a"), { slug: "invalid_grant" })
+  assert.throws(() => service.images({ key: undefined }), /key has no value/)
+  await assert.rejects(service.upload(photo, { tag: "a" }), /called tags/)
+  await assert.rejects(service.upload(photo, { rendition: "a" }), /called renditions/)
   await assert.rejects(service.upload("cat.jpg"), /readFile/)
   await assert.rejects(service.upload(photo, { procesing: "flip" }), /procesing/)
   await assert.rejects(service.upload(Buffer.alloc(12e6), { onProgress() {} }), { slug: "too-large" })

@@ -8,7 +8,7 @@ import httpx
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.test_page import file
+from tests.browser.test_page import PHOTO, file
 from tests.support.node import node_path
 from tests.support.polling import wait_until
 from tests.support.stack import PROGRAM, Process, free_port
@@ -59,6 +59,10 @@ def test_a_visitors_photo_appears_stays_and_goes(page, tmp_path):
         token = httpx.post(f"{service}/realms/ImageProcessor/protocol/openid-connect/token", data=login).json()["access_token"]
         httpx.delete(f"{service}/api/v1/images/{image_id}", headers={"Authorization": f"Bearer {token}"})
         wait_until(lambda: image_id not in httpx.get(shop).text, "the photo to go", 30)
+
+        original = {"files": {"image": ("alone.jpg", PHOTO)}, "data": {"processing": "none", "tag": "product:tent"}}
+        httpx.post(f"{service}/api/v1/images", headers={"Authorization": f"Bearer {token}"}, **original).raise_for_status()
+        wait_until(lambda: "alone.jpg" in httpx.get(shop).text, "a photo without renditions", 30)
 
     for stopped in (service, shop):
         with pytest.raises(httpx.ConnectError):
