@@ -58,7 +58,14 @@ async def examine(ports: Ports, time_limit_seconds: float, *more: tuple[str, Exa
         *more,
     ]
     advice = ADVICE | {"queue": f"{ports.queue.advice} Uploads go on without it; work waits."}
-    return await asyncio.gather(*(_limited(name, each, time_limit_seconds, advice.get(name, "")) for name, each in examinations))
+
+    async def run(name: str, examination: Examination) -> Finding:
+        return await _limited(name, examination, time_limit_seconds, advice.get(name, ""))
+
+    # The cache has only a second to answer. On a busy machine, the others block the event loop for longer while they load CAs.
+    cache = asyncio.create_task(run("cache", dict(examinations)["cache"]))
+    await asyncio.wait([cache], timeout=min(1.0, time_limit_seconds / 5))
+    return await asyncio.gather(*(cache if name == "cache" else run(name, each) for name, each in examinations))
 
 
 # By the name of the examination, for a service that doesn't answer.
