@@ -67,6 +67,9 @@ class Promises:
                 assert after.version == before.version + 1
                 if (after.upload.names, after.has_others) != (before.upload.names, before.has_others):
                     continue
+                if after.upload.tags != before.upload.tags:
+                    assert (after.status, after.fence) == (before.status, before.fence)
+                    continue
                 if after.deleted:
                     continue
                 assert not before.deleted

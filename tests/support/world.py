@@ -70,6 +70,12 @@ class RecordedImageStore(FakeImageStore):
             self.history[wanted.image_id].append(upload.job)
         return added
 
+    async def change(self, image_id, owner, change):
+        changed = await super().change(image_id, owner, change)
+        if changed and self.rows[image_id].job.version > self.history[image_id][-1].version:
+            self.history[image_id].append(self.rows[image_id].job)
+        return changed
+
     def _change(self, row: Row, due_in: timedelta | None, **changes: Any) -> Job:
         if row.job.status is ImageStatus.PROCESSING is changes.get("status"):
             assert self._is_due(row), "taken from a worker whose lease runs"
@@ -126,7 +132,7 @@ class Upload:
 
 
 async def submitted(
-    ports: Ports, principal: Principal, upload: Upload, stale_after: timedelta = STALE, max_stored_bytes: int | None = None
+    ports: Ports, principal: Principal, upload: Upload, stale_after: timedelta = STALE, max_stored_bytes: int | None = None, **more
 ) -> Image:
     """Does what the gateway does with an upload."""
     processings = upload.processing.canonical, *upload.further
@@ -144,7 +150,7 @@ async def submitted(
         traceparent=traceparent(),
     )
     image = Image.new(sent, dict.fromkeys(processings, 0), upload.priority, datetime.now(UTC))
-    return await submit_upload(ports, image, upload.path, stale_after, upload.idempotency_key, max_stored_bytes)
+    return await submit_upload(ports, image, upload.path, stale_after, upload.idempotency_key, max_stored_bytes, **more)
 
 
 class World:

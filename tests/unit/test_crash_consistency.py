@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from common.domain.change import Change
 from common.domain.ids import uuid7
 from common.domain.image import Image, Priority
 from common.domain.job import RetryPolicy, image_of
@@ -27,6 +28,7 @@ from common.ports.image_store import ImageStore, Upkeep
 from common.ports.status_cache import StatusCache
 from common.ports.status_notifier import StatusNotifier
 from common.usecases.add_rendition import RenditionPolicy, add_rendition
+from common.usecases.change_image import change_image
 from common.usecases.claim_image import FairClaims
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.dispatch_due import DispatchPolicy, dispatch_due
@@ -38,7 +40,7 @@ from common.usecases.sweep import sweep
 from tests.support.builders import rendition_of
 from tests.support.disturbed import Away, Disturbed, Dying, Failing, Killed, Stopped
 from tests.support.promises import Promises
-from tests.support.world import ALICE, LEASE, STALE, World
+from tests.support.world import ALICE, LEASE, STALE, World, submitted
 
 RETRY = RetryPolicy(max_attempts=3, max_outages=5, max_deaths=4, first_delay=timedelta(0))
 DISPATCH = DispatchPolicy(stale_after=STALE, retry=RETRY)
@@ -112,6 +114,20 @@ async def upload_of_several(life: Life, ports: Ports) -> None:
     image = await life.submit(ports=ports)
     life.promises.accepted[image.id] = b"several"
     life.image = image
+
+
+async def upload_from_the_store(life, ports):
+    sent = life.upload_of(b"good", idempotency_key="a key")
+    await life.blobs.put(Bucket.RAW, "incoming", sent.path, "image/jpeg")
+    try:
+        image = await submitted(ports, ALICE, sent, source_key="incoming")
+    finally:
+        await life.blobs.delete(Bucket.RAW, "incoming")
+    life.promises.accepted[image.id] = b"good"
+
+
+async def change(life, ports):
+    await change_image(ports, ALICE, life.image.id, Change(tags=("new",)))
 
 
 async def add_another(life: Life, ports: Ports) -> None:
@@ -374,6 +390,8 @@ DEEDS = {
     "add a rendition": Deed(
         one_that_nobody_has_read, add_another, f"images.rendition images.add_rendition queue.publish images.mark_queued {SHOWN}"
     ),
+    "upload from the store": Deed(nothing, upload_from_the_store, "blobs.copy images.add queue.publish images.mark_queued"),
+    "change": Deed(Life.given, change, "images.change cache.put"),
     "upload again": Deed(Life.given, upload, "blobs.put images.add blobs.delete"),
     "upload of another with its key": Deed(Life.given, upload_of_another_with_its_key, "blobs.put images.add blobs.delete"),
     "upload whose object is refused": Deed(nothing, upload_whose_object_is_refused, "blobs.delete"),
@@ -434,7 +452,7 @@ DEEDS = {
         one_that_was_kept_for_long,
         expire,
         f"upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan "
-        "upkeep.claim_chore upkeep.forget_deliveries upkeep.claim_chore",
+        "upkeep.claim_chore upkeep.forget_deliveries images.forget_tickets upkeep.claim_chore",
     ),
     "read": Deed(one_that_nobody_has_read, read, "cache.get images.get cache.put"),
 }
@@ -519,6 +537,7 @@ PORTS: dict[str, type] = {
 ONLY_LOOK = {
     *("images.check", "blobs.check", "queue.check", "gauge.depths", "cache.check", "cache.version"),
     *("upkeep.backlog", "images.usage", "images.page", "blobs.open", "blobs.link", "notifier.subscribe"),
+    *("blobs.has_verified", "blobs.upload_link", "images.tag_counts"),
 }
 # The job goes on whatever becomes of the first, see test_process_image.py; the second is done at a start, before anything else.
 # The last only brings forward what is due later anyway, see test_dispatch_backlog.py.
