@@ -40,6 +40,8 @@ from tests.support.databases import opened, recorded
 ROWS, QUICK_ROWS = [1_000, 100_000, 2_000_000], [1_000, 20_000]
 BACKLOG, QUICK_BACKLOG = 100_000, 2_000
 CALLS, QUICK_CALLS = 300, 30
+# Fewer, because a page of two tags that never meet reads all of one tag.
+PAGE_CALLS = 30
 MESSAGES, QUICK_MESSAGES = 2_000, 200
 AT_ONCE = 200
 HOUR = timedelta(hours=1)
@@ -67,7 +69,7 @@ def run(out: Path, counts: list[int] | None, *, quick: bool) -> None:
             there = count
             progress.advance(task)
         progress.update(task, description="pages by tag and key")
-        filtered = _pages(names["POSTGRES_URL"], there, QUICK_CALLS if quick else CALLS)
+        filtered = _pages(names["POSTGRES_URL"], there, PAGE_CALLS)
         progress.advance(task)
         for backlog in (0, QUICK_BACKLOG if quick else BACKLOG):
             progress.update(task, description=f"{backlog:,} messages")
