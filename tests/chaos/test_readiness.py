@@ -16,6 +16,8 @@ from tests.support.chaos.system import Program, System, running_system
 from tests.support.polling import wait_until
 
 PROBERS = 10
+# Otherwise httpx loads the CAs for each request, and that time would count as the answer's.
+TRUST = httpx.create_ssl_context()
 # The limit of the answer, and what a busy machine adds to it.
 BOUND_SECONDS = 3 + 3
 # What readiness calls them, and what it comes to without them.
@@ -36,7 +38,7 @@ def measuring(tmp_path: Path, servers: Servers, keycloak_url: str) -> Iterator[S
 
 def ready(program: Program) -> dict[str, Any]:
     """→ what is said, with the HTTP status as `http`."""
-    answer = httpx.get(f"{program.url}/health/ready", timeout=30, trust_env=False)
+    answer = httpx.get(f"{program.url}/health/ready", timeout=30, trust_env=False, verify=TRUST)
     said: dict[str, Any] = answer.json()
     return said | {"http": answer.status_code}
 
