@@ -63,5 +63,4 @@ async def test_the_shipped_account_may_reclaim_and_do_all_else(queues, monkeypat
 
     assert job_of(reclaimed) == job
     await until_depths(queue, dead=1)
-    # The library tells its version, and goes on without that right.
-    assert {entry["object"] for entry in queues.command("ACL LOG")} <= {"client|setinfo"}
+    assert queues.command("ACL LOG") == []

@@ -74,7 +74,8 @@ def _pool(url: str, ca_file: Path | None) -> BlockingConnectionPool:
     trust = {"ssl_ca_certs": str(ca_file)} if ca_file is not None and url.startswith("rediss:") else {}
     try:
         # With version 3 of the protocol, the SDK doesn't notice that a kept connection is dead.
-        return BlockingConnectionPool.from_url(url, max_connections=CONNECTIONS, protocol=2, **trust)
+        # It would also tell the server its own name, with a command that the programs' accounts may not use.
+        return BlockingConnectionPool.from_url(url, max_connections=CONNECTIONS, protocol=2, driver_info=None, **trust)
     except ValueError:
         # Its text could contain the password.
         raise WrongConfiguration("REDIS_URL", "must be redis://[[USER]:PASSWORD@]HOST:PORT/DATABASE") from None
