@@ -84,4 +84,6 @@ def _standard(step: str) -> str:
 def canonical_linked(text: str) -> str:
     """Returns the canonical text of a link's processing. Raises InvalidProcessing."""
     processing, picks_format = parse_linked(text)
-    return "|".join(part for part in (processing.canonical, AUTO if picks_format else "") if part)
+    if not picks_format:
+        return processing.canonical
+    return AUTO if processing == Processing() else f"{processing.canonical}|{AUTO}"

@@ -7,6 +7,7 @@ steps.py declares the steps that change pixels. Those that describe the output a
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from enum import StrEnum
 from typing import Any
 
 from common.domain.arguments import MAX_SIDE, within, words_of
@@ -22,6 +23,13 @@ MAX_TEXT = 1_000
 MAX_STEPS = 20
 
 
+class Effort(StrEnum):
+    """How much CPU time an encoder may spend on a smaller file that looks the same."""
+
+    NORMAL = "normal"
+    HIGH = "high"
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Processing:
     """Without a `format`, the output has the format of the upload, or JPEG for a HEIC. Without a `quality`, the format's default
@@ -32,12 +40,16 @@ class Processing:
     background: str | None = None
     format: Format | None = None
     quality: int | None = None
+    effort: Effort = Effort.NORMAL
 
     @property
     def canonical(self) -> str:
         output = [f"background:{self.background}"] if self.background else []
         output += [f"format:{self.format.label}"] if self.format else []
         output += [f"quality:{self.quality}"] if self.quality else []
+        # The default is left out, so that both spellings share a rendition. But an empty text would mean DEFAULT.
+        if self.effort is not Effort.NORMAL or not (self.steps or output):
+            output.append(f"effort:{self.effort}")
         return "|".join([step.canonical for step in self.steps] + output)
 
     @property
@@ -121,8 +133,20 @@ def _background(arguments: list[str]) -> str:
     return arguments[0].removeprefix("#")
 
 
+def _effort(arguments: list[str]) -> Effort:
+    for effort in Effort:
+        if arguments == [effort]:
+            return effort
+    raise InvalidProcessing("takes normal or high, as in effort:high.")
+
+
 # By the field of `Processing` that each of them sets. They may be given once, anywhere.
-OUTPUT: dict[str, Callable[[list[str]], Any]] = {"background": _background, "format": _format, "quality": _quality}
+OUTPUT: dict[str, Callable[[list[str]], Any]] = {
+    "background": _background,
+    "format": _format,
+    "quality": _quality,
+    "effort": _effort,
+}
 
 
 def parse(text: str | None) -> Processing:
@@ -136,7 +160,7 @@ def parse(text: str | None) -> Processing:
     found = Processing()
     for number, part in enumerate(parts, 1):
         try:
-            found = _with_step(found, part)
+            found = _with_step(found, part, parts[: number - 1])
         except InvalidProcessing as error:
             raise InvalidProcessing(f"{_shown(part) or f'step {number}'}: {error.detail}") from None
     return found
@@ -146,12 +170,12 @@ def _shown(text: str) -> str:
     return "".join(char if char.isprintable() else "?" for char in text.strip()[:100])
 
 
-def _with_step(found: Processing, text: str) -> Processing:
+def _with_step(found: Processing, text: str, before: list[str]) -> Processing:
     name, *arguments = words_of(text)
     if name in STEPS:
         return replace(found, steps=(*found.steps, STEPS[name].parse(arguments)))
     if name in OUTPUT:
-        if getattr(found, name):
+        if any(words_of(part)[0] == name for part in before):
             raise InvalidProcessing(f"the {name} may be given once.")
         return replace(found, **{name: OUTPUT[name](arguments)})
     if not name:

@@ -58,7 +58,15 @@ def render(files: Files, processing_text: str, limits: Limits) -> Rendered:
         return replace(frame, image=image)
 
     processed = map(process, _decoded(frames))
-    content = encode(processed, kind, wanted.output_quality(kind), count=count, loops=header.loops, background=wanted.background)
+    content = encode(
+        processed,
+        kind,
+        wanted.output_quality(kind),
+        count=count,
+        loops=header.loops,
+        background=wanted.background,
+        effort=wanted.effort,
+    )
     _check_length(content, limits)
     files.target.write(content)
     return Rendered(

@@ -11,26 +11,32 @@ from dataclasses import replace
 from functools import partial
 from itertools import islice
 
-import pillow_avif  # type: ignore[import-untyped] # noqa: F401 - writes AVIF, which only some builds of Pillow do themselves
 from PIL import Image
 
+from common.domain.processing import Effort
 from common.formats import Format
 from worker.imaging.decoding.damage import lack_of_memory_is_told
-from worker.imaging.decoding.picture import Frame, check_memory
+from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding.gif import write_gif
+from worker.imaging.encoding.lossy import write_avif, write_jpeg, write_webp
 from worker.imaging.encoding.png import write_apng, write_png
 from worker.imaging.encoding.surface import flattened, without_hidden_colours
 from worker.imaging.encoding.tiff import write_tiff
-from worker.imaging.encoding.webp import write_animated_webp, write_webp
+from worker.imaging.encoding.webp import write_animated_webp
 
 _HAVE_NO_ALPHA = (Format.JPEG, Format.BMP)
-# libaom's fastest for still pictures. With 6, the plugin's choice, files are 4 % smaller and take twenty times as long.
-_AVIF_SPEED = 9
-# With less memory than this, libaom crashes. It takes about 30 bytes a pixel, and fails properly if it has nearly as much.
-_AVIF_BYTES_PER_PIXEL = 24
 
 
-def encode(frames: Iterator[Frame], kind: Format, quality: int, *, count: int, loops: int, background: str | None = None) -> bytes:
+def encode(
+    frames: Iterator[Frame],
+    kind: Format,
+    quality: int,
+    *,
+    count: int,
+    loops: int,
+    background: str | None = None,
+    effort: Effort = Effort.NORMAL,
+) -> bytes:
     """Returns the encoded file.
 
     `count`: how many of the frames to take. All have the same mode: L, LA, RGB or RGBA. `loops`: how often an animation is shown, 0
@@ -49,7 +55,7 @@ def encode(frames: Iterator[Frame], kind: Format, quality: int, *, count: int, l
             case Format.WEBP if count > 1:
                 write_animated_webp(output, prepared, count, loops, quality)
             case _:
-                _write_still(output, next(prepared).image, kind, quality)
+                _write_still(output, next(prepared).image, kind, quality, effort)
     return output.getvalue()
 
 
@@ -62,18 +68,16 @@ def _prepared(prepare: Callable[[Image.Image], Image.Image], frame: Frame) -> Fr
     return replace(frame, image=prepare(frame.image))
 
 
-def _write_still(output: io.BytesIO, image: Image.Image, kind: Format, quality: int) -> None:
+def _write_still(output: io.BytesIO, image: Image.Image, kind: Format, quality: int, effort: Effort) -> None:
     match kind:
         case Format.PNG:
             write_png(output, image)
         case Format.WEBP:
-            write_webp(output, image, quality)
+            write_webp(output, image, quality, effort)
         case Format.AVIF:
-            check_memory(_AVIF_BYTES_PER_PIXEL * image.width * image.height)
-            # One thread, as the other cores have pictures of their own, and each thread's stack counts against the memory limit.
-            image.save(output, "AVIF", quality=quality, speed=_AVIF_SPEED, max_threads=1)
+            write_avif(output, image, quality, effort)
         case Format.JPEG:
-            image.save(output, "JPEG", quality=quality)
+            write_jpeg(output, image, quality, effort)
         case Format.TIFF:
             write_tiff(output, image)
         case _:
