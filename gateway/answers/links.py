@@ -268,4 +268,4 @@ def with_format(steps: Processing, upload: Upload, formats: tuple[Format, ...], 
                 expected_bytes(found, kind, (upload.width, upload.height), upload.frames, policy)
                 return found
     # Without a format, it is the same rendition as that of an upload or link that names none.
-    return steps if steps.canonical else replace(steps, format=own)
+    return steps if steps != Processing() else replace(steps, format=own)
