@@ -20,6 +20,7 @@ from common.usecases.delete_image import finish_due_deletions
 from common.usecases.deliver_webhooks import Deliveries, DeliveryPolicy
 from common.usecases.dispatch_due import DispatchPolicy, dispatch_due, notice_lost_messages
 from common.usecases.do_chores import UpkeepPolicy, do_chores
+from common.usecases.fetch_marks import MarkFiles
 from common.usecases.measure import measure
 from common.usecases.process_image import ProcessPolicy, process_image
 from common.usecases.wait_for_database import sleep_or_stop, wait_for_database
@@ -97,9 +98,10 @@ async def _consume(settings: Settings, ports: Ports, renderer: Renderer, claims:
     lease = timedelta(seconds=settings.lease_seconds)
     stale_after = timedelta(seconds=settings.stale_seconds)
     policy = ProcessPolicy(lease=lease, retry=retry_policy(settings), patience=lease, stale_after=stale_after)
+    marks = MarkFiles()
 
     async def handle(job: JobMessage) -> None:
-        await process_image(ports, renderer, policy, job, claims)
+        await process_image(ports, renderer, policy, job, claims, marks)
 
     log.info("worker started", processes=settings.worker_processes, capacity=claims.capacity)
     await consume(ports.jobs, handle, claims.capacity, stop, settings.shutdown_seconds)

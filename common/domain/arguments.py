@@ -5,6 +5,7 @@ InvalidProcessing from here has the end of a sentence that begins with the step.
 
 import re
 from decimal import Decimal
+from uuid import UUID
 
 from common.errors import InvalidProcessing
 
@@ -61,6 +62,10 @@ def read_decimal(text: str, what: str, least: str, most: str) -> Decimal:
     if not _DECIMAL.fullmatch(text) or not Decimal(least) <= Decimal(text) <= Decimal(most):
         raise InvalidProcessing(f"takes {what} from {least} to {most}, with up to three decimals.")
     return Decimal(plain(Decimal(text)))
+
+
+def read_id(text: str) -> UUID | None:
+    return UUID(text) if re.fullmatch("[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}", text) else None
 
 
 def read_position(text: str, after: str) -> Point:

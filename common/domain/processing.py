@@ -9,9 +9,10 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any
+from uuid import UUID
 
 from common.domain.arguments import MAX_SIDE, within, words_of
-from common.domain.steps import STEPS, Grayscale, Resize, Step
+from common.domain.steps import STEPS, Grayscale, Resize, Step, Watermark
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size
 
@@ -20,7 +21,11 @@ DEFAULT_QUALITY = 85
 # AVIF uses another scale: 75 looks like a JPEG of 85, in three quarters of the bytes.
 DEFAULT_AVIF_QUALITY = 75
 MAX_TEXT = 1_000
+# Of that, the steps in OUTPUT take at most this much.
+_OUTPUT_TEXT = 60
 MAX_STEPS = 20
+# Each is a file in the worker's folder for temporary files, which may be small.
+MAX_MARKS = 5
 
 
 class Effort(StrEnum):
@@ -67,6 +72,11 @@ class Processing:
         """The resize that comes first, if there is one. Making the picture gray before it makes no difference."""
         first = next((step for step in self.steps if not isinstance(step, Grayscale)), None)
         return first if isinstance(first, Resize) else None
+
+    @property
+    def marks(self) -> list[UUID]:
+        """The images that are laid over the picture, each once."""
+        return [*{step.image_id: None for step in self.steps if isinstance(step, Watermark)}]
 
     def sizes(self, size: Size) -> Iterator[tuple[Step, Size]]:
         """Yields each step with the size after it, for a picture of that size. Raises InvalidProcessing, which names the step."""
@@ -163,6 +173,11 @@ def parse(text: str | None) -> Processing:
             found = _with_step(found, part, parts[: number - 1])
         except InvalidProcessing as error:
             raise InvalidProcessing(f"{_shown(part) or f'step {number}'}: {error.detail}") from None
+    if len(marks := found.marks) > MAX_MARKS:
+        raise InvalidProcessing(f"watermark: a processing may have {MAX_MARKS} different marks.")
+    # Workers parse the canonical text. It may be longer than what was written, and `format:auto` adds to it.
+    if marks and len(Processing(steps=found.steps).canonical) > MAX_TEXT - _OUTPUT_TEXT:
+        raise InvalidProcessing("watermark: the processing is too long. Leave some steps out.")
     return found
 
 

@@ -3,10 +3,16 @@
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Protocol
+from uuid import UUID
 
 from common.domain.processing import Processing
 from common.domain.rendition import Rendered
 from common.formats import Size
+
+
+def mark_beside(source: Path, mark_id: UUID) -> Path:
+    """Returns where a renderer finds the file of a watermark."""
+    return source.with_name(f"{source.name}.{mark_id}")
 
 
 class Renderer(Protocol):
@@ -14,6 +20,7 @@ class Renderer(Protocol):
 
     async def render(self, source: Path, target: Path, processing: Processing, owner: str) -> Rendered:
         """Reads `source`, and writes the processed picture to `target`. Pictures of different owners never share any memory.
+        The caller puts the file of each of the processing's marks at `mark_beside`.
 
         Raises PictureRefused if the picture is at fault, and RenderInterrupted if the renderer crashed or hung. Other renders go
         on. Any other exception but Unavailable is an error in this program, and says nothing about the picture."""

@@ -36,10 +36,11 @@ from common.observability.telemetry import (
 from common.observability.tracing import span
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.renderer import Renderer
+from common.ports.renderer import Renderer, mark_beside
 from common.usecases.announce import announce
 from common.usecases.claim_image import FairClaims
 from common.usecases.end_attempt import age_seconds, fail_image, record_final, requeue_at_once, retry_after_outage, retry_or_fail
+from common.usecases.fetch_marks import MarkFiles
 from common.usecases.submit_upload import publish
 
 # After this time, an image's other renditions are made only while it is no other image's turn.
@@ -62,8 +63,10 @@ class ProcessPolicy:
     patience: timedelta = timedelta(0)
 
 
-async def process_image(ports: Ports, renderer: Renderer, policy: ProcessPolicy, message: JobMessage, claims: FairClaims) -> None:
-    """Claims a job for the message, and makes one attempt to process it.
+async def process_image(
+    ports: Ports, renderer: Renderer, policy: ProcessPolicy, message: JobMessage, claims: FairClaims, marks: MarkFiles | None = None
+) -> None:
+    """Claims a job for the message, and makes one attempt to process it. `marks`: what the worker keeps between jobs.
 
     Raises Unavailable if the database is away, so that the next status couldn't be stored."""
     async with claims.claimed(ports.images, message, policy.lease) as job:
@@ -71,21 +74,23 @@ async def process_image(ports: Ports, renderer: Renderer, policy: ProcessPolicy,
             PROCESSED.labels("not-claimed").inc()
             log.info("job not claimed: the image is gone, final, claimed by another worker, or has enough other messages")
         elif job.image_id == message.image_id:
-            await _process_all(ports, renderer, policy, job, claims)
+            await _process_all(ports, renderer, policy, job, claims, marks)
         else:
             names = {"image_id": str(job.image_id), "request_id": job.request_id}
             with about(job), span("process", "consumer", job.upload.traceparent, **names):
-                await _process_all(ports, renderer, policy, job, claims)
+                await _process_all(ports, renderer, policy, job, claims, marks)
     with suppress(Unavailable):  # the dispatcher sends messages again, too
         if job and message.queue and not message.alone and await claims.lacks_messages(ports.images):
             await ports.queue.publish(message, message.queue)
 
 
-async def _process_all(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: Job, claims: FairClaims) -> None:
+async def _process_all(
+    ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: Job, claims: FairClaims, marks: MarkFiles | None
+) -> None:
     """Processes a rendition, and then the others of the same image that wait."""
     now = asyncio.get_running_loop().time
     others: deque[Job] = deque()
-    with _Folder(ports) as folder:
+    with _Folder(ports, marks or MarkFiles()) as folder:
         are_claimed = await _claim_others(ports, policy, job, others)
         claims.count(job, renditions=len(others), moved_bytes=job.upload.size_bytes)
         with suppress(InvalidProcessing):  # a later version's step: that rendition's own attempt reports it
@@ -140,8 +145,10 @@ async def _give_back(ports: Ports, jobs: Collection[Job]) -> None:
 class _Folder:
     """A temporary folder for an image's file, which all of its renditions use. The first one fetches it."""
 
-    def __init__(self, ports: Ports) -> None:
+    def __init__(self, ports: Ports, marks: MarkFiles) -> None:
         self._ports = ports
+        self._marks = marks
+        self._mark_files: list[Path] = []
         self._folder = ExitStack()
         self._source: Path | None = None
         self.unshared: list[Processing] = []
@@ -167,6 +174,14 @@ class _Folder:
                 await asyncio.to_thread(_check_intact, job, source)
             self._source = source
         return self._source
+
+    async def fetch_marks(self, job: Job, steps: Processing) -> None:
+        """Puts a rendition's marks beside the file, in place of those of the one before. Raises what `MarkFiles.fetch` does."""
+        while self._mark_files:
+            self._mark_files.pop().unlink(missing_ok=True)
+        for mark_id in steps.marks:
+            self._mark_files.append(mark_beside(await self.source(job), mark_id))
+            await self._marks.fetch(self._ports, job.owner, mark_id, self._mark_files[-1])
 
     async def share(self, renderer: Renderer, job: Job) -> None:
         """Has a still picture decoded once for all renditions, unless that was done. Raises PictureRefused."""
@@ -212,11 +227,13 @@ async def _attempt(ports: Ports, renderer: Renderer, job: Job, claims: FairClaim
     with _full_disk_is_an_outage():
         source = await folder.source(job)
         target = source.with_name(str(job.id))
+        steps = processing.parse(job.processing)
+        await folder.fetch_marks(job, steps)
         try:
             with _stage("render"):
                 async with claims.rendering(job):
                     await folder.share(renderer, job)
-                    rendered = await renderer.render(source, target, processing.parse(job.processing), job.owner)
+                    rendered = await renderer.render(source, target, steps, job.owner)
             claims.count(job, moved_bytes=rendered.size_bytes)
             with _stage("put"):
                 await ports.blobs.put(Bucket.PROCESSED, job.result_key, target, rendered.content_type)

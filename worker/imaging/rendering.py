@@ -5,7 +5,7 @@ one by one, so memory depends on their size, and hardly on their number.
 """
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import islice
@@ -21,6 +21,7 @@ from common.formats import Limits
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import colour_below, encode
+from worker.imaging.marks import with_marks
 from worker.imaging.placeholder import placeholder_of
 from worker.imaging.shared import decode_or_share
 from worker.imaging.steps.drawing import carried_out
@@ -28,9 +29,9 @@ from worker.imaging.steps.trimming import without_trims
 from worker.pool.files import Files, open_files
 
 
-def render_file(source: Path, target: Path, processing_text: str, limits: Limits) -> Rendered:
+def render_file(source: Path, target: Path, processing_text: str, limits: Limits, marks: Sequence[Path] = ()) -> Rendered:
     """Does what `render` does, in this process and without its protection. For benchmarks, and for debugging a decoder."""
-    with open_files(source, target) as files:
+    with open_files(source, target, marks) as files:
         return render(files, processing_text, limits)
 
 
@@ -38,7 +39,7 @@ def render(files: Files, processing_text: str, limits: Limits) -> Rendered:
     """Renders the source as the canonical `processing_text` says, and writes the result to the target.
 
     Raises PictureRefused, or MemoryError if the process needs more memory than its limit."""
-    wanted = processing.parse(processing_text)
+    wanted = with_marks(processing.parse(processing_text), files.marks, limits)
     data = files.read_source()
     with damage_is_refused():
         header, frames = decode_or_share(files.shared, data, wanted, limits)

@@ -17,17 +17,17 @@ import socket
 import sys
 import traceback
 from collections.abc import Callable
-from contextlib import nullcontext, suppress
+from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
 from functools import cache
 from importlib import import_module
 from multiprocessing.connection import wait
-from typing import BinaryIO, NoReturn, cast
+from typing import NoReturn
 
 from common.domain.rendition import Failure, FailureCode, Rendered
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits
-from worker.pool.files import Files
+from worker.pool.files import MOST_FILES, Files
 from worker.pool.sandbox import Sandbox
 
 # Takes the files, the canonical text of the processing and the limits. Returns what it wrote to the target, or None if that isn't a
@@ -69,6 +69,7 @@ def _statm(pid: int) -> int:
 
 def render_in_child(
     descriptors: list[int],
+    marks: int,
     render: RenderFunction,
     text: str,
     limits: Limits,
@@ -83,9 +84,8 @@ def render_in_child(
     _limit_memory(more_bytes, resident_bytes)
     signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
     try:
-        files = Files(*(cast(BinaryIO, os.fdopen(*each)) for each in zip(descriptors, ("rb", "wb", "rb"), strict=False)))
-        with files.source, files.target, files.shared or nullcontext():
-            return render(files, text, limits)
+        with ExitStack() as closing:
+            return render(Files.received(descriptors, marks, closing), text, limits)
     except PictureRefused as error:
         return Failure(code=error.failure_code, detail=error.detail)
     except MemoryError:
@@ -145,7 +145,7 @@ def _serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoR
             _statm(os.getpid())
         is_confined = sandbox.enter()
         while True:
-            order, descriptors, *_ = socket.recv_fds(channel, MESSAGE_BYTES, len(Files._fields))
+            order, descriptors, *_ = socket.recv_fds(channel, MESSAGE_BYTES, MOST_FILES)
             _answer(channel, is_confined)
             arguments = pickle.loads(order)  # noqa: S301 # nosec B301 - from the worker
             outcome = render_in_child(descriptors, *arguments)

@@ -1,18 +1,35 @@
 """The files of one render. The worker opens them, because a render process can't (see sandbox.py)."""
 
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, nullcontext
 from pathlib import Path
-from typing import BinaryIO, NamedTuple
+from typing import BinaryIO, NamedTuple, Self
+
+from common.domain.processing import MAX_MARKS
+
+MOST_FILES = 3 + MAX_MARKS
 
 
 class Files(NamedTuple):
-    """`shared` has the pixels that the renditions of `source` begin from (see shared.py). It is None or empty if there are none."""
+    """`shared` has the pixels that the renditions of `source` begin from (see shared.py). It is None or empty if there are none.
+    `marks`: one for each of the processing's marks."""
 
     source: BinaryIO
     target: BinaryIO
     shared: BinaryIO | None = None
+    marks: Sequence[BinaryIO] = ()
+
+    @property
+    def descriptors(self) -> list[int]:
+        return [file.fileno() for file in (self.source, self.target, *self.marks, self.shared) if file]
+
+    @classmethod
+    def received(cls, descriptors: list[int], marks: int, closing: ExitStack) -> Self:
+        """Opens the `descriptors` of another process's files, of which so many are marks."""
+        source, *others = (closing.enter_context(os.fdopen(each, "rb")) for each in (descriptors[0], *descriptors[2:]))
+        target = closing.enter_context(os.fdopen(descriptors[1], "wb"))
+        return cls(source, target, others[marks] if len(others) > marks else None, others[:marks])
 
     def read_source(self) -> bytes:
         return self.source.read(size_of(self.source))
@@ -31,7 +48,7 @@ def shared_beside(source: Path) -> Path:
 
 
 @contextmanager
-def open_files(source: Path, target: Path) -> Iterator[Files]:
+def open_files(source: Path, target: Path, marks: Sequence[Path] = ()) -> Iterator[Files]:
     """Removes the target again if the body raises. Raises OSError."""
     shared = shared_beside(source)
     try:
@@ -39,8 +56,9 @@ def open_files(source: Path, target: Path) -> Iterator[Files]:
             source.open("rb") as reading,
             shared.open("rb") if shared.exists() else nullcontext() as pixels,
             target.open("wb") as writing,
+            ExitStack() as closing,
         ):
-            yield Files(reading, writing, pixels)
+            yield Files(reading, writing, pixels, [closing.enter_context(mark.open("rb")) for mark in marks])
     except BaseException:
         target.unlink(missing_ok=True)
         raise

@@ -29,6 +29,7 @@ from common.domain.rendition import Failure, FailureCode, Rendered
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
 from common.formats import Size
 from common.observability.telemetry import CHILDREN_LOST, CHILDREN_OUTGROWN, POOL_RESTARTS, log
+from common.ports.renderer import mark_beside
 from worker.imaging.rendering import render
 from worker.imaging.shared import share, shared_processing
 from worker.pool.answers import crashed, parse_answer, take_result
@@ -93,7 +94,7 @@ class RenderPool:
     async def _run(
         self, function: RenderFunction, source: Path, target: Path, processing: Processing, owner: str
     ) -> Rendered | None:
-        with open_files(source, target) as files:
+        with open_files(source, target, [mark_beside(source, mark_id) for mark_id in processing.marks]) as files:
             match await self._outcome(function, files, processing, owner):
                 case Failure(code=code, detail=detail):
                     raise PictureRefused(code, detail)
@@ -108,7 +109,7 @@ class RenderPool:
         """Raises RenderFailed if the child ends, and Unavailable if none begins."""
         settings = self._settings
         limits = settings.limits, settings.render_seconds, settings.render_memory_bytes, settings.render_resident_bytes
-        order = pickle.dumps((function, processing.canonical, *limits))
+        order = pickle.dumps((len(files.marks), function, processing.canonical, *limits))
         async with self._child_for(owner) as child:
             if not await child.begins(order, files, owner):
                 # It was killed while it was idle, so another one can take this render.
@@ -217,7 +218,7 @@ class _Child:
         self.owner = owner
         self.renders += 1
         try:
-            socket.send_fds(self._channel, [order], [file.fileno() for file in files if file])
+            socket.send_fds(self._channel, [order], files.descriptors)
             answer = await self.answer(START_SECONDS)
         except (ConnectionError, BlockingIOError, TimeoutError):
             return False

@@ -15,6 +15,7 @@ from common.domain.processing import Processing
 from common.domain.steps import Blur, Crop, Fit, Flip, Grayscale, Mirror, Pad, Resize, Rotate, Sharpen
 from common.formats import Size
 from worker.imaging.steps.resampling import covered, resampled
+from worker.imaging.steps.watermark import LoadedMark, marked
 
 Function = Callable[[Image.Image, Any, Size], Image.Image]
 FUNCTIONS: dict[str, Function] = {}
@@ -95,6 +96,11 @@ def sharpen(image: Image.Image, step: Sharpen, size: Size) -> Image.Image:
     if image.mode in _WEIGHED:
         sharpened.putalpha(image.getchannel("A"))
     return sharpened
+
+
+@_is_a_step
+def watermark(image: Image.Image, step: LoadedMark, size: Size) -> Image.Image:
+    return marked(image, step)
 
 
 def _blurred(image: Image.Image, sigma: float) -> Image.Image:

@@ -1,0 +1,84 @@
+"""Find the images that a processing lays over a picture as watermarks, and fetch their files."""
+
+import asyncio
+import hashlib
+from collections.abc import Iterable
+from pathlib import Path
+from uuid import UUID
+from weakref import WeakValueDictionary
+
+from common.domain.image import Upload
+from common.domain.processing import Processing
+from common.domain.rendition import FailureCode
+from common.errors import BlobNotFound, InvalidProcessing, PictureRefused, RenderInterrupted
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+
+# A worker keeps this many files of marks in its memory, and this many bytes. The latest one stays whatever its size.
+KEPT_MARKS = 1000
+KEPT_BYTES = 32 << 20
+
+
+async def check_marks(ports: Ports, owner: str, wanted: Iterable[Processing]) -> None:
+    """Raises InvalidProcessing unless each mark is an image of this owner. Somebody else's looks like one that doesn't exist."""
+    for mark_id in dict.fromkeys(mark_id for steps in wanted for mark_id in steps.marks):
+        if await _mark(ports, owner, mark_id) is None:
+            raise InvalidProcessing(
+                f"watermark:{mark_id}: the picture's owner has no image with this id. "
+                "Upload the mark with the same account, and use the id of that upload."
+            )
+
+
+async def _mark(ports: Ports, owner: str, mark_id: UUID) -> Upload | None:
+    job = await ports.images.job(mark_id)
+    return job.upload if job is not None and job.is_first and job.owner == owner else None
+
+
+class MarkFiles:
+    """The files of the marks that a worker has used lately. The rows decide each time whether a job may have one."""
+
+    def __init__(self) -> None:
+        # The one that has been unused for longest comes first.
+        self._kept: dict[UUID, bytes] = {}
+        self._fetching: WeakValueDictionary[UUID, asyncio.Lock] = WeakValueDictionary()
+
+    async def fetch(self, ports: Ports, owner: str, mark_id: UUID, target: Path) -> None:
+        """Writes the original of one of the owner's images to `target`.
+
+        Raises PictureRefused if it is gone, Unavailable, and RenderInterrupted if the store gives back something else."""
+        mark = await _mark(ports, owner, mark_id)
+        if mark is None:
+            self._kept.pop(mark_id, None)
+            raise _gone(mark_id)
+        async with self._fetching.setdefault(mark_id, asyncio.Lock()):
+            kept = self._kept.pop(mark_id, None)
+            self._keep(mark_id, kept or await _fetched(ports, mark, target))
+        if kept:
+            await asyncio.to_thread(target.write_bytes, kept)
+
+    def _keep(self, mark_id: UUID, content: bytes) -> None:
+        kept = self._kept
+        while kept and (len(kept) >= KEPT_MARKS or sum(map(len, kept.values())) + len(content) > KEPT_BYTES):
+            del kept[next(iter(kept))]
+        kept[mark_id] = content
+
+
+async def _fetched(ports: Ports, mark: Upload, target: Path) -> bytes:
+    try:
+        await ports.blobs.fetch(Bucket.RAW, mark.raw_key, target)
+    except BlobNotFound:
+        raise _gone(mark.id) from None
+    return await asyncio.to_thread(_read_intact, mark, target)
+
+
+def _read_intact(mark: Upload, path: Path) -> bytes:
+    content = path.read_bytes()
+    if hashlib.sha256(content).hexdigest() != mark.sha256:
+        detail = f"The object store gives back other bytes than were uploaded for the watermark {mark.id}. Upload it again."
+        raise RenderInterrupted(FailureCode.SOURCE_MISSING, detail)
+    return content
+
+
+def _gone(mark_id: UUID) -> PictureRefused:
+    detail = f"The watermark {mark_id} is gone. Upload the mark again, and ask for this picture with the mark's new id."
+    return PictureRefused(FailureCode.SOURCE_MISSING, detail)

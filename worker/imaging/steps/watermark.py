@@ -1,0 +1,39 @@
+"""Lays a mark over a picture."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from decimal import Decimal
+
+from PIL import Image
+
+from common.domain.steps import Watermark
+from common.formats import Size
+
+# As a fraction of the picture's width, on all sides.
+_MARGIN = 0.02
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LoadedMark(Watermark):
+    """The step with its mark (see worker/imaging/marks.py). `pixels` returns that in mode LA or RGBA, with the step's opacity, and
+    as large as fits into a box."""
+
+    pixels: Callable[[Size], Image.Image]
+
+
+def marked(image: Image.Image, step: LoadedMark) -> Image.Image:
+    """Returns a new picture. It has alpha if `image` has, and colours if that or the mark has."""
+    mark = step.pixels((max(1, round(image.width * step.scale)), image.height))
+    margin = round(image.width * _MARGIN)
+    left, top = (_start(*along, margin) for along in zip(image.size, mark.size, step.position, strict=True))
+    result = image.convert(image.mode.replace("L", "RGB") if mark.mode == "RGBA" else image.mode)
+    below = result.crop((left, top, left + mark.width, top + mark.height))
+    result.paste(Image.alpha_composite(below.convert("RGBA"), mark.convert("RGBA")).convert(result.mode), (left, top))
+    return result
+
+
+def _start(length: int, part: int, at: Decimal, margin: int) -> int:
+    """Returns where the mark begins along one side: with its middle as near to `at` as the margin allows. A mark that needs the
+    margin's room gets it."""
+    margin = min(margin, (length - part) // 2)
+    return min(max(int(float(at) * length - part / 2), margin), length - part - margin)
