@@ -1,7 +1,7 @@
 """Records what a release offers and the data that it writes: `python -m tests.support.released.record COMMIT`.
 
 It runs that commit's code with today's libraries, and needs the services of `scripts/services up` and `pg_dump`. Put libraries
-that only the release needs on PYTHONPATH: uuid6 for 0aa06b8.
+that only the release needs on PYTHONPATH: uuid6 for 0aa06b8, pi-heif for 0d4b020.
 """
 
 import hashlib
@@ -70,7 +70,7 @@ def use_links_and_webhooks(stack, user, image_id):
 
 
 def use(stack, has_links):
-    """Leaves a completed, a failed, a deleted and an unfinished image, and `kill -9`s the service. Returns their ids."""
+    """Leaves a completed, a failed, a deleted and an unfinished image, and `kill -9`s the service."""
     user = stack.as_user()
     ids = [stack.upload(user, content, "Käse 猫.jpg", processing="resize:48").json()["id"] for content in (PHOTO, DAMAGED, PHOTO)]
     assert [stack.final(user, each)["status"] for each in ids] == ["completed", "failed", "completed"]
@@ -83,7 +83,6 @@ def use(stack, has_links):
     unfinished = stack.upload(user, PHOTO, processing="resize:3000|blur:5|resize:30").json()["id"]
     stack.kill()
     (stack.folder / "seen.json").write_text(json.dumps({"answers": answers, "failed": ids[1], "unfinished": unfinished}, indent=1))
-    return [*ids, unfinished]
 
 
 def record_embedded(folder, program, has_links):
@@ -101,7 +100,7 @@ def record_distributed(folder, program, has_links):
         assert Process(["migrate"], services, folder / "migrate.log", program).wait() == 0
         with closing(Stack(folder, services | ENVIRONMENT | LINK_KEYS, settings.issuer, program)) as stack:
             stack.start()
-            ids = use(stack, has_links)
+            use(stack, has_links)
         dump = subprocess.check_output(["pg_dump", "--inserts", "--no-owner", "--no-acl", services["POSTGRES_URL"]], text=True)
     # Without psql's own commands, and a setting that older servers lack.
     lines = [line for line in dump.splitlines() if not line.startswith(("\\", "SET transaction_timeout"))]
@@ -109,7 +108,7 @@ def record_distributed(folder, program, has_links):
     store = object_store(settings)
     for bucket in ("raw-images", "processed-images"):
         for key in (found.object_name for found in store.list_objects(bucket, recursive=True)):
-            if any(each in key for each in ids):
+            if key.partition("/")[0] in dump:  # a further rendition's key begins with the id of its own row
                 store.fget_object(bucket, key, str(folder / "objects" / bucket / key))
                 store.remove_object(bucket, key)
 
