@@ -7,12 +7,14 @@ from common.domain.cost import check_cost, result_bytes
 from common.domain.ids import uuid7
 from common.domain.image import Priority, Upload
 from common.domain.job import Job, new_job
-from common.domain.processing import Processing
+from common.domain.processing import Processing, parse
 from common.domain.rendition import AskedBy, ImageStatus, Rendition
+from common.domain.steps import Watermark
 from common.errors import ImageNotFound
 from common.formats import Format, Limits
 from common.ports import Ports
 from common.usecases.announce import announce
+from common.usecases.fetch_marks import check_marks
 from common.usecases.submit_upload import FIRST_DISPATCH, publish
 
 
@@ -59,8 +61,11 @@ async def add_rendition(ports: Ports, wanted: Job, name: str | None, policy: Ren
 
     Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has failed, and is
     asked for by name, it is tried again.
-    Raises ImageNotFound if the upload is gone, TooManyRenditions, QuotaExceeded, and Unavailable if the database is away."""
+    Raises ImageNotFound if the upload is gone, TooManyRenditions, QuotaExceeded, and Unavailable if the database is away.
+    Raises InvalidProcessing if the owner lacks one of its marks, unless the picture is made already."""
     before = None if name is None else await ports.images.rendition(wanted.image_id, wanted.processing)
+    if Watermark.name in wanted.processing and (before is None or before.result is None):
+        await check_marks(ports, wanted.owner, [parse(wanted.processing)])
     job = await ports.images.add_rendition(wanted, name, FIRST_DISPATCH, policy.most, policy.max_stored_bytes)
     if job is None:
         raise ImageNotFound

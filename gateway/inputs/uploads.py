@@ -25,6 +25,7 @@ from common.errors import BadRequest, InvalidParameter, TooManyRenditions
 from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, log
 from common.observability.tracing import traceparent
 from common.usecases.add_rendition import RenditionPolicy, expected_bytes
+from common.usecases.fetch_marks import check_marks
 from common.usecases.submit_upload import submit_upload
 from gateway.http.filenames import kept_name
 from gateway.http.multipart import MAX_PARTS, Form, FormFields, ReceivedFile, receive_form
@@ -143,6 +144,7 @@ async def accept_upload(
 
     Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `submit_upload` does."""
     policy = gateway.renditions
+    await check_marks(gateway.ports, owner, terms.renditions.values())
     image = await in_thread(gateway, owner, partial(_checked_image, owner, file, terms, policy, request_id))
     slot = gateway.limits.transfers.slot(owner)
     image = await submit_upload(

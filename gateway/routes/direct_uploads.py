@@ -13,6 +13,7 @@ from common.domain.resources import ImageResource
 from common.domain.ticket import INCOMING, Ticket, hash_of, new_secret
 from common.errors import BadRequest, TooLarge, UnsupportedMedia
 from common.ports.blob_store import Bucket
+from common.usecases.fetch_marks import check_marks
 from gateway.auth import Caller, check_rate
 from gateway.http.bodies import describes_json
 from gateway.http.filenames import kept_name
@@ -81,17 +82,19 @@ async def announce_upload(caller: Caller, gateway: InGateway, request: Request) 
     upload_id, secret, sha256 = uuid7(), new_secret(), wanted.sha256.lower()
     signed = gateway.ports.blobs.upload_link(Bucket.RAW, f"{INCOMING}{upload_id}", wanted.size_bytes, sha256, LIFE_SECONDS)
     url, headers = signed or (f"{ticket_url(settings, secret)}/file", {})
+    terms = wanted.checked(caller, settings)
     ticket = Ticket(
         id=upload_id,
         owner=caller.subject,
         secret_hash=None if signed else hash_of(secret),
-        terms=terms_as_text(wanted.checked(caller, settings)),
+        terms=terms_as_text(terms),
         max_bytes=wanted.size_bytes,
         expires_at=datetime.now(UTC) + timedelta(seconds=LIFE_SECONDS),
         sha256=sha256,
         filename=wanted.filename and kept_name(wanted.filename, wanted.content_type),
     )
     async with gateway.limits.changes.slot(caller.subject):
+        await check_marks(gateway.ports, caller.subject, terms.renditions.values())
         await gateway.ports.images.add_ticket(ticket, settings.max_stored_bytes)
     answer = DirectUpload(
         id=upload_id,

@@ -11,6 +11,7 @@ from common.errors import InvalidLink, LinkExpired
 from common.formats import Format
 from common.usecases.add_rendition import expected_bytes
 from common.usecases.fetch_content import content_of
+from common.usecases.fetch_marks import check_marks
 from gateway.answers.downloads import download
 from gateway.answers.links import Link, visitors_of
 from gateway.answers.reading import add_read, head_of, json_response
@@ -83,6 +84,11 @@ async def make_link(caller: Caller, gateway: InGateway, image_id: ImageId, reque
         text = resolved(wanted.processing, settings).canonical
     steps, _ = parse_linked(text)
     expected_bytes(steps, Format(image.content_type), (image.width, image.height), image.frames, gateway.renditions)
+    if steps.marks:
+        async with gateway.limits.reads.slot(caller.subject):
+            made = await gateway.ports.images.rendition(image.id, steps.canonical)
+            if made is None or made.result is None:
+                await check_marks(gateway.ports, image.owner, [steps])
     ends = None if wanted.expires_in is None else datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=wanted.expires_in)
     resource = LinkResource(url=settings.link(image.id, text, ends), expires_at=ends)
     response = json_response(resource, {"Cache-Control": "no-store"})

@@ -13,6 +13,7 @@ from common.domain.principal import Principal
 from common.domain.resources import ImageResource, ImageResult, RenditionResource
 from common.domain.ticket import Ticket, hash_of, new_secret
 from common.errors import ImageNotFound, Unavailable
+from common.usecases.fetch_marks import check_marks
 from gateway.answers.reading import add_read, image_resource
 from gateway.answers.waiting import awaited
 from gateway.auth import Caller, check_rate
@@ -75,16 +76,18 @@ async def issue_ticket(caller: Caller, gateway: InGateway, request: Request) -> 
     has_body = request.headers.get("Content-Length", "0") != "0" or "Transfer-Encoding" in request.headers
     wanted = await read_wanted(request, WantedTicket) if has_body else WantedTicket.model_validate({})
     settings, secret = gateway.settings, new_secret()
+    terms = wanted.checked(caller, settings)
     ticket = Ticket(
         id=uuid7(),
         owner=caller.subject,
         secret_hash=hash_of(secret),
-        terms=terms_as_text(wanted.checked(caller, settings)),
+        terms=terms_as_text(terms),
         max_bytes=min(wanted.max_bytes or settings.max_upload_bytes, settings.max_upload_bytes),
         max_uploads=wanted.max_uploads,
         expires_at=datetime.now(UTC) + timedelta(seconds=wanted.expires_in),
     )
     async with gateway.limits.changes.slot(caller.subject):
+        await check_marks(gateway.ports, caller.subject, terms.renditions.values())
         await gateway.ports.images.add_ticket(ticket)
     issued = IssuedTicket(url=ticket_url(settings, secret), expires_at=ticket.expires_at)
     return Response(issued.model_dump_json(), 201, {"Cache-Control": "no-store"}, "application/json")
