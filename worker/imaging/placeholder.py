@@ -28,18 +28,20 @@ def placeholder_of(image: Image.Image, background: str | None = None) -> tuple[s
     import numpy as np  # here, because only the children need it
 
     small = _small(image)
-    levels = np.asarray(small.convert("RGBA" if small.mode.endswith("A") else "RGB"))
+    if small.mode == "LA":
+        small = small.convert("RGBA")
+    levels = np.frombuffer(small.tobytes(), np.uint8).reshape(small.height, small.width, -1)
     planes: Any = np.ascontiguousarray(levels.transpose(2, 0, 1), np.float64) / 255
     colours, alpha = planes[:3], planes[3:]
     if not alpha.size or alpha.min() == 1:
-        mean, alpha = colours.mean((1, 2)), None
+        mean, alpha = _mean(colours), None
     elif background is not None:
         colours = _over(np.frombuffer(bytes.fromhex(background), np.uint8) / 255, colours, alpha)
-        mean, alpha = colours.mean((1, 2)), None
+        mean, alpha = _mean(colours), None
     else:
         mean = (colours * alpha).sum((1, 2)) / (alpha.sum() or 1)
         colours, alpha = _over(mean, colours, alpha), alpha[0]
-    color = bytes(_rounded(255, level) for level in mean)
+    color = bytes(_rounded(255, level) for level in mean.tolist()) * (3 // len(mean))
     return f"#{color.hex()}", b64encode(_thumbhash(colours, alpha, image.size)).decode()
 
 
@@ -50,17 +52,21 @@ def _small(image: Image.Image) -> Image.Image:
     return chosen.reduce((-(-chosen.width // _ENOUGH), -(-chosen.height // _ENOUGH)))
 
 
+def _mean(colours: Any) -> Any:
+    return colours.sum((1, 2)) / colours[0].size
+
+
 def _over(below: Any, colours: Any, alpha: Any) -> Any:
     """Puts the picture on a colour."""
     return below.reshape(3, 1, 1) * (1 - alpha) + colours * alpha
 
 
 def _thumbhash(colours: Any, alpha: Any, size: Size) -> bytes:
-    """`colours`: the rows of red, of green and of blue; `alpha`: those of the transparency, if there is any. All from 0 to 1."""
+    """`colours`: the rows of red, green and blue, or of gray; `alpha`: those of the transparency, if there is any. All from 0 to 1."""
     most = 7 if alpha is None else 5
     across, down = (max(1, _rounded(most, side / max(size))) for side in size)
     is_landscape = size[0] > size[1]
-    red, green, blue = _waves(colours, max(3, across), max(3, down))
+    red, green, blue = [*_waves(colours, max(3, across), max(3, down))] * (3 // len(colours))
     light = _Channel((red + green + blue) / 3)
     yellow_blue, red_green = _Channel(((red + green) / 2 - blue)[:3, :3]), _Channel((red - green)[:3, :3])
     head = (
@@ -101,7 +107,7 @@ class _Channel:
 
     def __init__(self, waves: Any) -> None:
         down, across = waves.shape
-        kept = [float(waves[y, x]) for y in range(down) for x in range(across) if x * down < across * (down - y)]
+        kept = [wave for y, row in enumerate(waves.tolist()) for wave in row[: across - across * y // down]]
         self.mean, others = kept[0], kept[1:]
         self.scale = max(map(abs, others))
         self.levels = [_rounded(7.5, 1 + wave / self.scale) if self.scale > _NOTHING else 0 for wave in others]

@@ -15,7 +15,7 @@ from worker.imaging.decoding.colour import profile_in, to_srgb
 from worker.imaging.decoding.colour_space import adobe_rgb
 from worker.imaging.decoding.damage import Damaged
 from worker.imaging.decoding.jpeg_scans import Scans, ceil_div, coefficient_bytes
-from worker.imaging.decoding.picture import Frame, as_stored, check_memory, pillows_decoder, still
+from worker.imaging.decoding.picture import Frame, as_stored, blank, check_memory, pillows_decoder, still
 from worker.imaging.steps.resampling import Gray, covered, resampled
 
 # By the number of components: the mode, and Pillow's raw mode. CMYK is stored inverted, as Adobe does and all others follow.
@@ -49,7 +49,7 @@ def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing) -> Iter
         draw_jpeg(data, header, gray.image, raw_mode, reduction)
         image = gray.resampled(target, (left, top, right, bottom))
     else:
-        image = Image.new(mode, size)
+        image = blank(mode, size)
         draw_jpeg(data, header, image, raw_mode, reduction)
         image = to_srgb(image, profile)
         if reduction > 1:

@@ -111,7 +111,7 @@ class Scans:
         missing = self._missing[name]
         if not self.header.is_progressive:
             first, last, high, low = 0, 63, 0, 0
-        if any(high not in (0, missing[coefficient]) for coefficient in range(first, last + 1)):
+        if high and any(bits != high for bits in missing[first : last + 1]):
             raise Damaged("a scan that a later one builds upon is missing")
         missing[first : last + 1] = [low] * (last + 1 - first)
 
@@ -143,7 +143,7 @@ class Scans:
     def _is_complete(self) -> bool:
         """Returns whether the whole picture has come. An encoder may leave out the lowest bits of coefficients. But if the end is
         missing, these may have been cut off."""
-        missing = [bits for component in self._missing.values() for bits in component]
+        missing = set[int]().union(*self._missing.values())
         return min(missing) >= 0 and (self.has_end or not any(missing))
 
 

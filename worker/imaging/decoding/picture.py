@@ -9,6 +9,7 @@ from PIL import Image, _imaging
 
 from common.domain.arguments import Point
 from common.formats import Size
+from worker.imaging.steps.resampling import unfilled
 
 # From stored to upright. Source: EXIF 2.32, 4.6.4 (orientation).
 _TURNS = {
@@ -69,6 +70,13 @@ def mapped(mode: str, size: Size, pixels: bytes | mmap.mmap, offset: int = 0) ->
     copy an RGB picture."""
     image = Image.new(mode, (0, 0))._new(_imaging.map_buffer(pixels, size, "raw", offset, (mode, 0, 1)))
     image.readonly = True
+    return image
+
+
+def blank(mode: str, size: Size) -> Image.Image:
+    """Returns a picture for a decoder that writes every pixel or fails."""
+    image = mapped(mode, size, unfilled(size[0] * size[1] * (1 if mode == "L" else 4)))
+    image.readonly = False
     return image
 
 

@@ -72,15 +72,14 @@ class Gray:
 
     @classmethod
     def blank(cls, size: Size) -> "Gray":
-        from numpy import uint8, zeros  # here, because only the children need it, and have it for PNG anyway
-
-        return cls(size, zeros(_stride(size[0]) * size[1], uint8))
+        """See `unfilled`."""
+        return cls(size, unfilled(_stride(size[0]) * size[1]))
 
     @classmethod
     def of(cls, image: Image.Image) -> "Gray":
-        width, height = image.size
-        padded = image if width == _stride(width) else image.crop((0, 0, _stride(width), height))
-        return cls(image.size, padded.tobytes())
+        gray = cls.blank(image.size)
+        _copy(image, gray.image)
+        return gray
 
     @property
     def image(self) -> Image.Image:
@@ -94,14 +93,17 @@ class Gray:
         return self._with_columns(size[1], top, bottom)._with_rows(size[0], left, right)
 
     def _with_columns(self, height: int, top: float, bottom: float) -> "Gray":
-        """Resizes along the columns. Takes four neighbouring pixels as the channels of one. They are called RGBX, because Pillow
-        would multiply the colours of RGBA by their alpha."""
+        """Resizes along the columns."""
         if (height, top, bottom) == (self.size[1], 0, self.size[1]):
             return self
-        width = _stride(self.size[0]) // _LANES
-        pixels = Image.frombuffer("RGBX", (width, self.size[1]), self.pixels, "raw", "RGBX", 0, 1)
-        short = pixels.resize((width, height), Image.Resampling.LANCZOS, (0, top, width, bottom))
-        return Gray((self.size[0], height), short.tobytes())
+        fours, short = self._in_fours(), Gray.blank((self.size[0], height))
+        _copy(fours.resize((fours.width, height), Image.Resampling.LANCZOS, (0, top, fours.width, bottom)), short._in_fours())
+        return short
+
+    def _in_fours(self) -> Image.Image:
+        """Takes four neighbouring pixels as the channels of one. They are called RGBX, because Pillow would multiply the colours of
+        RGBA by their alpha."""
+        return Image.frombuffer("RGBX", (_stride(self.size[0]) // _LANES, self.size[1]), self.pixels, "raw", "RGBX", 0, 1)
 
     def _with_rows(self, width: int, left: float, right: float) -> Image.Image:
         """Resizes along the rows. Takes four bands of rows as the channels of one picture. If the number of rows isn't a multiple
@@ -110,7 +112,8 @@ class Gray:
         starts = [min(lane * height, self.size[1] - height) for lane in range(_LANES)]
         bands = Image.merge("CMYK", [self._band(start, height) for start in starts])
         wide = bands.resize((width, height), Image.Resampling.LANCZOS, (left, 0, right, height))
-        rows = Image.new("L", (width, self.size[1]))
+        del bands  # its memory is in the processor's cache, and serves again
+        rows = Image.new("L", (width, self.size[1]), None)
         for start, band in zip(starts, wide.split(), strict=True):
             rows.paste(band, (0, start))
         return rows
@@ -119,6 +122,20 @@ class Gray:
         stride = _stride(self.size[0])
         pixels: Any = memoryview(self.pixels)[start * stride :]
         return Image.frombuffer("L", (self.size[0], height), pixels, "raw", "L", stride, 1)
+
+
+def unfilled(size_bytes: int) -> Any:
+    """Returns memory for a picture. The caller must write every pixel.
+
+    A render process gets it as zeros anyway (see `keep_freed_memory`). `Image.new` would fill it twice more."""
+    import numpy as np  # here, because only the children need it
+
+    return np.empty(size_bytes, np.uint8)
+
+
+def _copy(image: Image.Image, into: Image.Image) -> None:
+    into.readonly = False  # or Pillow would draw on a copy
+    into.paste(image)
 
 
 def _stride(width: int) -> int:
