@@ -135,6 +135,9 @@
 ## refuse every processing that is not a preset; uploads may still name none
 # presets_only: false
 
+## new results keep the original's author and copyright, but no other metadata
+# keep_copyright: false
+
 # ---- Links ----
 
 ## how many seconds browsers and CDNs may keep a picture that a link shows

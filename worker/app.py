@@ -26,6 +26,7 @@ from common.usecases.process_image import ProcessPolicy, process_image
 from common.usecases.wait_for_database import sleep_or_stop, wait_for_database
 from worker.consume import consume
 from worker.health import create_health_app
+from worker.imaging.rendering import render, render_with_credit
 from worker.imaging.selftest import check_rendering
 from worker.pool.renderer import RenderPool
 
@@ -36,7 +37,7 @@ LONGEST_TICK_SECONDS = 30.0
 @asynccontextmanager
 async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
     """Starts the render processes, and the spare one of `FairClaims`. Raises WrongConfiguration if they render pictures wrongly."""
-    async with RenderPool(settings, spare_processes=1) as renderer:
+    async with RenderPool(settings, render_with_credit if settings.keep_copyright else render, spare_processes=1) as renderer:
         await check_rendering(renderer)
         if not renderer.is_sandboxed:
             # On another system, nobody can do anything about it.

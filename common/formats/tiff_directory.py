@@ -57,12 +57,13 @@ class Directory:
         return default
 
     def content(self, tag: int, most: int) -> bytes:
-        """Returns the first `most` bytes of a field with bytes or text. Returns no bytes if there is no such field."""
+        """Returns the first `most` bytes of a field. Returns no bytes if there is no such field."""
         if tag not in self._fields:
             return b""
-        _, count, _ = self._fields[tag]
-        at = self._values_at(tag, 1)
-        return self._data.content[at : at + min(count, most)]
+        kind, count, _ = self._fields[tag]
+        value_bytes = struct.calcsize(_LAYOUTS.get(kind, "B"))
+        at = self._values_at(tag, value_bytes)
+        return self._data.content[at : at + min(count * value_bytes, most)]
 
     def others(self) -> Iterator["Directory"]:
         """Yields the first few directories below this one, and those of the next few pages."""

@@ -1,7 +1,7 @@
 """Renders a picture: one file in, one file out. Runs in a child process, under its limits (see pool.py).
 
-The output has the format and exactly the size that the processing computes, and no metadata. An animation's frames pass through
-one by one, so memory depends on their size, and hardly on their number.
+The output has the format and exactly the size that the processing computes, and no metadata but a credit. An animation's frames
+pass through one by one, so memory depends on their size, and hardly on their number.
 """
 
 import hashlib
@@ -18,6 +18,9 @@ from common.domain.rendition import FailureCode, Rendered
 from common.domain.steps import Trim
 from common.errors import PictureRefused, readable_size
 from common.formats import Limits
+from worker.imaging.credit.fields import Credit
+from worker.imaging.credit.reading import read_credit
+from worker.imaging.credit.writing import avif_metadata, with_credit
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import colour_below, encode
@@ -35,7 +38,12 @@ def render_file(source: Path, target: Path, processing_text: str, limits: Limits
         return render(files, processing_text, limits)
 
 
-def render(files: Files, processing_text: str, limits: Limits) -> Rendered:
+def render_with_credit(files: Files, processing_text: str, limits: Limits) -> Rendered:
+    """Does what `render` does, and keeps the picture's authors and copyright."""
+    return render(files, processing_text, limits, keeps_credit=True)
+
+
+def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: bool = False) -> Rendered:
     """Renders the source as the canonical `processing_text` says, and writes the result to the target.
 
     Raises PictureRefused, or MemoryError if the process needs more memory than its limit."""
@@ -59,6 +67,7 @@ def render(files: Files, processing_text: str, limits: Limits) -> Rendered:
         return replace(frame, image=image)
 
     processed = map(process, _decoded(frames))
+    credit = read_credit(data, header.kind) if keeps_credit else Credit()
     content = encode(
         processed,
         kind,
@@ -67,7 +76,9 @@ def render(files: Files, processing_text: str, limits: Limits) -> Rendered:
         loops=header.loops,
         background=wanted.background,
         effort=wanted.effort,
+        avif_metadata=avif_metadata(credit),
     )
+    content = with_credit(content, kind, (width, height), credit)
     _check_length(content, limits)
     files.target.write(content)
     return Rendered(

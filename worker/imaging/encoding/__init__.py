@@ -1,4 +1,4 @@
-"""Encodes pictures in every format, without metadata.
+"""Encodes pictures in every format, without the original's metadata.
 
 Keeps alpha if the format has it (in a GIF, all or nothing), and otherwise puts the picture on white. Never writes the colours that
 full transparency hides. Several frames become an animation if the format has animations. Takes the frames one by one, so that at
@@ -36,12 +36,13 @@ def encode(
     loops: int,
     background: str | None = None,
     effort: Effort = Effort.NORMAL,
+    avif_metadata: dict[str, bytes] | None = None,
 ) -> bytes:
     """Returns the encoded file.
 
     `count`: how many of the frames to take. All have the same mode: L, LA, RGB or RGBA. `loops`: how often an animation is shown, 0
     for ever. `quality`: for JPEG, WebP and AVIF, which lose something. `background`: the colour under transparent parts, as RRGGBB;
-    by default they stay transparent, or become white if the format can't keep them."""
+    by default they stay transparent, or become white if the format can't keep them. `avif_metadata`: `exif` and `xmp`."""
     output = io.BytesIO()
     below = colour_below(kind, background)
     prepare = partial(flattened, colour=f"#{below}") if below else without_hidden_colours
@@ -54,6 +55,8 @@ def encode(
                 write_apng(output, prepared, count, loops)
             case Format.WEBP if count > 1:
                 write_animated_webp(output, prepared, count, loops, quality)
+            case Format.AVIF:
+                write_avif(output, next(prepared).image, quality, effort, **avif_metadata or {})
             case _:
                 _write_still(output, next(prepared).image, kind, quality, effort)
     return output.getvalue()
@@ -74,8 +77,6 @@ def _write_still(output: io.BytesIO, image: Image.Image, kind: Format, quality: 
             write_png(output, image)
         case Format.WEBP:
             write_webp(output, image, quality, effort)
-        case Format.AVIF:
-            write_avif(output, image, quality, effort)
         case Format.JPEG:
             write_jpeg(output, image, quality, effort)
         case Format.TIFF:

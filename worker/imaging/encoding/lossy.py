@@ -22,7 +22,7 @@ def write_webp(output: io.BytesIO, image: Image.Image, quality: int, effort: Eff
     image.save(output, "WEBP", quality=quality, method=6 if effort is Effort.HIGH else 2)
 
 
-def write_avif(output: io.BytesIO, image: Image.Image, quality: int, effort: Effort) -> None:
+def write_avif(output: io.BytesIO, image: Image.Image, quality: int, effort: Effort, **metadata: bytes) -> None:
     check_memory(_AVIF_BYTES_PER_PIXEL * image.width * image.height)
     # One thread, as the other cores have pictures of their own, and each thread's stack counts against the memory limit.
-    image.save(output, "AVIF", quality=quality, speed=6 if effort is Effort.HIGH else _AVIF_SPEED, max_threads=1)
+    image.save(output, "AVIF", quality=quality, speed=6 if effort is Effort.HIGH else _AVIF_SPEED, max_threads=1, **metadata)

@@ -1,0 +1,140 @@
+"""KEEP_COPYRIGHT: authors and copyright reach the result, and nothing else does."""
+
+import io
+import random
+from functools import cache
+from xml.etree import ElementTree
+
+import pytest
+from PIL import Image, ImageSequence, PngImagePlugin
+
+from common.formats import Format, sniff
+from tests.support.rendering import BLUE, LIMITS, RED
+from worker.imaging.credit.fields import Credit, in_xmp
+from worker.imaging.credit.reading import read_credit
+from worker.imaging.rendering import render, render_with_credit
+from worker.pool.files import Files
+
+NAME, NOTICE = "Zoë 山田", "© 2024 Łódź & <Co>"
+CREDIT = Credit((NAME,), NOTICE)
+PICTURE = Image.new("RGB", (31, 17), RED)
+
+
+def saved(kind, image=PICTURE, **options):
+    file = io.BytesIO()
+    image.save(file, kind, **options)
+    return file.getvalue()
+
+
+def exif(fields=None):
+    tags = Image.Exif()
+    tags.update(fields or {315: NAME.encode(), 33432: NOTICE.encode(), 271: "secret", 0x8825: {18: "secret"}})
+    return tags.tobytes()
+
+
+def xmp(content, attributes=""):
+    return (
+        '<x:xmpmeta xmlns:x="adobe:ns:meta/"><r:RDF xmlns:r="http://www.w3.org/1999/02/22-rdf-syntax-ns#">'
+        f'<r:Description xmlns:d="http://purl.org/dc/elements/1.1/" {attributes}>{content}</r:Description></r:RDF></x:xmpmeta>'
+    ).encode()
+
+
+XMP = xmp(
+    f"<d:source><d:creator>secret</d:creator></d:source><d:creator><r:Seq><r:li>{NAME}</r:li></r:Seq></d:creator><d:rights><r:Alt>"
+    '<r:li xml:lang="de">secret</r:li><r:li xml:lang="x-default">© 2024 Łódź &amp; &lt;Co></r:li></r:Alt></d:rights>'
+)
+IPTC = b"".join(
+    bytes([0x1C, 2, number, 0, len(text.encode())]) + text.encode() for number, text in ((90, "secret"), (80, NAME), (116, NOTICE))
+)
+
+
+def png(texts, is_zipped=False):
+    info = PngImagePlugin.PngInfo()
+    for keyword, text in texts.items():
+        info.add_text(keyword, text, is_zipped)
+    return saved("PNG", pnginfo=info)
+
+
+@cache
+def sources():
+    resources = b"Photoshop 3.0\x008BIM\4\4\0\0" + len(IPTC).to_bytes(4) + IPTC
+    texts = {"Author": NAME, "Copyright": NOTICE, "Comment": "secret"}
+    return [
+        *(saved(kind, exif=exif()) for kind in ("JPEG", "PNG", "WEBP", "AVIF")),
+        *(saved(kind, xmp=XMP) for kind in ("JPEG", "WEBP", "AVIF")),
+        *(saved("TIFF", tiffinfo=tags) for tags in ({315: NAME.encode(), 33432: NOTICE.encode()}, {700: XMP}, {33723: IPTC})),
+        saved("JPEG", extra=b"\xff\xed" + (len(resources) + 2).to_bytes(2) + resources),
+        png(texts),
+        png(texts, is_zipped=True),
+        png({"XML:com.adobe.xmp": XMP.decode()}),
+        png({"Raw profile type exif": f"\nexif\n  {len(exif())}\n{exif().hex()}\n"}, is_zipped=True),
+    ]
+
+
+def result(content, steps, function=render_with_credit):
+    target = io.BytesIO()
+    function(Files(io.BytesIO(content), target), steps, LIMITS)
+    return target.getvalue()
+
+
+def test_the_credit_comes_from_every_place_and_alone():
+    for number, source in enumerate(sources()):
+        made = result(source, "format:jpeg")
+        tags = {tag: text.encode("latin-1").decode() for tag, text in Image.open(io.BytesIO(made)).getexif().items()}
+        assert tags == {315: NAME, 33432: NOTICE}, number
+        assert b"secret" not in made
+        assert NAME.encode() not in result(source, "format:jpeg", render)
+
+
+@pytest.mark.parametrize("kind", ["jpeg", "png", "webp", "avif", "tiff", "gif"])
+@pytest.mark.parametrize(("frames", "steps"), [(1, "flip"), (1, "pad:40x40|effort:high"), (2, "flip")])
+def test_every_format_gets_it_and_keeps_its_pixels(kind, frames, steps):
+    source = saved("PNG", exif=exif(), save_all=True, append_images=[Image.new("RGB", PICTURE.size, BLUE)] * (frames - 1))
+
+    made, plain = (result(source, f"{steps}|format:{kind}", function) for function in (render_with_credit, render))
+
+    assert pixels(made) == pixels(plain)
+    assert read_credit(made, sniff(made)) == CREDIT
+    assert b"secret" not in made
+    if kind != "gif":  # Pillow doesn't read its XMP
+        with Image.open(io.BytesIO(made)) as picture:
+            assert picture.getexif()[315].encode("latin-1").decode() == NAME
+            assert [*ElementTree.fromstring(picture.info["xmp"]).itertext()] == [NAME, NOTICE]  # noqa: S314 - our own
+
+
+def pixels(content):
+    return [frame.convert("RGBA").tobytes() for frame in ImageSequence.Iterator(Image.open(io.BytesIO(content)))]
+
+
+@pytest.mark.parametrize(
+    ("metadata", "credit"),
+    [
+        ({"exif": exif({315: b"Zo\xeb; \x8aimon\0secret"})}, Credit(("Zoë", "Šimon"))),
+        ({"exif": exif({315: "   ", 0x9C9D: f"{NAME}\0".encode("utf-16-le")})}, Credit((NAME,))),
+        ({"exif": exif({33432: b"A\0B\0secret"})}, Credit(notice="A B")),
+        ({"exif": exif({315: "Zo? ??", 33432: "c"}), "xmp": xmp("", f'd:creator="{NAME}"')}, Credit((NAME,), "c")),
+        ({"exif": exif(), "xmp": XMP[:-9]}, CREDIT),
+        ({"exif": exif({33432: "&" * 60_000})}, Credit(notice="&" * 2000)),
+    ],
+)
+def test_what_programs_really_write(metadata, credit):
+    assert read_credit(result(saved("JPEG", **metadata), "flip"), Format.JPEG) == credit
+
+
+def test_entities_are_not_expanded():
+    assert not in_xmp(b'<!DOCTYPE x [<!ENTITY a "name">]>' + xmp("<d:creator>&a;</d:creator>"))
+
+
+def test_nothing_is_added_without_a_credit_or_a_place_for_it():
+    for source, steps in ((saved("JPEG", exif=exif({315: "  "})), "flip"), (sources()[0], "format:bmp")):
+        assert result(source, steps) == result(source, steps, render)
+
+
+def test_damaged_metadata_give_text_or_nothing():
+    chance = random.Random(1)
+    for source in sources() * 100:
+        damaged = bytearray(source)
+        for _ in range(3):
+            damaged[chance.randrange(len(damaged))] = chance.choice([0, 1, 255, chance.randrange(256)])
+        credit = read_credit(bytes(damaged), sniff(source))
+        assert b"\0" not in "".join([*credit.authors, credit.notice]).encode()

@@ -1,0 +1,99 @@
+"""Reads authors and copyright in EXIF, XMP and IPTC.
+
+Sources: TIFF 6.0, section 8; XMP, part 1, 8.3 (Dublin Core); IPTC IIM 4.2, chapter 6.
+"""
+
+import codecs
+import re
+import struct
+from collections.abc import Iterable
+from dataclasses import dataclass
+from encodings import cp1252
+from xml.etree import ElementTree  # nosec B405 - see `in_xmp`
+
+from common.formats import Format, Limits
+from common.formats.exif import PREFIX
+from common.formats.header import FileBytes
+from common.formats.tiff_directory import Directory
+
+ARTIST, COPYRIGHT, XMP_TAG = 315, 33432, 700
+DUBLIN_CORE, RDF = "http://purl.org/dc/elements/1.1/", "http://www.w3.org/1999/02/22-rdf-syntax-ns#"
+# With these, each block of metadata fits into one segment of a JPEG.
+_MOST_AUTHORS, _LONGEST_NAME, _LONGEST_NOTICE = 20, 300, 2000
+_LONGEST_FIELD_BYTES = 4 * _LONGEST_NOTICE
+_WINDOWS_AUTHOR = 0x9C9D
+_BY_LINE, _NOTICE = (2, 80), (2, 116)
+_LANGUAGE = "{http://www.w3.org/XML/1998/namespace}lang"
+_NO_TEXT = re.compile("[\x00-\x09\x0b-\x1f\x7f-\x9f\ufeff\ufffe\uffff]+")
+
+
+@dataclass(frozen=True, slots=True)
+class Credit:
+    """False if it says nothing."""
+
+    authors: tuple[str, ...] = ()
+    notice: str = ""
+
+    def __bool__(self) -> bool:
+        return bool(self.authors or self.notice)
+
+
+def credit_of(authors: Iterable[str], notices: Iterable[str]) -> Credit:
+    """Takes all authors, and the first notice. Cameras fill unused fields with spaces or zeros, which count as nothing."""
+    names = dict.fromkeys(filter(None, (_tidy(name, _LONGEST_NAME) for name in authors)))
+    return Credit(tuple(names)[:_MOST_AUTHORS], next(filter(None, (_tidy(each, _LONGEST_NOTICE) for each in notices)), ""))
+
+
+def _tidy(text: str, longest: int) -> str:
+    return _NO_TEXT.sub(" ", text).strip()[:longest]
+
+
+def text_of(raw: bytes) -> str:
+    """Whatever the standards say, programs write UTF-8, or the Latin-1 of Windows."""
+    try:
+        return raw.decode()
+    except UnicodeDecodeError:
+        return cp1252.Codec().decode(raw, "ignore")[0]
+
+
+def in_exif(exif: bytes) -> Credit:
+    """Also takes a TIFF file. Raises UnsupportedMedia."""
+    directory = Directory(FileBytes(Format.TIFF, exif.removeprefix(PREFIX), Limits()))
+    artist, of_windows, notice = (directory.content(tag, _LONGEST_FIELD_BYTES) for tag in (ARTIST, _WINDOWS_AUTHOR, COPYRIGHT))
+    # Cameras leave other data behind the zero that ends a text. Only the copyright has a second part, the editor's.
+    authors = text_of(artist.partition(b"\0")[0]).strip() or codecs.utf_16_le_decode(of_windows, "ignore")[0].partition("\0")[0]
+    return credit_of(authors.split(";"), [text_of(b" ".join(notice.split(b"\0")[:2]))])
+
+
+def in_xmp(xmp: bytes) -> Credit:
+    """Raises ElementTree.ParseError."""
+    text = text_of(xmp).replace("\0", "").strip()
+    if "<!DOCTYPE" in text:  # XMP has none, and its entities could take any amount of memory
+        return Credit()
+    root = ElementTree.fromstring(text)  # noqa: S314 # nosec B314 - without a DOCTYPE, there are no entities
+    # Descriptions further down are about other pictures, such as those that this one was made from.
+    own = [description for rdf in root.iter(f"{{{RDF}}}RDF") for description in rdf]
+    return credit_of(_values(own, f"{{{DUBLIN_CORE}}}creator"), _values(own, f"{{{DUBLIN_CORE}}}rights"))
+
+
+def _values(descriptions: list[ElementTree.Element], name: str) -> Iterable[str]:
+    for description in descriptions:
+        yield description.get(name, "")
+        for field in (each for each in description if each.tag == name):
+            items = sorted(field.iter(f"{{{RDF}}}li"), key=lambda item: item.get(_LANGUAGE) != "x-default")
+            yield from (item.text or "" for item in items or [field])
+
+
+def in_iptc(iptc: bytes) -> Credit:
+    """Also takes Photoshop's resources, of which IPTC is one."""
+    at = 0
+    if not iptc.startswith(b"\x1c") and (resource := re.search(rb"8BIM\x04\x04(.)", iptc, re.DOTALL)):
+        # Its name, filled up to an even length, and its size come first.
+        at = resource.end() + (resource[1][0] | 1) + 4
+    found: dict[tuple[int, int], list[str]] = {_BY_LINE: [], _NOTICE: []}
+    while iptc.startswith(b"\x1c", at) and at + 5 <= len(iptc):
+        record, number, length = struct.unpack_from(">BBH", iptc, at + 1)
+        at += 5 + length
+        if (record, number) in found and at <= len(iptc):
+            found[record, number].append(text_of(iptc[at - length : at]))
+    return credit_of(found[_BY_LINE], found[_NOTICE])

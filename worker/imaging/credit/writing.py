@@ -1,0 +1,111 @@
+"""Puts a credit into an encoded file: as XMP, which search engines read, and as EXIF, which file managers show.
+
+EXIF's texts are in UTF-8. reading.py names the sources.
+"""
+
+import struct
+import zlib
+from html import escape
+
+from common.formats import Format, Size
+from common.formats.exif import PREFIX
+from worker.imaging.credit.fields import ARTIST, COPYRIGHT, DUBLIN_CORE, RDF, XMP_TAG, Credit
+from worker.imaging.credit.reading import XMP_IN_GIF, XMP_IN_JPEG, XMP_IN_PNG
+
+_EMPTY_TIFF = b"MM\0*\0\0\0\x08" + bytes(6)
+_BYTES, _TEXT = 1, 2
+_PNG_HEADER_BYTES = 33
+_WEBP_HAS_ALPHA, _WEBP_HAS_EXIF_AND_XMP = 0x10, 0x0C
+# Readers take the XMP's bytes for lengths of blocks. Wherever they land in this, it leads them to its end.
+_GIF_RAMP = bytes([1, *range(255, -1, -1), 0])
+
+
+def avif_metadata(credit: Credit) -> dict[str, bytes]:
+    """Returns the options for the AVIF encoder. A finished AVIF is full of offsets, so nothing can simply be put in."""
+    return {"exif": _exif(credit), "xmp": _xmp(credit)} if credit else {}
+
+
+def with_credit(content: bytes, kind: Format, size: Size, credit: Credit) -> bytes:
+    """Returns a file of our own encoders with the credit. A BMP has no place for it; for AVIF, see `avif_metadata`."""
+    match kind if credit else None:
+        case Format.JPEG:
+            return _in_jpeg(content, credit)
+        case Format.PNG:
+            return _in_png(content, credit)
+        case Format.WEBP:
+            return _in_webp(content, size, credit)
+        case Format.GIF:
+            return b"GIF89a" + content[6:-1] + XMP_IN_GIF + _xmp(credit) + _GIF_RAMP + content[-1:]
+        case Format.TIFF:
+            return _with_fields(content, _fields(credit) | {XMP_TAG: _xmp(credit)})
+        case _:
+            return content
+
+
+def _xmp(credit: Credit) -> bytes:
+    authors = "".join(f"<rdf:li>{escape(name, quote=False)}</rdf:li>" for name in credit.authors)
+    notice = credit.notice and f'<rdf:li xml:lang="x-default">{escape(credit.notice, quote=False)}</rdf:li>'
+    return (
+        '<?xpacket begin="\ufeff" id="W5M0MpCehiHzreSzNTczkc9d"?><x:xmpmeta xmlns:x="adobe:ns:meta/">'
+        f'<rdf:RDF xmlns:rdf="{RDF}"><rdf:Description rdf:about="" xmlns:dc="{DUBLIN_CORE}">'
+        + (authors and f"<dc:creator><rdf:Seq>{authors}</rdf:Seq></dc:creator>")
+        + (notice and f"<dc:rights><rdf:Alt>{notice}</rdf:Alt></dc:rights>")
+        + '</rdf:Description></rdf:RDF></x:xmpmeta><?xpacket end="r"?>'
+    ).encode()
+
+
+def _exif(credit: Credit) -> bytes:
+    return _with_fields(_EMPTY_TIFF, _fields(credit))
+
+
+def _fields(credit: Credit) -> dict[int, bytes]:
+    return {tag: text.encode() + b"\0" for tag, text in ((ARTIST, "; ".join(credit.authors)), (COPYRIGHT, credit.notice)) if text}
+
+
+def _with_fields(tiff: bytes, fields: dict[int, bytes]) -> bytes:
+    """Appends a directory with the old fields and these, so that nothing moves. Pillow would write `?` for all but ASCII."""
+    order = "<" if tiff.startswith(b"II") else ">"
+    (old,) = struct.unpack_from(f"{order}I", tiff, 4)
+    (count,) = struct.unpack_from(f"{order}H", tiff, old)
+    entries = list(struct.iter_unpack(f"{order}HHI4s", tiff[old + 2 : old + 2 + 12 * count]))
+    body = _even(tiff[8:]) if count else b""
+    start, values = 8 + len(body), b""
+    end = start + 2 + 12 * (count + len(fields)) + 4
+    for tag, value in fields.items():
+        place = value if len(value) <= 4 else struct.pack(f"{order}I", end + len(values))
+        entries.append((tag, _BYTES if tag == XMP_TAG else _TEXT, len(value), place))
+        values += _even(value)
+    directory = struct.pack(f"{order}H", len(entries)) + b"".join(struct.pack(f"{order}HHI4s", *each) for each in sorted(entries))
+    return b"".join((tiff[:4], struct.pack(f"{order}I", start), body, directory, bytes(4), values))
+
+
+def _even(data: bytes) -> bytes:
+    return data + bytes(len(data) % 2)
+
+
+def _in_jpeg(content: bytes, credit: Credit) -> bytes:
+    # JFIF's segment has to be the first.
+    at = 4 + int.from_bytes(content[4:6]) if content[2:4] == b"\xff\xe0" else 2
+    segments = (b"\xff\xe1" + (len(each) + 2).to_bytes(2) + each for each in (PREFIX + _exif(credit), XMP_IN_JPEG + _xmp(credit)))
+    return b"".join((content[:at], *segments, content[at:]))
+
+
+def _in_png(content: bytes, credit: Credit) -> bytes:
+    texts = {XMP_IN_PNG: _xmp(credit), b"Author": "; ".join(credit.authors).encode(), b"Copyright": credit.notice.encode()}
+    named = [b"eXIf" + _exif(credit), *(b"iTXt" + keyword + bytes(5) + text for keyword, text in texts.items() if text)]
+    chunks = ((len(each) - 4).to_bytes(4) + each + zlib.crc32(each).to_bytes(4) for each in named)
+    return b"".join((content[:_PNG_HEADER_BYTES], *chunks, content[_PNG_HEADER_BYTES:]))
+
+
+def _in_webp(content: bytes, size: Size, credit: Credit) -> bytes:
+    if content[12:16] == b"VP8X":
+        flags, pixels = content[20], content[30:]
+    else:
+        # A lossless picture's header has its alpha in the same bit of its fifth byte.
+        flags, pixels = content[24] & _WEBP_HAS_ALPHA if content[12:16] == b"VP8L" else 0, content[12:]
+    header = bytes([flags | _WEBP_HAS_EXIF_AND_XMP, 0, 0, 0]) + b"".join((side - 1).to_bytes(3, "little") for side in size)
+    return _riff(b"RIFF", b"WEBP" + _riff(b"VP8X", header) + pixels + _riff(b"EXIF", _exif(credit)) + _riff(b"XMP ", _xmp(credit)))
+
+
+def _riff(name: bytes, data: bytes) -> bytes:
+    return name + len(data).to_bytes(4, "little") + _even(data)
