@@ -12,6 +12,7 @@ from image_processor_client.errors import (
 from image_processor_client.links import LinkSigner
 from image_processor_client.login import ClientCredentials, Password
 from image_processor_client.resources import DirectUpload, Event, EventPage, Failure, Image, Rendition, Result, TagCount, Ticket
+from image_processor_client.steps import watermark
 from image_processor_client.webhooks import verify_webhook
 
 __all__ = [
@@ -36,4 +37,5 @@ __all__ = [
     "Ticket",
     "Unreachable",
     "verify_webhook",
+    "watermark",
 ]

@@ -36,8 +36,21 @@ class LinkSigner:
         return f"{self._url}/i/{signature}{quote(path, safe='/:+')}"
 
     def srcset(
-        self, image_id: str | UUID, widths: Iterable[int], processing: str = "format:auto", expires_in: int | None = None
+        self,
+        image_id: str | UUID,
+        widths: Iterable[int],
+        processing: str = "format:auto",
+        expires_in: int | None = None,
+        *,
+        ratio: float | None = None,
+        position: str | None = None,
     ) -> str:
-        """Returns the `srcset` of an `<img>`: a link for each width in pixels. `processing`: the steps after the resizing."""
+        """Returns the `srcset` of an `<img>`: a link for each width in pixels. `processing`: the steps after the resizing.
+
+        `ratio` (width / height) crops, and `position` says what stays: with `auto`, the subject."""
+        if (position or ratio is not None) and not (ratio and ratio > 0):
+            raise ValueError("To crop, give a ratio above 0, as in ratio=4 / 3.")
+        fill = f"fill:{position}" if position else "fill"
+        sizes = ((width, f"{width}x{max(1, int(width / ratio + 0.5))}:{fill}" if ratio else width) for width in widths)
         rest = f"|{processing}" if processing else ""
-        return ", ".join(f"{self.link(image_id, f'resize:{width}{rest}', expires_in)} {width}w" for width in widths)
+        return ", ".join(f"{self.link(image_id, f'resize:{size}{rest}', expires_in)} {width}w" for width, size in sizes)

@@ -21,7 +21,7 @@ from starlette.requests import ClientDisconnect
 from common.domain.image import Priority, Upload
 from common.domain.job import Job
 from common.domain.processing import Processing
-from common.domain.rendition import AskedBy, Rendition
+from common.domain.rendition import AskedBy, FailureCode, Rendition
 from common.errors import ImageNotFound, InvalidProcessing, QuotaExceeded, Unavailable
 from common.formats import Format
 from common.ports import Ports
@@ -88,16 +88,23 @@ class LinkedPictures:
         """Returns what the link shows: a rendition that is final. If the picture is still to be made, this waits for it.
 
         Raises ImageNotFound, InvalidProcessing, TooManyRenditions, QuotaExceeded, and Unavailable if it takes too long."""
-        steps = link.steps
-        if link.picks_format:
-            found = self._current((link.image_id, None)) or await self._wait(request, (link.image_id, None))
-            upload = cast(Upload, found.upload)
-            formats = picture_formats(link.accept, steps.output_format(Format(upload.content_type)))
-            steps = with_format(steps, upload, tuple(formats), self._policy)
-        picture = self._current((link.image_id, steps))
-        if picture is None or not picture.rendition.status.is_final:
-            picture = await self._wait(request, (link.image_id, steps))
-        return picture
+        if not link.picks_format:
+            return await self._find(request, (link.image_id, link.steps))
+        found = self._current((link.image_id, None)) or await self._wait(request, (link.image_id, None))
+        upload = cast(Upload, found.upload)
+        formats = tuple(picture_formats(link.accept, link.steps.output_format(Format(upload.content_type))))
+        # Once a watermark is deleted, no other format can be made. But the client may take one that is there.
+        while link.steps.marks and len(formats) > 1:
+            with suppress(InvalidProcessing):
+                picture = await self._find(request, (link.image_id, with_format(link.steps, upload, formats, self._policy)))
+                if (failure := picture.rendition.failure) is None or failure.code is not FailureCode.SOURCE_MISSING:
+                    return picture
+            formats = formats[1:]
+        return await self._find(request, (link.image_id, with_format(link.steps, upload, formats, self._policy)))
+
+    async def _find(self, request: Request, key: Key) -> Picture:
+        picture = self._current(key)
+        return picture if picture and picture.rendition.status.is_final else await self._wait(request, key)
 
     def _current(self, key: Key) -> Picture | None:
         """Returns what was found in the last seconds, if anything."""

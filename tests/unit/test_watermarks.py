@@ -1,0 +1,125 @@
+"""Whose marks a processing may use, in each way that it comes in, and how a worker gets them."""
+
+import asyncio
+from uuid import UUID, uuid4
+
+import pytest
+
+from common.domain.processing import parse
+from common.errors import PictureRefused, RenderInterrupted
+from common.ports.blob_store import Bucket
+from common.usecases import fetch_marks
+from common.usecases.add_to_all import add_to_all
+from common.usecases.fetch_marks import MarkFiles
+from image_processor_client import LinkSigner, watermark
+from tests.support.direct_uploads import UPLOADS, announcement
+from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, away, running, slug
+from tests.support.world import World
+
+
+@pytest.fixture
+async def world():
+    async with running() as world:
+        yield world
+
+
+async def of_bob(world):
+    return UUID((await world.http.post("/api/v1/upload", headers=BOB, files={"image": PICTURE})).json()["id"])
+
+
+async def ways_in(world, image_id, steps):
+    post, image = world.http.post, f"/api/v1/images/{image_id}"
+    return [
+        await world.upload(processing=steps),
+        await world.upload(processing="flip", rendition=f"second={steps}"),
+        await post("/api/v1/tickets", headers=ALICE, json={"processing": steps}),
+        await post(UPLOADS, headers=ALICE, json=announcement(PICTURE, renditions={"a": steps})),
+        # For an admin, too, the picture's owner counts.
+        await post(f"{image}/links", headers=ADMIN, json={"processing": steps}),
+        await world.http.put(f"{image}/renditions/a", headers=ADMIN, json={"processing": steps}),
+    ]
+
+
+async def test_every_way_in_takes_only_the_owners_marks(world):
+    image, own, deleted = await world.uploaded(rendition=["a=flip", "b=mirror"]), await world.uploaded(), await world.uploaded()
+    await world.get("/api/v1/images/{}", deleted, "DELETE")
+    wrong = await of_bob(world), deleted, uuid4(), (await world.images.rendition(image, "mirror")).id
+    stored, details = (len(world.images.rows), len(world.blobs.objects)), set()
+
+    for mark in wrong:
+        steps = f"{watermark(own)}|{watermark(mark)}"
+        for answer in [*await ways_in(world, image, steps), await world.http.get(world.settings.link(image, steps))]:
+            assert (answer.status_code, answer.json()["type"].rpartition(":")[2]) == (422, "invalid-processing")
+            details.add(answer.json()["detail"].replace(str(mark), "ID"))
+
+    assert [detail[:13] for detail in details] == ["watermark:ID:"]
+    assert (len(world.images.rows), len(world.blobs.objects)) == stored
+    assert [each.status_code for each in await ways_in(world, image, watermark(own))] == [202, 202, 201, 201, 201, 202]
+
+
+async def test_a_preset_works_for_the_owner_of_its_mark(world):
+    async with running(presets={"own": watermark(await world.uploaded()), "bobs": watermark(await of_bob(world))}) as later:
+        later.images.rows.update(world.images.rows)
+        assert (await later.upload(rendition="own")).status_code == 202
+        assert slug(await later.upload(rendition="bobs")) == (422, "invalid-processing")
+
+
+async def test_the_operator_adds_a_mark_to_its_owners_images_only(world):
+    steps, _ = parse(watermark(await world.uploaded())), await of_bob(world)
+    adding = add_to_all(world.ports, "marked", steps, world.app.state.gateway.renditions, owner=None, since=None)
+    assert [(each.added, each.refused) async for each in adding][-1] == (1, 1)
+
+
+async def test_a_worker_fetches_a_mark_once_and_gives_it_to_its_owner_only(world, tmp_path):
+    mark, files, fetch = await world.uploaded(), MarkFiles(), world.blobs.fetch
+
+    async def once(*arguments):
+        world.blobs.fetch = away
+        await fetch(*arguments)
+
+    world.blobs.fetch = once
+    await asyncio.gather(*(files.fetch(world.ports, "alice", mark, tmp_path / name) for name in "abc"))
+    with pytest.raises(PictureRefused):
+        await files.fetch(world.ports, "bob", mark, tmp_path / "bob")
+
+    assert [each.read_bytes() for each in tmp_path.iterdir()] == [PICTURE] * 3
+
+
+async def test_the_mark_that_was_unused_for_longest_is_fetched_and_checked_again(world, tmp_path, monkeypatch):
+    monkeypatch.setattr(fetch_marks, "KEPT_BYTES", 2 * len(PICTURE))
+    (first, second, third), files = [await world.uploaded() for _ in range(3)], MarkFiles()
+    for mark in (first, second, first, third):
+        await files.fetch(world.ports, "alice", mark, tmp_path / "mark")
+    world.blobs.objects.update(dict.fromkeys(world.blobs.objects, b"something else"))
+
+    await files.fetch(world.ports, "alice", first, tmp_path / "mark")
+    with pytest.raises(RenderInterrupted):
+        await files.fetch(world.ports, "alice", second, tmp_path / "mark")
+
+
+@pytest.mark.parametrize("lost", ["row", "file"])
+async def test_what_waits_fails_if_its_mark_is_gone(tmp_path, lost):
+    world = World(tmp_path)
+    mark = await world.submit()
+    image = await world.submit(world.upload_of(b"photo", processing=parse(watermark(mark.id))))
+    if lost == "row":
+        del world.images.rows[mark.id]
+    else:
+        await world.blobs.delete(Bucket.RAW, mark.raw_key)
+
+    failure = (await world.process(image)).failure
+
+    assert failure.code == "source-missing"
+    assert str(mark.id) in failure.detail
+
+
+def test_the_client_writes_the_steps():
+    mark, signer = uuid4(), LinkSigner("http://gateway", "ab" * 16)
+    srcset = signer.srcset(mark, [40], watermark(mark, scale=1 / 3), ratio=2, position="auto")
+    assert srcset.endswith(f"/resize:40x20:fill:auto/watermark:{mark}:bottom-right:0.333:1 40w")
+    with pytest.raises(ValueError, match="fractions"):
+        watermark(mark, opacity=50)
+    with pytest.raises(ValueError, match="its id"):
+        watermark("logo.png")
+    with pytest.raises(ValueError, match="ratio"):
+        signer.srcset(mark, [40], position="auto")
