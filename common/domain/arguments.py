@@ -80,6 +80,14 @@ def read_position(text: str, after: str) -> Point:
     return Decimal(plain(Decimal(point[1]))), Decimal(plain(Decimal(point[2])))
 
 
+def read_focus(text: str) -> Point | None:
+    """Returns the position after `fill`, or None for `auto`."""
+    try:
+        return None if text == "auto" else read_position(text, "fill")
+    except InvalidProcessing as error:
+        raise InvalidProcessing(f"{error.detail} Or use auto, which finds the subject.") from None
+
+
 def position_text(point: Point) -> str:
     return _NAMES.get(point) or "x".join(map(plain, point))
 

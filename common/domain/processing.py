@@ -63,7 +63,7 @@ class Processing:
         for step in self.steps:
             if isinstance(step, Grayscale):
                 return False
-            if not step.works_on_gray:
+            if not step.works_on_gray or (isinstance(step, Resize) and step.focus is None):
                 return True
         return True
 

@@ -20,6 +20,7 @@ from common.domain.arguments import (
     position_text,
     read_box,
     read_decimal,
+    read_focus,
     read_id,
     read_position,
     within,
@@ -82,17 +83,18 @@ class Fit(StrEnum):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Resize(Step):
     """Resizes to `width`, to `height`, or into a box of both. A side that isn't given follows from the aspect ratio. With `down`,
-    pictures are never enlarged. `focus`: what stays as near to the middle as possible when `fill` cuts something off."""
+    pictures are never enlarged. `focus`: what stays as near to the middle as possible when `fill` cuts something off. It is
+    None for `fill:auto`, where the worker finds it in the pixels."""
 
     name = "resize"
-    examples = "resize:50", "resize:7x5:fill", "resize:3000"
+    examples = "resize:50", "resize:7x5:fill", "resize:5x7:fill:auto", "resize:3000"
     cost = Cost(simd=5, stock=45)
     works_on_gray = True
 
     width: int | None = None
     height: int | None = None
     fit: Fit = Fit.FIT
-    focus: Point = CENTER
+    focus: Point | None = CENTER
     down: bool = False
 
     @classmethod
@@ -107,7 +109,7 @@ class Resize(Step):
         modes = options[:-1] if down else options
         if modes and not (width and height):
             raise InvalidProcessing(f"{modes[0]!r} does not go with one side; after it may come only down, as in resize:800:down.")
-        focus = read_position(modes.pop(), "fill") if len(modes) == 2 and modes[0] == Fit.FILL else CENTER
+        focus = read_focus(modes.pop()) if len(modes) == 2 and modes[0] == Fit.FILL else CENTER
         if len(modes) > 1 or (modes and modes[0] not in tuple(Fit)):
             raise InvalidProcessing(
                 "after the box may come fit, fill or stretch, a position for fill, and then down, "
@@ -119,7 +121,7 @@ class Resize(Step):
     def canonical(self) -> str:
         box = f"{self.width or ''}" if self.height is None else f"{self.width or ''}x{self.height}"
         fit = "" if self.fit is Fit.FIT else self.fit.value
-        focus = "" if self.focus == CENTER else position_text(self.focus)
+        focus = "auto" if self.focus is None else "" if self.focus == CENTER else position_text(self.focus)
         return ":".join(part for part in (self.name, box, fit, focus, "down" if self.down else "") if part)
 
     def size_after(self, size: Size) -> Size:

@@ -15,7 +15,6 @@ from typing import BinaryIO
 from common.domain import processing
 from common.domain.processing import Processing
 from common.domain.rendition import FailureCode, Rendered
-from common.domain.steps import Trim
 from common.errors import PictureRefused, readable_size
 from common.formats import Limits
 from worker.imaging.credit.fields import Credit
@@ -28,7 +27,7 @@ from worker.imaging.marks import with_marks
 from worker.imaging.placeholder import placeholder_of
 from worker.imaging.shared import decode_or_share
 from worker.imaging.steps.drawing import carried_out
-from worker.imaging.steps.trimming import without_trims
+from worker.imaging.steps.trimming import with_cuts
 from worker.pool.files import Files, open_files
 
 
@@ -54,9 +53,8 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
     kind = wanted.output_format(header.kind)
     count = header.frames if kind.is_animated else 1
     with damage_is_refused():  # what is left after a trim may become too large
-        if any(isinstance(step, Trim) for step in wanted.steps):
-            again = partial(_decoded_again, files.shared, data, wanted, limits, count)
-            wanted = without_trims(wanted, header.upright_size, again, count, limits)
+        again = partial(_decoded_again, files.shared, data, wanted, limits, count)
+        wanted = with_cuts(wanted, header.upright_size, again, count, limits)
         width, height = wanted.check_size(header.kind, header.upright_size, header.frames, limits)
     placeholders: list[tuple[str, str]] = []
 

@@ -53,7 +53,8 @@ def shared_processing(size: Size, wanted: Sequence[Processing]) -> Processing | 
 def _whole(size: Size, wanted: Processing) -> Size | None:
     """Returns how large the whole picture must be to make this rendition from it. None: it needs the original pixels."""
     resize = wanted.leading_resize
-    if resize is None:
+    # The shared picture depends on the other renditions, and what `fill:auto` keeps must not.
+    if resize is None or resize.focus is None:
         return None
     target = resize.size_after(size)
     if resize.fit is Fit.FIT:

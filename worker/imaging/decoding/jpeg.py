@@ -16,7 +16,7 @@ from worker.imaging.decoding.colour_space import adobe_rgb
 from worker.imaging.decoding.damage import Damaged
 from worker.imaging.decoding.jpeg_scans import Scans, ceil_div, coefficient_bytes
 from worker.imaging.decoding.picture import Frame, as_stored, blank, check_memory, pillows_decoder, still
-from worker.imaging.steps.resampling import Gray, covered, resampled
+from worker.imaging.steps.resampling import Box, Gray, covered, resampled
 
 # By the number of components: the mode, and Pillow's raw mode. CMYK is stored inverted, as Adobe does and all others follow.
 _MODES = {1: ("L", "L"), 3: ("RGB", "RGB"), 4: ("CMYK", "CMYK;I")}
@@ -27,6 +27,8 @@ _PADDING, _ONE_MORE, _END = b"\xff\0" * 8, b"\xff\0", b"\xff\xd9"
 _OTHER_PADDINGS = (bytes(8), b"\x55" * 8, b"\xaa" * 8)
 # Twice the height of a scan's largest unit.
 _LAST_ROWS = 64
+# `fill:auto` needs as much detail as a result with sides of so many pixels, however small its own is.
+_SEARCHED_SIDE = 160
 
 
 def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing) -> Iterator[Frame]:
@@ -34,27 +36,35 @@ def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing) -> Iter
     mode, raw_mode = _MODES[len(header.samplings)]
     if mode == "RGB" and not processing.needs_colours and profile is None:
         mode = raw_mode = "L"  # libjpeg leaves the colours out; converting a profile would need them
-    resize = processing.leading_resize
-    target = upright(resize.size_after(header.upright_size), header.orientation) if resize else header.size
-    reduction = _reduction(header.size, target, resize) if resize else 1
-    part = (
-        covered(header.size, target, as_stored(resize.focus, header.orientation))
-        if resize and resize.fit is Fit.FILL
-        else (0, 0, *header.size)
-    )
-    left, top, right, bottom = (side / reduction for side in part)
+    reduction, part, target = _plan(header, processing.leading_resize)
     size = ceil_div(header.size[0], reduction), ceil_div(header.size[1], reduction)
     if mode == "L" and profile is None:
         gray = Gray.blank(size)
         draw_jpeg(data, header, gray.image, raw_mode, reduction)
-        image = gray.resampled(target, (left, top, right, bottom))
+        image = gray.resampled(target, part)
     else:
         image = blank(mode, size)
         draw_jpeg(data, header, image, raw_mode, reduction)
         image = to_srgb(image, profile)
         if reduction > 1:
-            image = resampled(image, target, (left, top, right, bottom))
+            image = resampled(image, target, part)
     return still(image, header.orientation)
+
+
+def _plan(header: JpegHeader, resize: Resize | None) -> tuple[int, Box, Size]:
+    """Returns the reduction, the part of the reduced picture that is needed, and the size that this part gets."""
+    whole = 0, 0, *header.size
+    if resize is None:
+        return 1, whole, header.size
+    target = upright(resize.size_after(header.upright_size), header.orientation)
+    if resize.focus is None:  # the step must see all of the picture, upright
+        reduction = _reduction(header.size, (max(target[0], _SEARCHED_SIDE), max(target[1], _SEARCHED_SIDE)), resize)
+        size = ceil_div(header.size[0], reduction), ceil_div(header.size[1], reduction)
+        return reduction, (0, 0, *size), size
+    reduction = _reduction(header.size, target, resize)
+    part = covered(header.size, target, as_stored(resize.focus, header.orientation)) if resize.fit is Fit.FILL else whole
+    left, top, right, bottom = (side / reduction for side in part)
+    return reduction, (left, top, right, bottom), target
 
 
 def _profile(data: bytes, header: JpegHeader) -> bytes | None:

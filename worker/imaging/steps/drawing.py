@@ -16,6 +16,7 @@ from common.domain.steps import Blur, Crop, Fit, Flip, Grayscale, Mirror, Pad, R
 from common.formats import Size
 from worker.imaging.steps.resampling import covered, resampled
 from worker.imaging.steps.watermark import LoadedMark, marked
+from worker.imaging.subject.focus import focus_of
 
 Function = Callable[[Image.Image, Any, Size], Image.Image]
 FUNCTIONS: dict[str, Function] = {}
@@ -43,8 +44,9 @@ def _is_a_step(function: Function) -> Function:
 
 @_is_a_step
 def resize(image: Image.Image, step: Resize, size: Size) -> Image.Image:
+    focus = step.focus or focus_of([image], size)
     # Here Pillow multiplies colours by their alpha itself.
-    return resampled(image, size, covered(image.size, size, step.focus) if step.fit is Fit.FILL else None)
+    return resampled(image, size, covered(image.size, size, focus) if step.fit is Fit.FILL else None)
 
 
 @_is_a_step

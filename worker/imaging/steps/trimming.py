@@ -1,4 +1,4 @@
-"""Finds out what `trim` cuts off. All frames of an animation must lose the same border, so this looks at every frame."""
+"""Finds out what `trim` and `fill:auto` cut off before any frame is drawn, because all frames must lose the same."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -7,22 +7,33 @@ from typing import Any
 from PIL import Image, ImageChops
 
 from common.domain.processing import Processing
-from common.domain.steps import Crop, Step, Trim
+from common.domain.steps import Crop, Resize, Step, Trim
 from common.formats import Limits, Size
 from common.formats.header import Box
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.steps.drawing import carried_out
+from worker.imaging.subject.focus import focus_of
 
 
-def without_trims(wanted: Processing, size: Size, frames: Callable[[], Iterator[Frame]], count: int, limits: Limits) -> Processing:
-    """Returns the processing with a crop in place of each `trim`. `size` is that of the upright original, and `frames` returns its
-    `count` frames anew with each call. Raises InvalidProcessing if a step can't be done with what a trim leaves."""
+def with_cuts(wanted: Processing, size: Size, frames: Callable[[], Iterator[Frame]], count: int, limits: Limits) -> Processing:
+    """Returns the processing with a crop in place of each `trim`, and in an animation a focal point in place of each `auto`.
+
+    `size` is that of the upright original, and `frames` returns its `count` frames anew with each call. Raises InvalidProcessing if
+    a step can't be done with what a trim leaves."""
+    if count == 1 and not any(isinstance(step, Trim) for step in wanted.steps):
+        return wanted
     steps: list[Step] = []
     size_now = size
+
+    def drawn_so_far() -> Iterator[Image.Image]:
+        before = replace(wanted, steps=tuple(steps))
+        return (carried_out(before, frame.image, size) for frame in frames())
+
     for step in wanted.steps:
         if isinstance(step, Trim):
-            before = replace(wanted, steps=tuple(steps))
-            step = _crop((carried_out(before, frame.image, size) for frame in frames()), size_now, float(step.amount))
+            step = _crop(drawn_so_far(), size_now, float(step.amount))
+        elif isinstance(step, Resize) and step.focus is None and count > 1:
+            step = replace(step, focus=focus_of(drawn_so_far(), step.size_after(size_now)))
         elif isinstance(step, Crop):
             step = _clipped(step, size_now)
         steps.append(step)

@@ -1,0 +1,1 @@
+"""Finds the subject of a picture, for `fill:auto`."""
