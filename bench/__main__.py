@@ -7,6 +7,7 @@ import typer
 
 from bench import brokers, direct_uploads, importing, installed
 from bench import costs as each
+from bench import crops as cropping
 from bench import engine as engines
 from bench import events as event_streams
 from bench import floods as flooding
@@ -96,6 +97,18 @@ def renditions(
 ) -> None:
     """CPU time of five renditions of one picture: as five uploads, as one, and with libvips and sharp from one decode."""
     several_renditions.run(out, pictures or [], quick=quick)
+
+
+@app.command()
+def crops(
+    photos: Annotated[Path, typer.Option(metavar="DIR", exists=True, file_okay=False, help="the folder VOC2007 of PASCAL VOC")],
+    quick: Annotated[bool, typer.Option("--quick", help="20 photos, one turn each: whether it works, not how well")] = False,
+    out: Out = Path("bench-results"),
+) -> None:
+    """What fill:auto keeps of labelled people and things, beside the centre and libvips, and its CPU time."""
+    if not (photos / "ImageSets/Main/val.txt").exists():
+        raise typer.BadParameter("name the folder that has Annotations, ImageSets and JPEGImages", param_hint="--photos")
+    cropping.run(out, photos, quick=quick)
 
 
 @app.command()
