@@ -62,6 +62,11 @@ class Overload:
         with ThreadPoolExecutor(clients) as pool:
             return list(pool.map(one, range(count)))
 
+    def start_worker(self) -> None:
+        """Returns once it works, so that the tests' time limits are for the images and not for the start of a program."""
+        log = self.stack.start_worker().log
+        wait_until(lambda: "worker started" in log.read_text(), "the worker to start", 90)
+
     def limit_queue(self, queue: str, messages: int) -> None:
         policy = {"pattern": f"^{queue}$".replace(".", "[.]"), "apply-to": "queues", "definition": {"max-length": messages}}
         management(self.settings, "PUT", f"policies/{self.vhost}/full", **policy)
@@ -134,7 +139,7 @@ def test_a_full_queue_keeps_nobody_from_uploading_and_nothing_else_from_going_on
     assert {answer.status_code for answer, _ in answers} == {202}
     assert max(seconds for _, seconds in answers) < BOUND_SECONDS
     # and what is of another priority is done, while those of the full queue trickle through
-    overload.stack.start_worker()
+    overload.start_worker()
     [(high, _)] = overload.upload(1, priority="high")
     assert overload.stack.final(overload.user, high.json()["id"], 20)["status"] == "completed"
     # and once there is room, everything is done
@@ -147,7 +152,7 @@ def test_images_without_a_message_do_not_wait_beside_an_idle_worker(overload: Ov
     for queue in ("images.normal", "images.low"):
         management(overload.settings, "DELETE", f"queues/{overload.vhost}/{queue}/contents")
 
-    overload.stack.start_worker()
+    overload.start_worker()
 
     overload.wait_until_done(30)
 
@@ -216,7 +221,7 @@ def test_high_overtakes_a_backlog(overload: Overload) -> None:
     # given
     overload.upload(30, SLOW, priority="normal")
     overload.upload(30, SLOW, priority="low")
-    overload.stack.start_worker()
+    overload.start_worker()
     wait_until(lambda: overload.completed_at_least(3), "the first images to be completed", 60)
     # when
     overload.upload(5, SLOW, priority="high")
@@ -234,7 +239,7 @@ def test_low_is_not_starved(overload: Overload) -> None:
     overload.upload(60, SLOW, priority="normal")
     overload.upload(4, SLOW, priority="low")
     # when
-    overload.stack.start_worker()
+    overload.start_worker()
     # then
     overload.wait_until_done(120)
     high, low = overload.completed_at("high"), overload.completed_at("low")
