@@ -71,8 +71,8 @@ class SqlClaims(Database):
         return sorted((to_job(row) for row in rows), key=lambda each: each.id)
 
     async def next_owners(self, after: Mapping[Priority, str]) -> dict[Priority, str]:
-        found = await self.execute(self._next_owners, {f"after_{queue}": owner for queue, owner in after.items()})
-        return {queue: owner for queue, owner in zip(Priority, found.one(), strict=True) if owner is not None}
+        found = await self.one_row(self._next_owners, {f"after_{queue}": owner for queue, owner in after.items()})
+        return {queue: found[queue.value] for queue in Priority if found and found[queue.value] is not None}
 
     async def claim_next(self, queue: Priority, owner: str, lease: timedelta) -> Job | None:
         place = {"of_queue": queue, "of_owner": owner}
@@ -229,13 +229,13 @@ class SqlClaims(Database):
         return self.prepared(claimed.returning(IMAGES))
 
     @cached_property
-    def _next_owners(self) -> Executable:
+    def _next_owners(self) -> PreparedStatement:
         columns = []
         for queue in Priority:
             first = select(_C.owner).where(self._waits(), _C.priority == queue).order_by(_C.owner, _C.id).limit(1)
             later = first.where(_C.owner > bindparam(f"after_{queue}", type_=Text))
-            columns.append(func.coalesce(later.scalar_subquery(), first.scalar_subquery()))
-        return select(*columns)
+            columns.append(func.coalesce(later.scalar_subquery(), first.scalar_subquery()).label(queue.value))
+        return self.prepared(select(*columns))
 
     @cached_property
     def _claiming_next(self) -> PreparedStatement:

@@ -3,6 +3,7 @@
 The clock is PostgreSQL's. With SQLite, it is this process's.
 """
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from datetime import UTC, datetime, timedelta
@@ -13,9 +14,9 @@ from sqlalchemy import ColumnElement, CursorResult, Executable, Interval, Table,
 from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from common.adapters.sql.engine import connected, open_engine
+from common.adapters.sql.engine import connected, open_engine, translated
 from common.adapters.sql.prepared import PreparedStatement, Statement
-from common.adapters.sql.rows import IMAGES, UtcDateTime, to_job
+from common.adapters.sql.rows import IMAGES, Row, UtcDateTime, to_job
 from common.domain.job import Job
 
 
@@ -39,10 +40,17 @@ class Database:
     def prepared(self, statement: Statement) -> PreparedStatement:
         return PreparedStatement(statement, self._engine.dialect)
 
+    async def one_row(self, statement: PreparedStatement, parameters: dict[str, Any]) -> Row | None:
+        if not self._is_postgres:
+            async with self.connected() as connection:
+                return await statement.one(connection, parameters)
+        with translated(self._time_limit_seconds):
+            async with asyncio.timeout(self._time_limit_seconds):
+                return await statement.alone(self._engine, parameters)
+
     async def one_job(self, statement: PreparedStatement, parameters: dict[str, Any]) -> Job | None:
         """Returns the job that the statement found or changed, if any."""
-        async with self.connected() as connection:
-            row = await statement.one(connection, parameters)
+        row = await self.one_row(statement, parameters)
         return to_job(row) if row is not None else None
 
     async def changed(self, statement: Update) -> Job | None:

@@ -10,8 +10,8 @@ idle connection, and the pool replaces it. If a connection breaks during a state
 
 import asyncio
 import sqlite3
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -99,9 +99,16 @@ async def connected(engine: AsyncEngine, time_limit_seconds: float | None) -> As
     went silent may take two seconds more.
 
     Raises Unavailable, or WrongConfiguration for a URL that can't be used. Exceptions for bugs stay as they are."""
-    try:
+    with translated(time_limit_seconds):
         async with asyncio.timeout(time_limit_seconds), engine.connect() as connection:
             yield connection
+
+
+@contextmanager
+def translated(time_limit_seconds: float | None) -> Iterator[None]:
+    """Translates the errors of the `with` block, as `connected` says."""
+    try:
+        yield
     except BUGS as error:
         if missing := _lacking_right(error):
             # An operator has changed the role's rights. That isn't the picture's fault, and can be corrected at any time.

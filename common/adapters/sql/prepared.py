@@ -1,22 +1,24 @@
 """Statements that are compiled once, and then executed directly by PostgreSQL's driver.
 
-SQLAlchemy still writes the text and converts the values, for both databases. Executing a lookup through it takes 1.3 times the
-CPU time in this process, counting the pool's work in both cases (`scripts/bench statements`). There are four such statements for
-each image. The caller translates the driver's errors: see `connected` in engine.py.
+SQLAlchemy still writes the text, converts the values and keeps the pool. `scripts/bench statements` shows what executing through it
+would cost. The caller translates the driver's errors: see `translated` in engine.py.
 """
 
+import asyncio
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 import asyncpg
 from sqlalchemy import Dialect
-from sqlalchemy.ext.asyncio import AsyncConnection
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 from sqlalchemy.sql.dml import Insert, Update
 from sqlalchemy.sql.selectable import Select
 
 from common.adapters.sql.rows import Row
 
 Statement = Select[Any] | Insert | Update
+CLOSE_SECONDS = 2
 
 
 class PreparedStatement:
@@ -35,17 +37,35 @@ class PreparedStatement:
         if self._dialect.driver != "asyncpg":
             answer = await connection.execute(self.statement, parameters)
             return answer.mappings().one_or_none() if answer.returns_rows else None
-        if self._form is None:
-            self._form = _Form(self.statement, self._dialect, parameters)
-        arguments = self._form.arguments(parameters)
-        driver: Any = (await connection.get_raw_connection()).driver_connection
         try:
-            row: Row | None = await driver.fetchrow(self._form.text, *arguments)
+            return await self._fetch((await connection.get_raw_connection()).driver_connection, parameters)
         except asyncpg.PostgresError:
             raise  # the server has answered, so the connection is still good
         except BaseException:
             await connection.invalidate()
             raise
+
+    async def alone(self, engine: AsyncEngine, parameters: Mapping[str, Any]) -> Row | None:
+        """Does what `one` does, on a connection straight from PostgreSQL's pool."""
+        pooled = await engine.raw_connection()
+        driver: Any = pooled.driver_connection
+        try:
+            return await self._fetch(driver, parameters)
+        except asyncpg.PostgresError:
+            raise
+        except BaseException:
+            # Closing first cancels the statement on the server. The pool replaces a closed connection.
+            with suppress(Exception):
+                async with asyncio.timeout(CLOSE_SECONDS):
+                    await driver.close()
+            raise
+        finally:
+            pooled.close()
+
+    async def _fetch(self, driver: Any, parameters: Mapping[str, Any]) -> Row | None:
+        if self._form is None:
+            self._form = _Form(self.statement, self._dialect, parameters)
+        row: Row | None = await driver.fetchrow(self._form.text, *self._form.arguments(parameters))
         return row
 
 

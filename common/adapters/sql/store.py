@@ -50,6 +50,8 @@ class SqlImageStore(SqlClaims, SqlListing, SqlUpkeep, SqlEvents, SqlTickets, Sql
         self._add = self.prepared(insert(IMAGES).values(due_at=self.due()))
         self._get = self.prepared(select(IMAGES).where(_C.id == bindparam("of_image"), ~_C.deleted))
         image_id = bindparam("of_image", type_=_C.id.type)
+        self._locking = select(IMAGES).where(_C.id == image_id, ~_C.deleted).with_for_update()
+        self._counting_further = select(func.count()).where(_C.upload_id == image_id)
         made = or_((_C.id == image_id) & _C.upload_id.is_(None), _C.upload_id == image_id)
         rendition = select(IMAGES).where(made, _C.processing == bindparam("of_processing", type_=Text), ~_C.deleted)
         self._rendition, self._locking_rendition = self.prepared(rendition), self.prepared(rendition.with_for_update())
@@ -115,7 +117,7 @@ class SqlImageStore(SqlClaims, SqlListing, SqlUpkeep, SqlEvents, SqlTickets, Sql
         of_upload = _C.id == wanted.image_id
         async with self._turns.of(wanted.owner, max_stored_bytes), self.transaction() as connection:
             # Whoever adds a rendition to this upload, or deletes it, waits here.
-            found = await connection.execute(select(IMAGES).where(of_upload, ~_C.deleted).with_for_update())
+            found = await connection.execute(self._locking, {"of_image": wanted.image_id})
             if (locked := found.mappings().one_or_none()) is None:
                 return None
             first = to_job(locked)
@@ -123,11 +125,11 @@ class SqlImageStore(SqlClaims, SqlListing, SqlUpkeep, SqlEvents, SqlTickets, Sql
             # Locked, too: a link's picture ends without an event, and must not do so between this and getting its name.
             row = await self._locking_rendition.one(connection, {"of_image": upload.id, "of_processing": wanted.processing})
             if row is None:
-                others = await connection.scalar(select(func.count()).where(_C.upload_id == upload.id))
+                others = await connection.scalar(self._counting_further, {"of_image": upload.id})
                 if (0 if first.is_stand_in else 1) + (others or 0) >= most:
                     raise _too_many(most)
                 await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
-                await connection.execute(self._add.statement, new_row(wanted) | {"due_in": self.due_in(due_in)})
+                await self._add.one(connection, new_row(wanted) | {"due_in": self.due_in(due_in)})
             elif name is not None and to_job(row).may_be_retried(wanted.created_at):
                 await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
                 await connection.execute(self._retrying(row["id"]).values(result_size_bytes=wanted.expected_bytes or None))
