@@ -163,10 +163,14 @@ class FairClaims:
         # As in `claim`, this claims nothing, and makes sure that the named image is found.
         await images.claim(message.image_id, lease, timedelta(0))
         self._count_time()
+        was_backlog = bool(self._waiting)
         # One search may find the owner who has the other processes.
         if await self._find_owners(images, searches=2) and (job := await self._claim_next(images, lease, but=owners)):
             self._look_seconds = FIRST_LOOK_SECONDS
             return job
+        if not was_backlog and len(self._waiting) == 1 and self._waiting.keys() == owners:
+            # A lone owner's next images are no backlog yet. In one, each claim takes three statements.
+            self._waiting.clear()
         self._look_seconds = min(1.25 * self._look_seconds, LOOK_SECONDS)
         self._next_look = self._clock() + self._look_seconds
         return None
