@@ -1,7 +1,7 @@
 """Runs blocking calls in threads. The object stores read their objects in this way, a chunk at a time."""
 
 import asyncio
-import shutil
+import hashlib
 import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
@@ -18,6 +18,7 @@ T = TypeVar("T")
 
 # Of an object store. More than the gateway lets one caller use. A thread starts when it is first needed.
 THREADS = 64
+FETCHED_BYTES = 256 * 1024
 
 
 async def run_to_end(threads: Executor | None, call: Callable[[], T]) -> T:
@@ -66,13 +67,16 @@ class ObjectReader(ABC):
     async def _call(self, call: Callable[[], T]) -> T:
         """Runs a blocking call in a thread, and translates its errors."""
 
-    async def fetch(self, bucket: Bucket, key: str, target: Path) -> None:
-        def copy() -> None:
-            origin, _ = self._opened(bucket, key, None)
-            with closing(origin), target.open("wb") as file:
-                shutil.copyfileobj(origin, file, CHUNK_BYTES)
+    async def fetch(self, bucket: Bucket, key: str, target: Path) -> str:
+        def copy() -> str:
+            (origin, _), digest = self._opened(bucket, key, None), hashlib.sha256()
+            with closing(origin), target.open("wb", CHUNK_BYTES) as file:
+                while chunk := origin.read(FETCHED_BYTES):
+                    digest.update(chunk)
+                    file.write(chunk)
+            return digest.hexdigest()
 
-        await self._call(copy)
+        return await self._call(copy)
 
     @asynccontextmanager
     async def open(self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:

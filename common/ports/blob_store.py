@@ -41,8 +41,8 @@ class BlobStore(Protocol):
     async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str) -> None:
         """Stores the content of another object, as `put` does. Raises BlobNotFound."""
 
-    async def fetch(self, bucket: Bucket, key: str, target: Path) -> None:
-        """Writes the object's content to a file. Raises BlobNotFound."""
+    async def fetch(self, bucket: Bucket, key: str, target: Path) -> str:
+        """Writes the object's content to a file, and returns its hexadecimal SHA-256. Raises BlobNotFound."""
 
     def open(
         self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES

@@ -1,7 +1,6 @@
 """Find the images that a processing lays over a picture as watermarks, and fetch their files."""
 
 import asyncio
-import hashlib
 from collections.abc import Iterable
 from pathlib import Path
 from uuid import UUID
@@ -65,18 +64,13 @@ class MarkFiles:
 
 async def _fetched(ports: Ports, mark: Upload, target: Path) -> bytes:
     try:
-        await ports.blobs.fetch(Bucket.RAW, mark.raw_key, target)
+        sha256 = await ports.blobs.fetch(Bucket.RAW, mark.raw_key, target)
     except BlobNotFound:
         raise _gone(mark.id) from None
-    return await asyncio.to_thread(_read_intact, mark, target)
-
-
-def _read_intact(mark: Upload, path: Path) -> bytes:
-    content = path.read_bytes()
-    if hashlib.sha256(content).hexdigest() != mark.sha256:
+    if sha256 != mark.sha256:
         detail = f"The object store gives back other bytes than were uploaded for the watermark {mark.id}. Upload it again."
         raise RenderInterrupted(FailureCode.SOURCE_MISSING, detail)
-    return content
+    return await asyncio.to_thread(target.read_bytes)
 
 
 def _gone(mark_id: UUID) -> PictureRefused:

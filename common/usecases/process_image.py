@@ -6,11 +6,10 @@ and the dispatcher sends the job again. A job that is done twice does no harm: e
 """
 
 import asyncio
-import hashlib
 import tempfile
 from collections import deque
 from collections.abc import AsyncIterator, Collection, Iterator
-from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, contextmanager, nullcontext, suppress
 from dataclasses import asdict, dataclass
 from datetime import timedelta
 from pathlib import Path
@@ -98,7 +97,7 @@ async def _process_all(
         leave_at = now() + TOGETHER_SECONDS
         try:
             await _announce_all(ports, [job, *others])
-            async with _leases_kept(ports, others, policy.lease):
+            async with nullcontext() if are_claimed and not others else _leases_kept(ports, others, policy.lease):
                 await _process(ports, renderer, policy, job, claims, folder)
                 if not are_claimed and await _claim_others(ports, policy, job, others):
                     await _announce_all(ports, others)
@@ -170,8 +169,10 @@ class _Folder:
             name = self._folder.enter_context(tempfile.TemporaryDirectory(prefix="image-", ignore_cleanup_errors=True))
             source = Path(name, "source")
             with _stage("fetch"):
-                await self._ports.blobs.fetch(Bucket.RAW, job.upload.raw_key, source)
-                await asyncio.to_thread(_check_intact, job, source)
+                sha256 = await self._ports.blobs.fetch(Bucket.RAW, job.upload.raw_key, source)
+            if sha256 != job.upload.sha256:  # the result would be another picture's
+                detail = "The object store gives back other bytes than were uploaded. Upload it again."
+                raise RenderInterrupted(FailureCode.SOURCE_MISSING, detail)
             self._source = source
         return self._source
 
@@ -238,7 +239,7 @@ async def _attempt(ports: Ports, renderer: Renderer, job: Job, claims: FairClaim
             with _stage("put"):
                 await ports.blobs.put(Bucket.PROCESSED, job.result_key, target, rendered.content_type)
         finally:
-            await asyncio.to_thread(target.unlink, missing_ok=True)
+            target.unlink(missing_ok=True)
     result = Result(key=job.result_key, **asdict(rendered))
     with _stage("complete"):
         completed = await ports.images.complete(job.id, job.fence, result)
@@ -267,15 +268,6 @@ def _full_disk_is_an_outage() -> Iterator[None]:
 def _stage(name: str) -> Iterator[None]:
     with PROCESS_SECONDS.labels(name).time(), span(name):
         yield
-
-
-def _check_intact(job: Job, source: Path) -> None:
-    """Raises RenderInterrupted if the file isn't the one that was uploaded: its result would be another picture's."""
-    with source.open("rb") as file:
-        if hashlib.file_digest(file, "sha256").hexdigest() != job.upload.sha256:
-            raise RenderInterrupted(
-                FailureCode.SOURCE_MISSING, "The object store gives back other bytes than were uploaded. Upload it again."
-            )
 
 
 @asynccontextmanager

@@ -1,6 +1,7 @@
 """The promises of BlobStore, over every adapter."""
 
 import asyncio
+import hashlib
 import tracemalloc
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing
@@ -12,7 +13,7 @@ import pytest
 from common.adapters.files import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
-from common.errors import BlobNotFound
+from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import BlobStore, Bucket
 from tests.support.fakes import FakeBlobStore
 from tests.support.seaweedfs import running_seaweedfs
@@ -90,7 +91,7 @@ def file(tmp_path: Path) -> Callable[[bytes], Path]:
 
 async def fetched(blobs: BlobStore, key: str, tmp_path: Path, bucket: Bucket = Bucket.RAW) -> bytes:
     target = tmp_path / f"target-{uuid4()}"
-    await blobs.fetch(bucket, key, target)
+    assert await blobs.fetch(bucket, key, target) == hashlib.sha256(target.read_bytes()).hexdigest()
     return target.read_bytes()
 
 
@@ -388,3 +389,15 @@ async def test_a_copy_outlasts_its_source(blobs, new_key, tmp_path):
     assert not await blobs.has_verified(Bucket.RAW, copy, 7, "00" * 32)
     with pytest.raises(BlobNotFound):
         await blobs.copy(Bucket.RAW, source, new_key(), "image/jpeg")
+
+
+@pytest.mark.parametrize("blobs", ["minio", pytest.param("seaweedfs", marks=pytest.mark.slow)], indirect=True)
+async def test_a_server_keeps_only_the_bytes_of_the_given_digest(blobs, key, file, monkeypatch):
+    monkeypatch.setattr(hashlib, "file_digest", lambda _, name: hashlib.new(name, b"content"))
+    with pytest.raises(Unavailable):
+        await blobs.put(Bucket.RAW, key, file(b"changed"), "image/png")
+    assert not await is_there(blobs, key)
+
+    await blobs.put(Bucket.RAW, key, file(b"content"), "image/png")
+
+    assert await streamed(blobs, key) == b"content"

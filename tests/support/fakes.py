@@ -497,8 +497,9 @@ class FakeBlobStore:
     async def has_verified(self, bucket, key, size_bytes, sha256):
         return False
 
-    async def fetch(self, bucket: Bucket, key: str, target: Path) -> None:
-        target.write_bytes(self._content(bucket, key))
+    async def fetch(self, bucket: Bucket, key: str, target: Path) -> str:
+        target.write_bytes(content := self._content(bucket, key))
+        return hashlib.sha256(content).hexdigest()
 
     @asynccontextmanager
     async def open(self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:

@@ -151,9 +151,9 @@ async def test_all_renditions_are_made_from_one_download(world: World, monkeypat
     image = await submitted_several(world)
     fetch, fetched = world.blobs.fetch, []
 
-    async def counted(*arguments: Any) -> None:
+    async def counted(*arguments: Any) -> str:
         fetched.append(arguments)
-        await fetch(*arguments)
+        return await fetch(*arguments)
 
     monkeypatch.setattr(world.blobs, "fetch", counted)
 

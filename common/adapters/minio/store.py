@@ -221,8 +221,9 @@ class MinioBlobStore(ObjectReader):
 
     def _send(self, bucket: Bucket, key: str, source: Path, content_type: str) -> None:
         """The SDK's own put would hold the object in memory. This sends it in one request, so no unfinished parts are left behind.
-        The digest is signed, and the store checks it before it keeps anything."""
-        with source.open("rb") as file:
+        The digest is signed, and the store checks it before it keeps anything. It is MD5, although callers have a SHA-256:
+        SeaweedFS keeps bytes that don't match a signed SHA-256."""
+        with source.open("rb", buffering=0) as file:
             headers = {
                 "Content-Length": str(source.stat().st_size),
                 "Content-MD5": base64.b64encode(hashlib.file_digest(file, "md5").digest()).decode(),
