@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import httpx
+from prometheus_client.parser import text_string_to_metric_families
 from rich.console import Console
 from rich.table import Table
 
@@ -34,6 +35,13 @@ SIZE, QUALITY = (4000, 3000), 85
 # Each first request is for a width of its own, from this one on. A picture of 800 pixels has about 40 KB.
 FIRST_WIDTH, WIDTH = 801, 800
 CONNECTIONS = 16
+STAGES = {
+    "queue": "commit the row, send the message, claim",
+    "fetch": "fetch the original and check its digest",
+    "render": "render",
+    "put": "store the result",
+    "complete": "complete the row",
+}
 
 
 @dataclass(frozen=True)
@@ -43,7 +51,7 @@ class Effort:
     seconds: float
 
 
-FULL, QUICK = Effort(15, 3, 3), Effort(2, 1, 0.5)
+FULL, QUICK = Effort(40, 3, 1.5), Effort(2, 1, 0.5)
 
 
 @dataclass
@@ -69,13 +77,18 @@ def run(out: Path, *, quick: bool) -> None:
         picture = folder / "pictures" / "12mp.jpg"
         picture.parent.mkdir()
         picture.write_bytes(jpeg(photo(*SIZE)))
-        servers = [_ours(stack.enter_context(running(folder, rate_limit="off")), picture.read_bytes())]
+        system = stack.enter_context(running(folder, rate_limit="off"))
+        servers = [_ours(system, picture.read_bytes())]
         if THUMBOR.is_installed:
             servers.append(stack.enter_context(_thumbor(folder, picture)))
         if shutil.which(IMGPROXY):
             servers.append(stack.enter_context(_imgproxy(folder, picture)))
         with httpx.Client(mounts=DIRECT, timeout=60) as http:
+            for server in servers:  # may load programs and make connections
+                http.get(f"{server.url}{server.path(WIDTH)}").raise_for_status()
+            before = _stage_seconds(http, system)
             _measure_first(http, servers, effort)
+            timeline = _timeline(_stage_seconds(http, system), before, servers[0].first_ms)
         for _ in range(effort.turns):
             for server in servers:
                 _measure_again(server, effort.seconds)
@@ -85,7 +98,7 @@ def run(out: Path, *, quick: bool) -> None:
                     plan = Plan(url=url, paths=[server.path(WIDTH)], headers={}, connections=1, seconds=effort.seconds)
                     load.run(plan)
                     server.cached_ms = [load.run(plan).p50_ms for _ in range(effort.turns)]
-    show(console, out, "links", [_table(servers)])
+    show(console, out, "links", [_table(servers), timeline])
     rows = [
         {"server": server.name, "measure": name, "value": statistics.median(values)}
         for server in servers
@@ -96,16 +109,35 @@ def run(out: Path, *, quick: bool) -> None:
 
 
 def _measure_first(http: httpx.Client, servers: list[Server], effort: Effort) -> None:
-    """One request at a time. The first of each server isn't counted, because it may load programs and make connections."""
-    for number in range(effort.firsts + 1):
+    """One request at a time."""
+    for number in range(effort.firsts):
         for server in servers:
             used, began = processes.cpu_seconds(*server.pids), time.perf_counter()
             with http.stream("GET", f"{server.url}{server.path(FIRST_WIDTH + number)}") as answer:
                 seconds = time.perf_counter() - began
                 answer.raise_for_status().read()
-            if number:
-                server.first_ms.append(1000 * seconds)
-                server.first_cpu_ms.append(1000 * (processes.cpu_seconds(*server.pids) - used))
+            server.first_ms.append(1000 * seconds)
+            server.first_cpu_ms.append(1000 * (processes.cpu_seconds(*server.pids) - used))
+
+
+def _stage_seconds(http: httpx.Client, system: Running) -> dict[str, float]:
+    """Returns the time of each stage so far, from the worker's metrics."""
+    found = dict.fromkeys(STAGES, 0.0)
+    for family in text_string_to_metric_families(http.get(f"{system.workers[0].url}/metrics").text):
+        for sample in family.samples:
+            if sample.name in ("image_processor_queue_seconds_sum", "image_processor_process_seconds_sum"):
+                found[sample.labels.get("stage", "queue")] += sample.value
+    return found
+
+
+def _timeline(after: dict[str, float], before: dict[str, float], first_ms: list[float]) -> Table:
+    spent = {title: 1000 * (after[stage] - before[stage]) / len(first_ms) for stage, title in STAGES.items()}
+    spent["the rest: HTTP, looks at the rows, reading the result back"] = statistics.mean(first_ms) - sum(spent.values())
+    table = Table("", title="Where the time of our first request goes", title_justify="left")
+    table.add_column("mean ms", justify="right")
+    for title, milliseconds in spent.items():
+        table.add_row(title, f"{milliseconds:.1f}")
+    return table
 
 
 def _measure_again(server: Server, seconds: float) -> None:

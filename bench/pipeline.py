@@ -1,9 +1,8 @@
 """What an image costs the whole system, and how long it takes, on the real services; beside the same job done with Celery.
 
-The systems take turns, each with one and with two workers of one picture at a time. In a turn clients keep a number of images under
-way for a while; the CPU time that each process used meanwhile, divided by the images, is what one costs. What the services use when
-nobody asks anything of them is measured before each start of a system, and the median of that is taken off: one look at them would
-make a moment in which others used them a part of every figure.
+Both systems run at once, each with one worker of one picture at a time, and take short turns. In a turn clients keep a number of
+images under way; the CPU time that each process used meanwhile, divided by the images, is what one costs. What the services use
+when nobody asks anything of them is measured before each round, and the median of that is taken off.
 
 Times are a client's: from the first byte of its upload to the answer that says `completed`. Idle: one image at a time. Under load:
 at 70 % of the rate that the turns came to, at random moments. Clients run on the same machine and take their share of its cores, so
@@ -15,20 +14,19 @@ import random
 import statistics
 import tempfile
 import time
-from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from rich.console import Console
-from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
+from rich.progress import track
 from rich.table import Table
 
 from bench import installed, processes
 from bench.results import show, write_results
 from bench.services import server_processes
-from bench.systems import Clients, Starting, System, celery, ours
+from bench.systems import Clients, System, celery, ours
 from common.config.settings import load
 from tests.support.pictures import jpeg, photo
 
@@ -44,7 +42,7 @@ class Effort:
     idle_seconds: float
 
 
-FULL, QUICK = Effort(2, 5, 2), Effort(1, 1, 1)
+FULL, QUICK = Effort(5, 2, 2), Effort(1, 1, 1)
 
 
 @dataclass(frozen=True)
@@ -54,6 +52,7 @@ class Turn:
     used: dict[str, float]
     seconds: float
     images: int
+    resident_bytes: int
 
 
 @dataclass
@@ -78,58 +77,33 @@ class Measured:
         return statistics.median(turn.images / turn.seconds for turn in self.turns)
 
 
-@dataclass(frozen=True)
-class Contender:
-    name: str
-    workers: int
-    start: Callable[[Path, int], Starting]
-
-    @property
-    def title(self) -> str:
-        return f"{self.name}, {self.workers} worker{'s' if self.workers > 1 else ''}"
-
-
 def run(out: Path, *, quick: bool) -> None:
     console, effort = Console(), QUICK if quick else FULL
-    contenders = [Contender("ours", 1, ours), Contender("ours", 2, ours)]
-    if installed.CELERY.is_installed:
-        contenders += [Contender("celery", 1, celery), Contender("celery", 2, celery)]
-    else:
-        console.print("celery is not installed; scripts/bench peers installs it", style="dim")
-    if quick:
-        contenders = [contender for contender in contenders if contender.workers == 1]
     sizes = {"640x480": (640, 480)} if quick else {"640x480": (640, 480), "1920x1280": (1920, 1280), "12mp": (4000, 3000)}
     pictures = {name: jpeg(photo(*size)) for name, size in sizes.items()}
-    found, idle = _take_turns(console, contenders, pictures, effort)
-    rows = [_row(contender, picture, found[contender.title, picture], idle) for contender in contenders for picture in pictures]
+    with tempfile.TemporaryDirectory(prefix="bench-") as folder, ExitStack() as stack:
+        systems = stack.enter_context(ours(Path(folder), 1))
+        if installed.CELERY.is_installed:
+            systems["celery"] = stack.enter_context(celery(Path(folder), 1))
+        else:
+            console.print("celery is not installed; scripts/bench peers installs it", style="dim")
+        found, idle = _take_turns(console, systems, pictures, effort)
+    rows = [_row(contender, picture, measured, idle) for (contender, picture), measured in found.items()]
     show(console, out, "pipeline", [_table(picture, [row for row in rows if row["picture"] == picture]) for picture in pictures])
     console.print(f"Written: {write_results(out, 'pipeline', rows, x='picture', y='cpu_ms', by='contender')}")
 
 
 def _take_turns(
-    console: Console, contenders: list[Contender], pictures: dict[str, bytes], effort: Effort
+    console: Console, systems: dict[str, System], pictures: dict[str, bytes], effort: Effort
 ) -> tuple[dict[tuple[str, str], Measured], dict[str, float]]:
     """→ what was measured; and what the services use when idle, in CPU seconds a second."""
-    found = {(contender.title, picture): Measured() for contender in contenders for picture in pictures}
-    columns = TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn()
-    with Progress(*columns, console=console) as progress, tempfile.TemporaryDirectory(prefix="bench-") as folder:
-        task, idle = progress.add_task("", total=effort.rounds * len(found)), []
-        for turn in range(effort.rounds):
-            for contender in contenders:
-                progress.update(task, description="idle services")
-                idle.append(_idle_cpu(effort.idle_seconds))
-                progress.update(task, description=f"starting {contender.title}")
-                with ExitStack() as stack:
-                    logs = Path(folder, f"{contender.title}-{turn}")
-                    logs.mkdir()
-                    system = stack.enter_context(contender.start(logs, contender.workers))
-                    for picture, content in pictures.items():
-                        progress.update(task, description=f"{contender.title} {picture}")
-                        measured = found[contender.title, picture]
-                        asyncio.run(_measure(system, content, effort, measured))
-                        if turn == effort.rounds - 1:
-                            asyncio.run(_time(system, content, effort, measured))
-                        progress.advance(task)
+    found, idle = {(contender, picture): Measured() for picture in pictures for contender in systems}, []
+    for _ in track(range(effort.rounds), "CPU time", console=console):
+        idle.append(_idle_cpu(effort.idle_seconds))
+        for (contender, picture), measured in found.items():
+            asyncio.run(_measure(systems[contender], pictures[picture], effort, measured))
+    for (contender, picture), measured in track(found.items(), "time to completed", console=console):
+        asyncio.run(_time(systems[contender], pictures[picture], effort, measured))
     return found, {name: statistics.median(look[name] for look in idle) for name in idle[0]}
 
 
@@ -151,7 +125,8 @@ async def _measure(system: System, picture: bytes, effort: Effort, measured: Mea
             await asyncio.gather(*(_one_after_another(clients, picture, began + effort.turn_seconds) for _ in range(IN_FLIGHT)))
         )
         passed, after = time.monotonic() - began, system.cpu_seconds()
-    measured.turns.append(Turn({name: after[name] - before[name] for name in PROCESSES}, passed, images))
+    resident = processes.rss_bytes(*system.pids())
+    measured.turns.append(Turn({name: after[name] - before[name] for name in PROCESSES}, passed, images, resident))
 
 
 async def _one_after_another(clients: Clients, picture: bytes, until: float) -> int:
@@ -184,7 +159,7 @@ async def _one(clients: Clients, picture: bytes) -> float:
     return time.monotonic() - began
 
 
-def _row(contender: Contender, picture: str, measured: Measured, idle: dict[str, float]) -> dict[str, Any]:
+def _row(contender: str, picture: str, measured: Measured, idle: dict[str, float]) -> dict[str, Any]:
     times = {
         f"{how}_{share}_ms": _percentile(seconds, percent) * 1000
         for how, seconds in (("idle", measured.idle_seconds), ("loaded", measured.loaded_seconds))
@@ -192,12 +167,13 @@ def _row(contender: Contender, picture: str, measured: Measured, idle: dict[str,
     }
     return {
         "picture": picture,
-        "contender": contender.title,
+        "contender": contender,
         "images_per_second": measured.rate,
         "cpu_ms": measured.cpu_ms(idle, *PROCESSES),
         "cpu_ms_by_process": {name: measured.cpu_ms(idle, name) for name in PROCESSES},
         "images_per_cpu_second": 1000 / measured.cpu_ms(idle, *PROCESSES),
         "images_per_worker_cpu_second": 1000 / measured.cpu_ms(idle, "worker"),
+        "resident_mb": max(turn.resident_bytes for turn in measured.turns) / 1e6,
         **times,
         "idle_images": len(measured.idle_seconds),
         "loaded_images": len(measured.loaded_seconds),
@@ -212,12 +188,10 @@ def _percentile(seconds: list[float], percent: int) -> float:
 LINES = {
     "CPU ms an image: all": "cpu_ms",
     "images a CPU second": "images_per_cpu_second",
-    "images a CPU second of the workers": "images_per_worker_cpu_second",
+    "most MB of gateway and worker": "resident_mb",
     "images a second": "images_per_second",
     "upload to completed, idle: p50 ms": "idle_p50_ms",
-    "upload to completed, idle: p99 ms": "idle_p99_ms",
     "upload to completed, under load: p50 ms": "loaded_p50_ms",
-    "upload to completed, under load: p99 ms": "loaded_p99_ms",
 }
 
 
@@ -230,4 +204,6 @@ def _table(picture: str, rows: list[dict[str, Any]]) -> Table:
         table.add_row(f"CPU ms an image: {name}", *(f"{row['cpu_ms_by_process'][name]:.1f}" for row in rows))
     for line, column in LINES.items():
         table.add_row(line, *(f"{row[column]:.1f}" for row in rows))
+    for base in (row for row in rows if row["contender"] in ("ours", "celery")):
+        table.add_row(f"images a CPU second, to {base['contender']}", *(f"{base['cpu_ms'] / row['cpu_ms']:.2f}" for row in rows))
     return table

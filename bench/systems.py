@@ -7,8 +7,9 @@ anyway; then they ask the gateway for its state, once.
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, contextmanager, suppress
-from dataclasses import dataclass
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, suppress
+from dataclasses import dataclass, replace
+from itertools import cycle
 from pathlib import Path
 from typing import Protocol
 
@@ -18,15 +19,19 @@ from minio.deleteobjects import DeleteObject
 from redis.asyncio import Redis
 
 from bench import installed, processes
+from bench.accounts import own_accounts
 from bench.running import Running, cpu_seconds_by_process, running, stopped_by_signals
 from bench.services import own_names, server_processes
 from common.adapters.redis.notifier import CHANNEL
 from common.config.settings import Settings, load
 from common.runtime.loopback import DIRECT
+from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.polling import wait_until
 from tests.support.stack import Process, free_port
 
 WAIT_SECONDS = 30
+ACCOUNTS = 50
+Headers = dict[str, str]
 
 
 @dataclass(frozen=True)
@@ -46,24 +51,35 @@ CELERY = Api("/upload", "/images/{}", "celery-task-meta-*", "celery-task-meta-",
 
 
 class Clients:
-    """Any number of them, in one event loop."""
+    """Any number of them, in one event loop. The accounts take turns."""
 
-    def __init__(self, api: Api, http: httpx.AsyncClient) -> None:
+    def __init__(self, api: Api, http: httpx.AsyncClient, accounts: list[Headers]) -> None:
         self._api = api
         self._http = http
+        self._accounts = cycle(accounts)
+        self._owners: dict[str, Headers] = {}
         self._finals: dict[str, asyncio.Future[None]] = {}
 
     async def upload(self, picture: bytes) -> str:
         """→ the image's id, once it is accepted."""
-        answer = await self._http.post(self._api.upload, files={"image": ("photo.jpg", picture, "image/jpeg")})
-        return str(answer.raise_for_status().json()["id"])
+        http, account = self._http, next(self._accounts)
+        if self._api.upload == UPLOADS:
+            announced = (await http.post(UPLOADS, headers=account, json=announcement(picture))).raise_for_status().json()
+            (await http.request(**announced["upload"], content=picture)).raise_for_status()
+            answer = await http.post(announced["links"]["complete"], headers=account)
+        else:
+            answer = await http.post(self._api.upload, headers=account, files={"image": ("photo.jpg", picture, "image/jpeg")})
+        image_id = str(answer.raise_for_status().json()["id"])
+        self._owners[image_id] = account
+        return image_id
 
     async def completed(self, image_id: str) -> None:
         """Returns when it is, by the gateway's word. Raises where it has failed, or takes too long."""
         async with asyncio.timeout(WAIT_SECONDS):
             await self._final(image_id)
         del self._finals[image_id]
-        state = (await self._http.get(self._api.state.format(image_id))).raise_for_status().json()["status"]
+        answer = await self._http.get(self._api.state.format(image_id), headers=self._owners.pop(image_id))
+        state = answer.raise_for_status().json()["status"]
         if state != self._api.done:
             raise RuntimeError(f"an image is {state} when it should be {self._api.done}")
 
@@ -85,11 +101,11 @@ class Clients:
 
 
 @asynccontextmanager
-async def _clients(api: Api, url: str, headers: dict[str, str], redis_url: str) -> AsyncIterator[Clients]:
+async def _clients(api: Api, url: str, accounts: list[Headers], redis_url: str) -> AsyncIterator[Clients]:
     mounts: dict[str, httpx.AsyncBaseTransport | None] = dict.fromkeys(DIRECT)
-    http = httpx.AsyncClient(base_url=url, headers=headers, timeout=2 * WAIT_SECONDS, mounts=mounts)
+    http = httpx.AsyncClient(base_url=url, timeout=2 * WAIT_SECONDS, mounts=mounts)
     async with http, Redis.from_url(redis_url, protocol=2) as redis:
-        clients, listening = Clients(api, http), asyncio.Event()
+        clients, listening = Clients(api, http, accounts), asyncio.Event()
         task = asyncio.create_task(clients.listen(redis, listening))
         try:
             await listening.wait()
@@ -105,22 +121,40 @@ class System(Protocol):
     def cpu_seconds(self) -> dict[str, float]:
         """So far, of the gateway, the workers (with their children) and each service."""
 
+    def pids(self) -> list[int]:
+        """Of the gateway and the workers."""
+
 
 class OurSystem:
-    def __init__(self, system: Running) -> None:
-        self._system = system
+    def __init__(self, system: Running, accounts: list[Headers] | None = None, api: Api = OURS) -> None:
+        self._system, self._accounts, self._api = system, accounts, api
 
     def clients(self) -> AbstractAsyncContextManager[Clients]:
-        return _clients(OURS, self._system.gateway_url, self._system.as_user(), self._system.environment["REDIS_URL"])
+        system = self._system
+        return _clients(self._api, system.gateway_url, self._accounts or [system.as_user()], system.environment["REDIS_URL"])
 
     def cpu_seconds(self) -> dict[str, float]:
         return cpu_seconds_by_process()
 
+    def pids(self) -> list[int]:
+        return [program.pid for program in (*self._system.gateways, *self._system.workers)]
+
 
 @contextmanager
-def ours(folder: Path, workers: int) -> Iterator[System]:
-    with running(folder, workers=workers, worker_processes=1) as system:
-        yield OurSystem(system)
+def ours(folder: Path, workers: int) -> Iterator[dict[str, System]]:
+    """Yields one system, used in three ways."""
+    settings = load()
+    with (
+        own_accounts(settings, ACCOUNTS) as (realm, accounts),
+        running(
+            folder, workers=workers, worker_processes=1, keycloak_realm=realm, minio_upload_endpoint=settings.minio_endpoint
+        ) as system,
+    ):
+        yield {
+            "ours": OurSystem(system, accounts[:1]),
+            "ours, direct upload": OurSystem(system, accounts[:1], replace(OURS, upload=UPLOADS)),
+            f"ours, {ACCOUNTS} accounts": OurSystem(system, accounts),
+        }
 
 
 class CelerySystem:
@@ -153,6 +187,9 @@ class CelerySystem:
 
         wait_until(answers, f"Celery's gateway; its log: {self._gateway.log}", 60)
 
+    def pids(self) -> list[int]:
+        return [process.pid for process in (self._gateway, *self._workers)]
+
     def stop(self) -> None:
         for process in (*self._workers, self._gateway):
             with suppress(Exception):
@@ -160,7 +197,7 @@ class CelerySystem:
             process.kill()
 
     def clients(self) -> AbstractAsyncContextManager[Clients]:
-        return _clients(CELERY, self._url, {}, self._redis_url)
+        return _clients(CELERY, self._url, [{}], self._redis_url)
 
     def cpu_seconds(self) -> dict[str, float]:
         used = {
@@ -200,6 +237,3 @@ def _own_buckets(settings: Settings, names: dict[str, str]) -> Iterator[dict[str
             for error in client.remove_objects(bucket, (DeleteObject(str(one.object_name)) for one in stored)):
                 raise RuntimeError(f"{error.name} could not be removed: {error.message}")
             client.remove_bucket(bucket)
-
-
-Starting = AbstractContextManager[System]
