@@ -1,5 +1,6 @@
 """Checks what a render process answers and writes. Somebody may have taken it over."""
 
+import asyncio
 import hashlib
 import re
 from dataclasses import replace
@@ -15,7 +16,8 @@ from worker.pool.child import Outcome
 _ANSWER = TypeAdapter[Outcome | bool | int](Outcome | bool | int)
 _SHORT_BASE64 = r"([A-Za-z0-9+/]{4}){0,15}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"
 _DETAIL_CHARACTERS = 1000
-_PIECE_BYTES = 1 << 20
+# A result of one piece is copied in well under a millisecond, which isn't worth a change of thread.
+_PIECE_BYTES = 1 << 17
 
 
 def crashed() -> RenderInterrupted:
@@ -43,11 +45,17 @@ def _is_harmless(rendered: Rendered) -> bool:
     )
 
 
-def take_result(rendered: Rendered, target: Path, most_bytes: int) -> Rendered:
+async def take_result(rendered: Rendered, target: Path, most_bytes: int) -> Rendered:
     """Replaces the target with a copy that the render process can't change, and returns its true size and hash. If the file grew
     while it is stored, the object store would take the rest for another request.
 
     Raises RenderInterrupted if it is empty or too long, and OSError."""
+    if target.stat().st_size <= _PIECE_BYTES:  # noqa: ASYNC240 - the file was just written, so this doesn't wait for the disk
+        return _copied(rendered, target, min(most_bytes, _PIECE_BYTES))
+    return await asyncio.to_thread(_copied, rendered, target, most_bytes)
+
+
+def _copied(rendered: Rendered, target: Path, most_bytes: int) -> Rendered:
     digest, size_bytes = hashlib.sha256(), 0
     with target.open("rb") as theirs:
         target.unlink()

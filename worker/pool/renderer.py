@@ -76,7 +76,7 @@ class RenderPool:
         rendered = await self._run(self._render, source, target, processing, owner)
         if rendered is None:
             raise RuntimeError("a render process answered without a result")
-        return await asyncio.to_thread(take_result, rendered, target, self._settings.max_result_bytes)
+        return await take_result(rendered, target, self._settings.max_result_bytes)
 
     async def share(self, source: Path, size: Size, wanted: Sequence[Processing], owner: str) -> None:
         shared = shared_processing(size, wanted)
