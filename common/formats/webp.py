@@ -10,7 +10,7 @@ from common.formats import Size
 from common.formats.exif import LONGEST_EXIF, orientation_in
 from common.formats.header import FileBytes, Header
 
-_HAS_ANIMATION, _HAS_EXIF = 0x02, 0x08
+_HAS_ANIMATION, _HAS_EXIF, _HAS_ALPHA, _HAS_PROFILE = 0x02, 0x08, 0x10, 0x20
 _IS_CLEARED = 0x01
 _LOSSY, _LOSSLESS, _CANVAS = b"VP8 ", b"VP8L", b"VP8X"
 _FRAME_HEADER_BYTES = 16
@@ -27,10 +27,12 @@ Chunk = tuple[bytes, int, int]
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WebpHeader(Header):
     """`has_holes`: whether a part of an animation is covered by no frame at times, and so is transparent. `end`: where the last
-    whole chunk ends."""
+    whole chunk ends. `photo`: the chunk with the pixels, if it is a lossy still without transparency."""
 
     has_holes: bool = False
     end: int
+    photo: Chunk | None = None
+    profile: Chunk | None = None
 
 
 def read_webp(data: FileBytes) -> WebpHeader:
@@ -46,7 +48,7 @@ def read_webp(data: FileBytes) -> WebpHeader:
     if name != _CANVAS:
         size = _picture_size(data, name, at)
         data.check_size(size)
-        return WebpHeader(kind=data.kind, size=size, end=end)
+        return WebpHeader(kind=data.kind, size=size, end=end, photo=_photo(chunks))
     (flags,) = data.unpack("B", at)
     size = _number24(data, at + 4) + 1, _number24(data, at + 7) + 1
     data.check_size(size)
@@ -62,7 +64,14 @@ def read_webp(data: FileBytes) -> WebpHeader:
         loops=loops,
         has_holes=bool(frames) and (frames[0][0] != size or any(is_cleared for _, is_cleared in frames)),
         end=end,
+        photo=None if flags & (_HAS_ANIMATION | _HAS_ALPHA) else _photo(chunks),
+        profile=next((chunk for chunk in chunks if chunk[0] == b"ICCP" and flags & _HAS_PROFILE), None),
     )
+
+
+def _photo(chunks: list[Chunk]) -> Chunk | None:
+    first, *others = (chunk for chunk in chunks if chunk[0] in _WITH_PIXELS)
+    return first if first[0] == _LOSSY and not others else None
 
 
 def _frame(data: FileBytes, at: int, end: int) -> tuple[Size, bool]:

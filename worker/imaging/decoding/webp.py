@@ -10,21 +10,27 @@ from common.domain.processing import Processing
 from common.formats.webp import WebpHeader
 from worker.imaging.decoding.colour import profile_in, to_srgb
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
-from worker.imaging.decoding.picture import Frame, check_memory, mapped, turned_upright
+from worker.imaging.decoding.picture import Frame, check_memory, mapped, still, turned_upright
+from worker.imaging.decoding.webp_photo import decode_photo, load_libwebp
 
 # For libwebp's two canvases, and later for the frame that is being decoded and the copy that is returned.
 _BYTES_PER_PIXEL = 8
 
 
 def decode_webp(data: bytes, header: WebpHeader, processing: Processing) -> Iterator[Frame]:
+    profile = profile_in(data[header.profile[1] : header.profile[2]] if header.profile else None)
+    if header.photo and (library := load_libwebp()):
+        _, start, end = header.photo
+        in_colour = processing.needs_colours or profile is not None
+        photo = decode_photo(library, _file_of(data[start - 8 : end]), header.size, in_colour=in_colour)
+        return still(to_srgb(photo, profile), header.orientation)
     memory = _BYTES_PER_PIXEL * header.size[0] * header.size[1]
     check_memory(memory)
-    decoder = _libwebps_decoder(_with_right_length(data, header))
+    decoder = _libwebps_decoder(_file_of(data[12 : header.end]))
     size, _, _, frames, mode = decoder.get_info()
     if (size, frames) != (header.size, header.frames):
         raise Damaged("its parts do not agree")
     check_memory(memory)
-    profile = profile_in(decoder.get_chunk("ICCP"))
     return (
         Frame(image=turned_upright(to_srgb(image, profile), header.orientation), duration_ms=duration_ms)
         for image, duration_ms in _composed(decoder, header, mode == "RGBA" or header.has_holes)
@@ -37,10 +43,10 @@ def _libwebps_decoder(webp: bytes) -> Any:
         return _webp.WebPAnimDecoder(webp)
 
 
-def _with_right_length(data: bytes, header: WebpHeader) -> bytes:
-    """Corrects the length in the file's header. libwebp refuses a file with a wrong one, even if only metadata are missing."""
-    body = data[8 : header.end] + bytes(header.end % 2)
-    return b"".join((b"RIFF", struct.pack("<I", len(body)), body))
+def _file_of(chunks: bytes) -> bytes:
+    """Returns a file with the right length in its header. libwebp refuses a wrong one, even if only metadata are missing."""
+    fill = len(chunks) % 2
+    return b"".join((b"RIFF", struct.pack("<I", 4 + len(chunks) + fill), b"WEBP", chunks, bytes(fill)))
 
 
 def _composed(decoder: Any, header: WebpHeader, has_alpha: bool) -> Iterator[tuple[Image.Image, int]]:
