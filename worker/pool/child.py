@@ -1,7 +1,7 @@
 """What runs in the processes of the pool. It is apart from pool.py so that they import little and start fast.
 
-A fork server loads the decoders, and forks one render process after another. It never sees a picture, so each of them starts
-without any. It has no threads, which would make forking unsafe.
+A fork server loads the decoders, and forks one render process after another. It never sees anybody's picture, so each of them
+starts without any. It has no threads, which would make forking unsafe.
 
 The worker sends pickled orders, each with its open files. The answers are lines of JSON, because the worker doesn't trust them.
 """
@@ -12,6 +12,7 @@ import json
 import os
 import pickle
 import resource
+import select
 import signal
 import socket
 import sys
@@ -21,7 +22,6 @@ from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
 from functools import cache
 from importlib import import_module
-from multiprocessing.connection import wait
 from typing import NoReturn
 
 from common.domain.rendition import Failure, FailureCode, Rendered
@@ -118,6 +118,7 @@ def serve_forks(module: str) -> None:
     keep_freed_memory()
     _load_decoders()
     import_module(module)
+    _rehearse()
     sandbox = Sandbox()
     gc.freeze()  # otherwise each render process would copy every page that its garbage collector looks at
     worker, server = socket.socket(fileno=0), os.getpid()
@@ -129,7 +130,7 @@ def serve_forks(module: str) -> None:
                 worker.close()
                 _serve_renders(server, channel, sandbox)
             os.close(alive)
-            wait([worker, ended])
+            select.select([worker, ended], [], [])
             os.close(ended)
             os.kill(child, signal.SIGKILL)
             with suppress(ConnectionError):
@@ -191,7 +192,15 @@ def _load_decoders() -> None:
     ):
         import_module(name)
     import_module("worker.imaging.decoding.png").load_crate()
+    import_module("worker.imaging.decoding.webp_photo").load_libwebp()
     import_module("PIL.Image").preinit()
+
+
+def _rehearse() -> None:
+    """On Linux only: some libraries of macOS don't survive a fork once they were used."""
+    if sys.platform == "linux":
+        with suppress(Exception):  # the worker's self-test meets the same error, and explains it
+            import_module("worker.imaging.rehearsal").rehearse()
 
 
 def _quieten_decoders() -> None:
