@@ -62,7 +62,7 @@ def _over(below: Any, colours: Any, alpha: Any) -> Any:
 
 
 def _thumbhash(colours: Any, alpha: Any, size: Size) -> bytes:
-    """`colours`: the rows of red, green and blue, or of gray; `alpha`: those of the transparency, if there is any. All from 0 to 1."""
+    """`colours`: the rows of red, green and blue, or of gray; `alpha`: those of the transparency, if any. All from 0 to 1."""
     most = 7 if alpha is None else 5
     across, down = (max(1, _rounded(most, side / max(size))) for side in size)
     is_landscape = size[0] > size[1]
