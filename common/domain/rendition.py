@@ -91,6 +91,7 @@ class Rendition:
     `processing` is a canonical text, and an image has at most one rendition of each.
     `attempts` counts how often it was tried since it was asked for, or last retried.
     `expected_bytes`: how large the result of a new rendition may become. A store counts that for the quota, and needn't return it.
+    `is_legacy`: a release added it whose `format:auto` neither translated qualities nor avoided rare formats.
     `version` grows with each change that readers can see. Times are UTC."""
 
     id: UUID
@@ -103,6 +104,7 @@ class Rendition:
     status: ImageStatus = ImageStatus.UPLOADED
     attempts: int = 0
     expected_bytes: int = 0
+    is_legacy: bool = False
     version: int = 1
     failure: Failure | None = None
     result: Result | None = None

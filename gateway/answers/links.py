@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
-from functools import lru_cache, partial
+from functools import partial
 from typing import cast
 from uuid import UUID
 
@@ -20,15 +20,14 @@ from starlette.requests import ClientDisconnect
 
 from common.domain.image import Priority, Upload
 from common.domain.job import Job
-from common.domain.processing import Processing
+from common.domain.processing import Processing, parse
 from common.domain.rendition import AskedBy, FailureCode, Rendition
 from common.errors import ImageNotFound, InvalidProcessing, QuotaExceeded, Unavailable
-from common.formats import Format
 from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS
-from common.usecases.add_rendition import RenditionPolicy, add_rendition, expected_bytes, further_rendition
+from common.usecases.add_rendition import RenditionPolicy, add_rendition, further_rendition
 from common.usecases.fetch_content import content_of, opened
-from gateway.http.negotiation import ranked_types
+from gateway.answers.auto_format import Choice, choices, is_photo
 from gateway.http.streaming import disconnected
 from gateway.limits import Limits
 
@@ -41,7 +40,7 @@ OVERHEAD_BYTES = 8192
 # The account in the limits until the row says whose image a link shows.
 VISITORS = "visitors"
 
-Key = tuple[UUID, Processing | None]
+Key = tuple[UUID, Processing | Choice | None]
 """An upload's id, and the processing of one of its pictures. None stands for the upload itself."""
 
 
@@ -91,16 +90,15 @@ class LinkedPictures:
         if not link.picks_format:
             return await self._find(request, (link.image_id, link.steps))
         found = self._current((link.image_id, None)) or await self._wait(request, (link.image_id, None))
-        upload = cast(Upload, found.upload)
-        formats = tuple(picture_formats(link.accept, link.steps.output_format(Format(upload.content_type))))
+        best, *others = choices(link.steps, cast(Upload, found.upload), link.accept, self._policy)
         # Once a watermark is deleted, no other format can be made. But the client may take one that is there.
-        while link.steps.marks and len(formats) > 1:
+        while link.steps.marks and others:
             with suppress(InvalidProcessing):
-                picture = await self._find(request, (link.image_id, with_format(link.steps, upload, formats, self._policy)))
+                picture = await self._find(request, (link.image_id, best))
                 if (failure := picture.rendition.failure) is None or failure.code is not FailureCode.SOURCE_MISSING:
                     return picture
-            formats = formats[1:]
-        return await self._find(request, (link.image_id, with_format(link.steps, upload, formats, self._policy)))
+            best = others.pop(0)
+        return await self._find(request, (link.image_id, best))
 
     async def _find(self, request: Request, key: Key) -> Picture:
         picture = self._current(key)
@@ -205,8 +203,24 @@ class LinkedPictures:
                 async with self._limits.reads.slot(VISITORS):
                     first = await self._first_job(image_id)
                 return Picture(first.rendition, None, changed, until, watching.pop_all().close, first.upload)
+            if isinstance(steps, Choice):
+                steps = await self._chosen(image_id, steps)
             rendition = await self._rendition(image_id, steps)
             return Picture(rendition, await self._body(key, rendition), changed, until, watching.pop_all().close)
+
+    async def _chosen(self, image_id: UUID, choice: Choice) -> Processing:
+        if before := self._kept.get((image_id, choice)):
+            return parse(before.rendition.processing)
+        async with self._limits.reads.slot(VISITORS):
+            if choice.legacy:
+                stored = await self._ports.images.rendition(image_id, choice.legacy.canonical)
+                if stored and stored.is_legacy and not stored.failure:
+                    return choice.legacy
+            if choice.for_photo is None:
+                return choice.usual
+            upload = (await self._first_job(image_id)).upload
+        async with self._limits.transfers.slot(visitors_of(upload.owner)):
+            return choice.for_photo if await is_photo(self._ports, upload) else choice.usual
 
     async def _rendition(self, image_id: UUID, steps: Processing) -> Rendition:
         """Returns the rendition, and adds it if there is none."""
@@ -249,30 +263,3 @@ class LinkedPictures:
 def visitors_of(owner: str) -> str:
     """Returns the account, in the limits, of all who follow links to this owner's images."""
     return f"visitors of {owner}"
-
-
-def picture_formats(accept: str, own: Format) -> list[Format]:
-    """Returns AVIF, WebP and a picture's own format, as far as the client takes them, the one that it likes best first.
-
-    AVIF and WebP have to be named, because programs that accept `image/*` or everything often can't show them."""
-    return ranked_types(accept, (Format.AVIF, Format.WEBP), own)
-
-
-@lru_cache(maxsize=512)
-def with_format(steps: Processing, upload: Upload, formats: tuple[Format, ...], policy: RenditionPolicy) -> Processing:
-    """Returns the processing with the first of the formats that this picture can have.
-
-    Cached, because to check twenty steps takes milliseconds."""
-    kind = Format(upload.content_type)
-    own = steps.output_format(kind)
-    for output in formats:
-        if output is own:
-            break
-        # A picture that moves needs a format that does.
-        if upload.frames == 1 or output.is_animated or not kind.is_animated:
-            found = replace(steps, format=output)
-            with suppress(InvalidProcessing):
-                expected_bytes(found, kind, (upload.width, upload.height), upload.frames, policy)
-                return found
-    # Without a format, it is the same rendition as that of an upload or link that names none.
-    return steps if steps != Processing() else replace(steps, format=own)

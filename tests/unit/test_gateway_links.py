@@ -18,7 +18,7 @@ from common.domain.image import Priority
 from common.domain.link import link_path
 from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
 from common.ports.blob_store import Bucket
-from gateway.answers import links
+from gateway.answers import auto_format, links
 from tests.support.gateway import ALICE, BOB, MOMENT, PICTURE, RESULT, World, running, slug
 from tests.support.pictures import photo
 from tests.support.polling import eventually
@@ -442,7 +442,7 @@ async def test_the_format_for_a_client_is_found_once(world: World, monkeypatch: 
         asked.append(arguments)
         return 1
 
-    monkeypatch.setattr(links, "expected_bytes", expected)
+    monkeypatch.setattr(auto_format, "expected_bytes", expected)
     path = signed(image_id, "resize:31|grayscale|format:auto")
     await made(world, image_id, "resize:31|grayscale|format:webp", path, Accept="image/webp")
     await world.http.get(path, headers={"Accept": "image/webp"})

@@ -95,6 +95,7 @@ class ImageRow(SQLModel, table=True):
     tags: str | None = Field(sa_type=Text)
     metadata_json: str | None = Field(sa_type=Text)
     key: str | None = Field(sa_type=Text)
+    is_legacy: bool
 
 
 class TagRow(SQLModel, table=True):
