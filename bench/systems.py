@@ -65,7 +65,8 @@ class Clients:
         http, account = self._http, next(self._accounts)
         if self._api.upload == UPLOADS:
             announced = (await http.post(UPLOADS, headers=account, json=announcement(picture))).raise_for_status().json()
-            (await http.request(**announced["upload"], content=picture)).raise_for_status()
+            if not (sent := await http.request(**announced["upload"], content=picture)).is_success:
+                raise RuntimeError(f"the store refused a direct upload: {sent.text}")
             answer = await http.post(announced["links"]["complete"], headers=account)
         else:
             answer = await http.post(self._api.upload, headers=account, files={"image": ("photo.jpg", picture, "image/jpeg")})
