@@ -50,11 +50,11 @@ def encode(
     with lack_of_memory_is_told():
         match kind:
             case Format.GIF:
-                write_gif(output, prepared, count, loops)
+                write_gif(output, prepared, count, loops, effort)
             case Format.PNG if count > 1:
-                write_apng(output, prepared, count, loops)
+                write_apng(output, prepared, count, loops, effort)
             case Format.WEBP if count > 1:
-                write_animated_webp(output, prepared, count, loops, quality)
+                write_animated_webp(output, prepared, count, loops, quality, effort)
             case Format.AVIF:
                 write_avif(output, next(prepared).image, quality, effort, **avif_metadata or {})
             case _:
@@ -74,7 +74,7 @@ def _prepared(prepare: Callable[[Image.Image], Image.Image], frame: Frame) -> Fr
 def _write_still(output: io.BytesIO, image: Image.Image, kind: Format, quality: int, effort: Effort) -> None:
     match kind:
         case Format.PNG:
-            write_png(output, image)
+            write_png(output, image, effort)
         case Format.WEBP:
             write_webp(output, image, quality, effort)
         case Format.JPEG:

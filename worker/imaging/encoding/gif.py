@@ -1,113 +1,192 @@
-"""Encodes GIF, still and animated. Each frame has its own palette, unless all is gray. A pixel is either opaque or transparent.
+"""Encodes GIF, still and animated. A pixel is either opaque or transparent. A frame has only the pixels that change: the others are
+holes, through which the frames before show.
 
-Up to 256 colours (255 beside transparency) stay exactly as they are, and more are dithered. Gray stays as it is, unless it has all
-256 levels and transparency: then the lightest two become one.
+Up to 256 colours (255 beside transparency) stay exactly as they are; palette.py deals with more. Gray stays as it is, unless it has
+all 256 levels and transparency: then the lightest two become one.
 Source: GIF89a specification, sections 18 to 26. Netscape's extension says how often an animation is shown after the first time.
 """
 
 import io
 import struct
 from collections.abc import Iterator
-from typing import Any
+from dataclasses import dataclass, replace
 
 from PIL import Image, ImageChops
-from PIL.GifImagePlugin import getdata
 
+from common.domain.processing import Effort
+from common.formats import Size
+from common.formats.header import Box
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding.surface import changed_box, has_alpha
+from worker.imaging.encoding.changes import ONE_PIXEL, above, changed_box, distance
+from worker.imaging.encoding.palette import MOST_COLOURS, Palette, approximated, chosen_palette, colours_in, looked_up, table_of
+from worker.imaging.encoding.surface import has_alpha
 
-_COLOURS = 256
-_LEVELS = bytes(level for level in range(256) for _ in range(3))
-_VISIBLE_FROM = 128
-_TO_HIDDEN = [255] * _VISIBLE_FROM + [0] * (256 - _VISIBLE_FROM)
-# The palette is chosen from at most this many pixels, across and down. From all of them, it would take a second.
-_SOUGHT_IN = 160
-_GRAY_SCREEN, _COLOUR_SCREEN = 0xF7, 0x70
+_LEVELS: Palette = [(level,) * 3 for level in range(256)]
+_HIDDEN_UP_TO = 127
+_HAS_TABLE, _EIGHT_BITS = 0x80, 0x70
 _KEEP, _CLEAR = 1, 2
 _MOST = 65_535
 
 
-def write_gif(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int) -> None:
-    before: Image.Image | None = None
+@dataclass(frozen=True, slots=True)
+class _Patch:
+    """The rectangle that a frame draws. `hole`: the transparent index, which may be the one after the palette's last."""
+
+    indices: Image.Image
+    palette: Palette
+    hole: int | None = None
+
+    @property
+    def bits(self) -> int:
+        return max(3, len(self.palette) - 1, self.hole or 0).bit_length()
+
+    def within(self, mask: Image.Image) -> "_Patch":
+        """Returns the patch with holes outside of the mask."""
+        if self.hole is None:
+            return self
+        indices = Image.new("L", mask.size, self.hole)
+        indices.paste(self.indices, mask=mask)
+        return replace(self, indices=indices)
+
+    def colours(self) -> Image.Image:
+        indexed = self.indices.copy()
+        indexed.putpalette(_table(self.palette, self.bits))
+        return indexed.convert("RGB")
+
+    def compressed(self) -> bytes:
+        return bytes([self.bits]) + self.indices.tobytes("gif", "L", self.bits) + b"\0"
+
+    def runs(self) -> int:
+        """Counts the runs of equal pixels in every eighth row. That is a quick measure of the compressed size."""
+        rows = self.indices.resize((self.indices.width, -(-self.indices.height // 8)), Image.Resampling.NEAREST)
+        return sum(ImageChops.difference(rows, rows.crop((1, 0, rows.width + 1, rows.height))).histogram()[1:])
+
+
+def write_gif(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int, effort: Effort) -> None:
+    screen, size, blocks = _Screen(effort, moves=count > 1), (0, 0), []
     time_ms = shown = 0  # `shown` is in hundredths of a second
-    for frame in frames:
-        image = frame.image
-        if before is None:
-            output.write(_head(image, loops if count > 1 else 1))
-        # The frame before must not show through transparent parts. So it is cleared, and this one is written whole.
-        box = changed_box(None if has_alpha(image) else before, image)
-        options = {}
-        if count > 1:
-            # The next frames make up for rounding. But browsers show what is shorter than two hundredths for a tenth of a second.
-            time_ms += min(frame.duration_ms, 10 * _MOST)
-            hundredths = min(_MOST, max((time_ms + 5) // 10 - shown, 2 if frame.duration_ms > 10 else 0))
-            shown += hundredths
-            options = {"duration": 10 * hundredths, "disposal": _CLEAR if has_alpha(image) else _KEEP}
-        indexed, transparent = _indexed_gray(image.crop(box)) if image.mode in ("L", "LA") else _indexed(image.crop(box))
-        if transparent is not None:
-            options["transparency"] = transparent
-        pieces = getdata(indexed, box[:2], include_color_table=image.mode not in ("L", "LA"), **options)
-        output.writelines(pieces)
-        # The list belongs to a class that Pillow makes in each call. Only the garbage collector frees it, dozens of pictures later.
-        pieces.clear()
-        before = image
-    output.write(b";")
+    for frame, vanishing in _with_vanishing(frames):
+        box, patch = screen.draw(frame.image, vanishing)
+        size = frame.image.size
+        # The next frames make up for rounding. But browsers show what is shorter than two hundredths for a tenth of a second.
+        time_ms += min(frame.duration_ms, 10 * _MOST) if count > 1 else 0
+        hundredths = min(_MOST, max((time_ms + 5) // 10 - shown, 2 if time_ms and frame.duration_ms > 10 else 0))
+        shown += hundredths
+        if count > 1 or patch.hole is not None:
+            flags = (_CLEAR if vanishing else _KEEP) << 2 | (patch.hole is not None)
+            blocks.append(struct.pack("<3sBHBx", b"\x21\xf9\x04", flags, hundredths, patch.hole or 0))
+        table = b"" if patch.palette is screen.common else _table(patch.palette, patch.bits)
+        blocks.append(struct.pack("<cHHHHB", b",", *box[:2], *patch.indices.size, _HAS_TABLE | patch.bits - 1 if table else 0))
+        blocks += table, patch.compressed()
+    output.writelines((_head(size, screen.common, loops if count > 1 else 1), *blocks, b";"))
 
 
-def _head(image: Image.Image, loops: int) -> bytes:
-    is_gray = image.mode in ("L", "LA")
-    screen = struct.pack("<6sHHBBB", b"GIF89a", *image.size, _GRAY_SCREEN if is_gray else _COLOUR_SCREEN, 0, 0)
+def _head(size: Size, palette: Palette, loops: int) -> bytes:
+    bits = min(max(3, len(palette)), 255).bit_length()  # with room for the hole
+    screen = struct.pack("<6sHHB2x", b"GIF89a", *size, _HAS_TABLE | _EIGHT_BITS | bits - 1)
     again = b"" if loops == 1 else b"\x21\xff\x0bNETSCAPE2.0\x03\x01" + struct.pack("<HB", min(max(0, loops - 1), _MOST), 0)
-    return screen + (_LEVELS if is_gray else b"") + again
+    return screen + _table(palette, bits) + again
 
 
-def _indexed_gray(image: Image.Image) -> tuple[Image.Image, int | None]:
-    """Returns the levels as indices, and the index for transparent pixels, if there are any."""
-    levels, hidden, transparent = image.getchannel("L"), _hidden(image), None
-    if hidden is not None:
-        counts = levels.histogram(ImageChops.invert(hidden))
-        transparent = counts.index(0) if 0 in counts else 255
-        if 0 not in counts:
-            levels = levels.point([*range(255), 254])
-        levels.paste(transparent, mask=hidden)
-    levels.putpalette(_LEVELS)
-    return levels, transparent
+def _table(palette: Palette, bits: int) -> bytes:
+    return table_of(palette).ljust(3 << bits, b"\0")
 
 
-def _indexed(image: Image.Image) -> tuple[Image.Image, int | None]:
-    """Returns the colours as indices, and the index for transparent pixels, if there are any."""
-    colours, hidden = image.convert("RGB"), _hidden(image)
-    if hidden is None:
-        return _quantized(colours, _COLOURS), None
-    # Transparent pixels get a colour that the picture has anyway, so that they use up none of the palette.
-    colours.paste(_a_visible_colour(image), mask=hidden)
-    indexed = _quantized(colours, _COLOURS - 1)
-    palette = indexed.getpalette() or []
-    transparent = len(palette) // 3
-    indexed.putpalette([*palette, 0, 0, 0])
-    indexed.paste(transparent, mask=hidden)
-    return indexed, transparent
+def _with_vanishing(frames: Iterator[Frame]) -> Iterator[tuple[Frame, Box | None]]:
+    """Yields each frame with the rectangle around its pixels that are transparent in the next one. Only clearing removes them."""
+    held: Frame | None = None
+    first: Image.Image | None = None
+    for frame in frames:
+        if not has_alpha(frame.image):
+            yield frame, None
+            continue
+        if held:
+            yield held, ImageChops.subtract(_visible(held.image), _visible(frame.image)).getbbox()
+        held, first = frame, first or _visible(frame.image)
+    if held and first:  # some viewers don't clear the screen between two rounds
+        yield held, ImageChops.subtract(_visible(held.image), first).getbbox()
 
 
-def _a_visible_colour(image: Image.Image) -> tuple[int, ...]:
-    """Returns a colour that the picture has. Returns black if that makes no difference, because there are very many colours, or
-    none."""
-    counted: Any = image.getcolors(1 << 16) or []
-    return next((colour[:3] for _, colour in counted if colour[3] >= _VISIBLE_FROM), (0, 0, 0))
+def _visible(image: Image.Image) -> Image.Image:
+    return above(image.getchannel("A"), _HIDDEN_UP_TO) if has_alpha(image) else Image.new("L", image.size, 255)
 
 
-def _hidden(image: Image.Image) -> Image.Image | None:
-    """Returns a mask of the pixels that are less than half opaque, or None if there are none."""
-    if not has_alpha(image):
-        return None
-    hidden = image.getchannel("A").point(_TO_HIDDEN)
-    return hidden if hidden.getbbox() else None
+class _Screen:
+    """Remembers what the frames so far were meant to show, and what they show with their palettes.
+
+    `common`: the file's own palette. Frames add their colours to it while there is room, which saves them a palette each."""
+
+    def __init__(self, effort: Effort, *, moves: bool) -> None:
+        self._effort, self._moves = effort, moves
+        self._meant: Image.Image | None = None
+        self._shown: Image.Image | None = None
+        self.common: Palette = []
+
+    def draw(self, image: Image.Image, vanishing: Box | None) -> tuple[Box, _Patch]:
+        """Returns what turns the screen into the picture. With `vanishing`, the patch covers that too, and is cleared later."""
+        if self._meant is None:
+            box, visible = (0, 0, *image.size), _visible(image)
+            patch = self._indexed(image, visible, visible)[0].within(visible)
+            self.common = patch.palette
+            self._shown = patch.colours() if self._moves and patch.palette is not _LEVELS else None
+        else:
+            box = _around(changed_box(self._meant, image), vanishing)
+            patch = self._changes(self._meant.crop(box), image.crop(box), box)
+        self._meant = image.copy() if vanishing else image
+        if vanishing:
+            self._meant.paste((0,) * len(image.mode), box)
+        return box, patch
+
+    def _changes(self, before: Image.Image, image: Image.Image, box: Box) -> _Patch:
+        visible = _visible(image)
+        needed = ImageChops.darker(above(distance(before, image)), visible)
+        patch, allowed, is_exact = self._indexed(image, needed, visible)
+        colours = patch.colours() if self._shown else None
+        if self._shown and colours and not is_exact:
+            # A pixel may stay if the new palette has nothing better for it.
+            wanted = image.convert("RGB")
+            better = above(ImageChops.subtract(distance(self._shown.crop(box), wanted), distance(colours, wanted)))
+            needed = ImageChops.darker(needed, ImageChops.lighter(better, ImageChops.invert(_visible(before))))
+        # Holes save bytes where much stands still, and cost bytes where they break up a flat area.
+        choices = ((patch.within(mask), mask) for mask in (allowed, needed))
+        best, mask = min(
+            choices, key=lambda choice: len(choice[0].compressed()) if self._effort is Effort.HIGH else choice[0].runs()
+        )
+        if self._shown and colours:
+            self._shown.paste(colours, box, mask)
+        return best
+
+    def _indexed(self, image: Image.Image, needed: Image.Image, visible: Image.Image) -> tuple[_Patch, Image.Image, bool]:
+        """Returns a patch without holes, a mask of where it is right, which covers `needed`, and whether it is exact there."""
+        is_opaque = not has_alpha(image) or visible.getextrema()[0] == 255
+        wants_hole = not is_opaque or self._meant is not None or (self._moves and has_alpha(image))
+        if image.mode in ("L", "LA"):
+            return *_gray(image.getchannel("L"), needed, visible, wants_hole=wants_hole), True
+        colours = image.convert("RGB") if has_alpha(image) else image
+        own = colours_in(colours, MOST_COLOURS - wants_hole, needed)
+        if own is None and is_opaque:
+            own = colours_in(colours, MOST_COLOURS)
+        if own and len({*own, *self.common}) < MOST_COLOURS:
+            self.common += sorted({*own} - {*self.common})
+            own = self.common
+        palette = own or chosen_palette(colours, MOST_COLOURS - 1, needed)
+        indices, exact = looked_up(colours, palette)
+        if own is None:
+            indices = Image.composite(indices, approximated(colours, palette), exact)
+        hole = len(palette) if wants_hole and len(palette) < MOST_COLOURS else None
+        return _Patch(indices, palette, hole), ImageChops.lighter(needed, ImageChops.darker(exact, visible)), own is not None
 
 
-def _quantized(image: Image.Image, most: int) -> Image.Image:
-    found = image.getcolors(most)
-    if found:
-        return image.quantize(len(found), Image.Quantize.MEDIANCUT)
-    sample = image.resize((min(image.width, _SOUGHT_IN), min(image.height, _SOUGHT_IN)), Image.Resampling.NEAREST)
-    palette = sample.quantize(most, Image.Quantize.MEDIANCUT)
-    return image.quantize(palette=palette, dither=Image.Dither.FLOYDSTEINBERG)
+def _gray(levels: Image.Image, needed: Image.Image, visible: Image.Image, *, wants_hole: bool) -> tuple[_Patch, Image.Image]:
+    """Levels are their own indices. A level that no needed pixel has becomes the hole."""
+    if wants_hole and 0 in (counts := levels.histogram(needed)):
+        return _Patch(levels, _LEVELS, counts.index(0)), visible
+    if visible.getextrema()[0]:
+        return _Patch(levels, _LEVELS), visible
+    return _Patch(levels.point([*range(255), 254]), _LEVELS, 255), visible
+
+
+def _around(one: Box | None, other: Box | None) -> Box:
+    if one and other:
+        return min(one[0], other[0]), min(one[1], other[1]), max(one[2], other[2]), max(one[3], other[3])
+    return one or other or ONE_PIXEL

@@ -1,59 +1,132 @@
-"""Encodes PNG, still and animated. A frame contains only the part that differs from the frame before, and replaces it.
+"""Encodes PNG, still and animated, without loss. A frame contains only what differs from the frame before.
 
-Source: PNG (third edition), section 11.3.2.
+Filters make photos a third smaller, but text and drawings larger, so each picture tries both ways. libdeflate compresses as well as
+zlib in a third of the time. Source: PNG (third edition), sections 9, 11.2 and 11.3.
 """
 
 import io
 import struct
+import zlib
 from collections.abc import Iterator
 from fractions import Fraction
 
+import deflate
 from PIL import Image
 
-from common.formats import Format, Limits
-from common.formats.header import FileBytes
-from common.formats.png import SIGNATURE, chunk_of, read_png
+from common.domain.processing import Effort
+from common.formats import Size, png
+from common.formats.header import Box
+from common.formats.png import SIGNATURE, chunk_of
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding.surface import changed_box
+from worker.imaging.encoding.changes import ONE_PIXEL, above, changed_box, distance, share, with_holes
+from worker.imaging.encoding.palette import MOST_COLOURS, colours_in, looked_up, strips, table_of
+from worker.imaging.encoding.surface import has_alpha
 
-# Higher levels take several times as long, and save a few per cent of the size.
-_COMPRESSION = 3
+_COLOUR_TYPES = {"L": png.GRAY, "LA": png.GRAY_ALPHA, "RGB": png.COLOUR, "RGBA": png.COLOUR_ALPHA}
+_LEVELS, _ZLIB_LEVELS = {Effort.NORMAL: 4, Effort.HIGH: 10}, {Effort.NORMAL: 3, Effort.HIGH: 7}
+# libdeflate needs all rows and room for its result at once. Larger pictures go through zlib, strip by strip.
+_MOST_PIXELS_AT_ONCE = 16_000_000
+# Filters are tried on a band of so many rows out of every so many.
+_TRIED_ROWS, _TRIED_EVERY = 12, 160
+# Programs handle plain colours more easily. So by default, a palette has to save this many bytes, or fewer in a small picture.
+_WORTH_A_PALETTE = {Effort.NORMAL: 4096, Effort.HIGH: 0}
+# With more levels, an index takes as many bits as a level.
+_MOST_GRAYS = 16
+# Holes save bytes if less than this share of a frame's rectangle changes.
+_SPARSE = 0.25
 _KEEP = _REPLACE = 0
+_OVER = 1
 _MOST = 65_535
-_IHDR_BYTES = 25
 
 
-def write_png(output: io.BytesIO, image: Image.Image) -> None:
-    image.save(output, "PNG", compress_level=_COMPRESSION)
+def write_png(output: io.BytesIO, image: Image.Image, effort: Effort) -> None:
+    chunks = [_header(image.size, _COLOUR_TYPES[image.mode]), chunk_of(b"IDAT", _compressed(image, effort))]
+    to_beat = sum(map(len, chunks)) - min(_WORTH_A_PALETTE[effort], 256 + image.width * image.height // 64)
+    if to_beat > 0 and (indexed := _with_palette(image, effort)) and sum(map(len, indexed)) < to_beat:
+        chunks = indexed
+    output.writelines((SIGNATURE, *chunks, chunk_of(b"IEND")))
 
 
-def write_apng(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int) -> None:
-    output.write(SIGNATURE)
-    before: Image.Image | None = None
-    sequence = 0
-    for frame in frames:
-        box = changed_box(before, frame.image)
-        width, height = box[2] - box[0], box[3] - box[1]
-        still = io.BytesIO()
-        write_png(still, frame.image.crop(box))
-        header, pixels = _header_and_pixels(still.getvalue())
-        place = struct.pack(">IIIII", sequence, width, height, *box[:2])
-        control = chunk_of(b"fcTL", place, struct.pack(">HHBB", *_delay(frame.duration_ms), _KEEP, _REPLACE))
-        if before is None:
-            animated = chunk_of(b"acTL", struct.pack(">II", count, loops))
-            output.write(b"".join((header, animated, control, chunk_of(b"IDAT", pixels))))
-            sequence += 1
-        else:
-            output.write(control + chunk_of(b"fdAT", struct.pack(">I", sequence + 1), pixels))
-            sequence += 2
-        before = frame.image
+def _header(size: Size, colour_type: int, bits: int = 8) -> bytes:
+    return chunk_of(b"IHDR", struct.pack(">IIBB3x", *size, bits, colour_type))
+
+
+def _with_palette(image: Image.Image, effort: Effort) -> list[bytes] | None:
+    """Returns the chunks of the same pixels with a palette, or None if they have too many colours."""
+    if not image.getcolors(_MOST_GRAYS if image.mode == "L" else MOST_COLOURS):
+        return None
+    colours = image if image.mode.startswith("RGB") else image.convert(image.mode.replace("L", "RGB"))
+    # Opaque colours come last, where they need no alpha.
+    palette = sorted(colours_in(colours, MOST_COLOURS) or [], key=lambda colour: (colour[3:], sum(colour)))
+    alphas = b"".join(bytes(colour[3:]) for colour in palette).rstrip(b"\xff")
+    bits = next(bits for bits in (1, 2, 4, 8) if len(palette) <= 1 << bits)
+    indices = looked_up(colours, palette)[0]
+    if bits < 8:
+        indices.putpalette(table_of(palette))
+        indices = Image.frombytes("L", (-(-image.width * bits // 8), image.height), indices.tobytes("raw", f"P;{bits}"))
+    return [
+        _header(image.size, png.PALETTE, bits),
+        chunk_of(b"PLTE", table_of(palette)),
+        chunk_of(b"tRNS", alphas) if alphas else b"",
+        chunk_of(b"IDAT", _compressed(indices, effort)),
+    ]
+
+
+def _compressed(image: Image.Image, effort: Effort) -> bytes:
+    rows = _filtered_rows if _filters_help(image, effort) else _plain_rows
+    pieces = (rows(image, box) for box in strips(image))
+    if image.width * image.height <= _MOST_PIXELS_AT_ONCE:
+        return bytes(deflate.zlib_compress(b"".join(pieces), _LEVELS[effort]))
+    compressor = zlib.compressobj(_ZLIB_LEVELS[effort])
+    return b"".join([*map(compressor.compress, pieces), compressor.flush()])
+
+
+def _filters_help(image: Image.Image, effort: Effort) -> bool:
+    tops = range(min(image.height, _TRIED_EVERY) // 2, image.height, _TRIED_EVERY)
+    bands = [(0, top, image.width, min(top + _TRIED_ROWS, image.height)) for top in tops]
+    tried = [*strips(image)] if effort is Effort.HIGH else bands
+    filtered, plain = (
+        sum(len(deflate.zlib_compress(rows(image, box), _LEVELS[Effort.NORMAL])) for box in tried)
+        for rows in (_filtered_rows, _plain_rows)
+    )
+    return filtered < plain
+
+
+def _plain_rows(image: Image.Image, box: Box) -> bytes:
+    """Each row begins with its filter, which is 0 here. Pillow pads rows with zeros at their end."""
+    return b"\0" + image.crop(box).tobytes("raw", image.mode, image.width * len(image.mode) + 1)[:-1]
+
+
+def _filtered_rows(image: Image.Image, box: Box) -> bytes:
+    """Pillow's encoder chooses a filter for each row, and compresses nothing at level 0. It needs the row above the first, too."""
+    stored = image.crop((0, box[1] - 1, *box[2:])).tobytes("zip", image.mode, False, 0)
+    return zlib.decompress(stored)[image.width * len(image.mode) + 1 :]
+
+
+def write_apng(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int, effort: Effort) -> None:
+    before, mode = next(frames), ""
+    for number, frame in enumerate(frames):
+        box = changed_box(before.image, frame.image) or ONE_PIXEL
+        part = frame.image.crop(box)
+        changed = above(distance(before.image.crop(box), part))
+        if not mode:
+            # Holes need alpha. That only costs bytes in a film, where most pixels change from the start.
+            is_film = changed.histogram()[255] >= _SPARSE * frame.image.width * frame.image.height
+            mode = part.mode if is_film or has_alpha(part) else f"{part.mode}A"
+            output.write(SIGNATURE + _header(before.image.size, _COLOUR_TYPES[mode]))
+            output.write(chunk_of(b"acTL", struct.pack(">II", count, loops)))
+            output.write(_control(0, (0, 0, *before.image.size), before.duration_ms, _REPLACE))
+            output.write(chunk_of(b"IDAT", _compressed(before.image.convert(mode), effort)))
+        layer = with_holes(part, changed) if mode.endswith("A") and share(changed) < _SPARSE else None
+        output.write(_control(2 * number + 1, box, frame.duration_ms, _OVER if layer or mode != part.mode else _REPLACE))
+        output.write(chunk_of(b"fdAT", struct.pack(">I", 2 * number + 2), _compressed(layer or part.convert(mode), effort)))
+        before = frame
     output.write(chunk_of(b"IEND"))
 
 
-def _header_and_pixels(png: bytes) -> tuple[bytes, bytes]:
-    """Returns the chunk IHDR, and the contents of all IDATs."""
-    (frame,) = read_png(FileBytes(Format.PNG, png, Limits(pixels=len(png) << 12))).stored_frames
-    return png[len(SIGNATURE) : len(SIGNATURE) + _IHDR_BYTES], b"".join(png[start:end] for start, end in frame.pixels)
+def _control(sequence: int, box: Box, duration_ms: int, blending: int) -> bytes:
+    place = struct.pack(">IIIII", sequence, box[2] - box[0], box[3] - box[1], *box[:2])
+    return chunk_of(b"fcTL", place, struct.pack(">HHBB", *_delay(duration_ms), _KEEP, blending))
 
 
 def _delay(milliseconds: int) -> tuple[int, int]:

@@ -1,8 +1,6 @@
 """Prepares pictures for the writers: without Pillow's notes, hidden colours, or alpha that a format doesn't have."""
 
-from PIL import Image, ImageChops, ImageColor
-
-Box = tuple[int, int, int, int]
+from PIL import Image, ImageColor
 
 
 def has_alpha(image: Image.Image) -> bool:
@@ -34,11 +32,3 @@ def flattened(image: Image.Image, colour: str) -> Image.Image:
     flat = Image.new(mode, image.size, colour)
     flat.paste(image.convert(mode), mask=image.getchannel("A"))
     return flat
-
-
-def changed_box(before: Image.Image | None, image: Image.Image) -> Box:
-    """Returns the rectangle in which two pictures differ. It has at least one pixel, because no format has an empty frame."""
-    whole = (0, 0, *image.size)
-    if before is None:
-        return whole
-    return ImageChops.difference(before, image).getbbox(alpha_only=False) or (0, 0, 1, 1)

@@ -1,0 +1,155 @@
+"""Chooses a palette for a picture, and turns its pixels into indices.
+
+Pillow's own way shifts the colours of flat areas, so that white becomes 252, and dithers text. libimagequant does better, but is
+under the GPL. numpy is imported in the functions, because only the children need it.
+"""
+
+from collections.abc import Iterator
+from itertools import count
+from typing import Any
+
+from PIL import Image, ImageChops
+
+from common.formats.header import Box
+from worker.imaging.encoding.changes import above
+
+Palette = list[tuple[int, ...]]
+
+MOST_COLOURS = 256
+_STRIP_PIXELS = 1 << 19
+_SAMPLE_PIXELS = 12_000
+# A colour is flat where four pixels in a row have it. It stays exact if that is so in this share of the picture.
+_FLAT_RUN, _FLAT_SHARE, _MOST_FLAT = 4, 0.001, 64
+# A palette is large enough once the mean squared error of the other pixels is this small.
+_SMALL_ERROR = 3
+# Dithering hides bands in smooth areas. Where neighbours differ by more levels than this, it only adds noise and bytes.
+_SMOOTH = 3
+
+
+def strips(image: Image.Image) -> Iterator[Box]:
+    """Yields the picture's area from top to bottom, in parts whose copies take little memory."""
+    rows = max(1, _STRIP_PIXELS // image.width)
+    for top in range(0, image.height, rows):
+        yield 0, top, image.width, min(top + rows, image.height)
+
+
+def colours_in(image: Image.Image, most: int, mask: Image.Image | None = None) -> Palette | None:
+    """Returns the colours of an RGB or RGBA picture within the mask, or None if there are more than `most`."""
+    if mask is not None:
+        first = mask.tobytes().find(255)
+        if first < 0:
+            return [(0,) * len(image.mode)]
+        ground = Image.new(image.mode, image.size, image.getpixel((first % image.width, first // image.width)))
+        ground.paste(image, mask=mask)
+        image = ground
+    counted: Any = image.getcolors(most)
+    return sorted(colour for _, colour in counted) if counted else None
+
+
+def looked_up(image: Image.Image, palette: Palette) -> tuple[Image.Image, Image.Image]:
+    """Returns the indices of an RGB or RGBA picture, and a mask of the pixels that have exactly a colour of the palette. The
+    indices of the others mean nothing."""
+    import numpy as np
+
+    keys = np.array([int.from_bytes(bytes(colour), "little") for colour in palette], np.uint32)
+    # A hash table without collisions. About every second size has none.
+    size = next(size for size in count(60_001, 2) if len({*(keys % size).tolist()}) == len({*palette}))
+    table = np.zeros(size, np.uint8)
+    table[keys % size] = range(len(keys))
+    indices, exact = Image.new("L", image.size), Image.new("L", image.size)
+    for box in strips(image):
+        pixels = _packed(image.crop(box))
+        found = table.take(pixels - pixels // size * size)  # several times as fast as %
+        indices.paste(Image.fromarray(found), box)
+        exact.paste(Image.fromarray((keys.take(found) == pixels) * np.uint8(255)), box)
+    return indices, exact
+
+
+def _packed(image: Image.Image) -> Any:
+    """Returns an array with one number for each pixel."""
+    import numpy as np
+
+    pixels = np.frombuffer(image.tobytes("raw", image.mode.ljust(4, "X")), "<u4").reshape(image.height, image.width)
+    return pixels if image.mode == "RGBA" else pixels & 0xFFFFFF
+
+
+def chosen_palette(image: Image.Image, most: int, mask: Image.Image) -> Palette:
+    """Returns at most so many colours for the pixels of an RGB picture within the mask. Flat areas keep theirs exactly."""
+    import numpy as np
+
+    wanted = mask.histogram()[255]
+    step = max(1, wanted // _SAMPLE_PIXELS)
+    samples, flats = [], []
+    for box in strips(image):
+        pixels = _packed(image.crop(box))[np.asarray(mask.crop(box)) > 0]
+        # Uneven steps, or the sample could miss all but a few columns.
+        places = np.arange(0, len(pixels), step)
+        places += places * places % 65_521 % step
+        run = pixels.take(places + np.arange(_FLAT_RUN)[:, None], mode="clip")
+        samples.append(run[0])
+        flats.append(run[0][(run == run[0]).all(axis=0)])
+    sample = np.concatenate(samples)
+    flat, counts = np.unique(np.concatenate(flats), return_counts=True)
+    flat = flat[np.argsort(-counts, kind="stable")[: min(_MOST_FLAT, (counts > _FLAT_SHARE * len(sample)).sum())]]
+    # The flat colours may be nearly all of the sample, so the others get one of their own.
+    others = sample[~np.isin(sample, flat)]
+    if step > 1 and len(others) < len(sample) // 4:
+        others = _sample_without(image, mask, flat)
+    colours, counts = np.unique(others, return_counts=True)
+    means = _means(_channels(colours).astype(float), counts**0.7, most - len(flat)) if len(colours) else []
+    return sorted({tuple(colour) for colour in (*_channels(flat).T.tolist(), *means)})
+
+
+def _sample_without(image: Image.Image, mask: Image.Image, colours: Any) -> Any:
+    import numpy as np
+
+    rest = ImageChops.subtract(mask, looked_up(image, [tuple(colour) for colour in _channels(colours).T.tolist()])[1])
+    step = rest.histogram()[255] // _SAMPLE_PIXELS | 1
+    return np.concatenate([_packed(image.crop(box))[np.asarray(rest.crop(box)) > 0][::step] for box in strips(image)])
+
+
+def _channels(packed: Any) -> Any:
+    """Returns three rows: red, green and blue."""
+    return packed.astype("<u4").view("u1").reshape(-1, 4).T[:3].copy()
+
+
+def _means(colours: Any, weights: Any, most: int) -> Any:
+    """Returns the mean colours of at most so many groups. Each round halves the groups with the largest squared error, across the
+    channel in which they vary most."""
+    import numpy as np
+
+    moments = [weights, *(colours * weights), *(colours**2 * weights)]
+    groups, places = np.zeros(len(weights), np.intp), np.arange(len(weights))
+    while True:
+        sums = np.array([np.bincount(groups, moment) for moment in moments])
+        means, made = sums[1:4] / sums[0], sums.shape[1]
+        spread = (sums[4:] - means * sums[1:4]) * [[1], [1.5], [0.5]]  # the eye minds green most
+        errors = spread.sum(axis=0)
+        if made == most or errors.sum() <= _SMALL_ERROR * sums[0].sum():
+            return means.T.round().astype(int).tolist()
+        halved = np.argsort(-errors, kind="stable")[: min(most - made, (errors > errors.max() / 3).sum())]
+        upper = np.arange(made)
+        upper[halved] = range(made, made + len(halved))
+        channel = spread.argmax(axis=0)[groups]
+        groups = np.where(colours[channel, places] > means[channel, groups], upper[groups], groups)
+
+
+def approximated(image: Image.Image, palette: Palette) -> Image.Image:
+    """Returns the indices of colours that are near those of an RGB picture. Only smooth areas are dithered."""
+    colours = Image.new("P", (1, 1))
+    colours.putpalette(table_of(palette))
+    # Pillow drops the lowest two bits before it looks for a colour. With 2 added, that rounds.
+    indices = image.point([*range(2, 256), 255, 255] * 3).quantize(palette=colours, dither=Image.Dither.NONE)
+    indices.paste(image.quantize(palette=colours, dither=Image.Dither.FLOYDSTEINBERG), mask=_smooth(image))
+    return Image.frombytes("L", image.size, indices.tobytes())
+
+
+def _smooth(image: Image.Image) -> Image.Image:
+    levels = image.convert("L")
+    steps = ImageChops.difference(levels, levels.crop((1, 1, image.width + 1, image.height + 1)))
+    return ImageChops.invert(above(steps.reduce(4), _SMOOTH)).resize(image.size, Image.Resampling.NEAREST)
+
+
+def table_of(palette: Palette) -> bytes:
+    """Returns red, green and blue of each colour."""
+    return b"".join(bytes(colour[:3]) for colour in palette)
