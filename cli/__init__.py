@@ -1,5 +1,6 @@
 """The command line."""
 
+import gc
 import sys
 from pathlib import Path
 
@@ -8,6 +9,8 @@ def start() -> None:
     """Runs the program. Every render process imports this module, and needs nothing of what the commands import."""
     # The commands need the client of their own version, even if another one is installed.
     sys.path.insert(0, str(Path(__file__).parents[1] / "client"))
+    # At Python's default, searching new objects for garbage takes a tenth of a start.
+    gc.set_threshold(10_000)
     from cli.main import main
 
     main()
