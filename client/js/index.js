@@ -3,4 +3,5 @@
 export { Client, uploadWithTicket } from "./client.js"
 export { ImageProcessorError, InvalidWebhook, NotFinished, ProcessingFailed, Refused, Unreachable } from "./errors.js"
 export { Links, verifyWebhook } from "./signatures.js"
+export { watermark } from "./steps.js"
 export { drawThumbHash } from "./thumbhash.js"

@@ -2,9 +2,9 @@
 
 import { InvalidWebhook } from "./errors.js"
 import { addressOf } from "./network.js"
+import { checkedId } from "./steps.js"
 
 const TOLERANCE_SECONDS = 300
-const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 const keyOf = (bytes) => crypto.subtle.importKey("raw", bytes, { name: "HMAC", hash: "SHA-256" }, false, ["sign", "verify"])
 const fromBase64 = (text) => Uint8Array.from(atob(text), (char) => char.charCodeAt(0))
@@ -22,8 +22,7 @@ export class Links {
   }
 
   async sign(image, processing, { expiresIn } = {}) {
-    const id = image.id ?? image
-    if (!UUID.test(id)) throw new TypeError(`${id} isn't the id of an image.`)
+    const id = checkedId(image)
     const steps = (processing ?? "").split(/[|/]/).map((step) => step.trim()).filter(Boolean)
     if (!steps.length) throw new TypeError("A link needs at least one step, such as resize:400.")
     if (expiresIn != null) {
@@ -35,15 +34,16 @@ export class Links {
     return `${this.#url}/i/${toBase64Url(signature)}/${id}/${written.join("/")}`
   }
 
-  async srcset(image, widths, { processing = "format:auto", ratio, expiresIn } = {}) {
+  async srcset(image, widths, { processing = "format:auto", ratio, position, expiresIn } = {}) {
     if (!widths?.length || !widths.every((width) => Number.isInteger(Number(width)) && width > 0)) {
       throw new TypeError("The widths must be whole numbers, as in [400, 800].")
     }
     if (ratio != null && !(ratio > 0)) throw new TypeError("The ratio must be a number, as in 4 / 3.")
+    if (position && !ratio) throw new TypeError("A position needs a ratio to crop to, as in ratio: 4 / 3.")
     const widest = image.width ? Math.min(image.width, ratio ? Math.ceil(image.height * ratio) : Infinity) : Infinity
     const offered = [...new Set(widths.map((width) => Math.min(width, widest)))].sort((a, b) => a - b)
     const source = async (width) => {
-      const size = ratio ? `${width}x${Math.max(1, Math.round(width / ratio))}:fill` : width
+      const size = ratio ? `${width}x${Math.max(1, Math.round(width / ratio))}:fill${position ? `:${position}` : ""}` : width
       return `${await this.sign(image, `resize:${size}|${processing}`, { expiresIn })} ${width}w`
     }
     return (await Promise.all(offered.map(source))).join(", ")

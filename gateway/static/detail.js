@@ -32,7 +32,7 @@ export async function openAddressed() {
     chosen = null
     clear()
     const { signal } = (opened = new AbortController())
-    const form = new SizeForm("Make", ask, presetsOnly)
+    const form = new SizeForm("Make", ask, presetsOnly, found.owner)
     find("add-rendition").replaceChildren(form.element)
     show(found)
     if (!dialog.open) dialog.showModal()

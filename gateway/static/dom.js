@@ -15,6 +15,11 @@ export const find = (id) => document.getElementById(id)
 
 export const button = (text, onclick, properties) => make("button", { type: "button", textContent: text, onclick, ...properties })
 
+export const field = (text, control) => make("label", {}, text, control)
+
+export const menu = (label, choices) =>
+  make("select", { "aria-label": label }, ...Object.entries(choices).map(([text, value]) => make("option", { value }, text)))
+
 let fading
 export function say(text) {
   const said = find("said")

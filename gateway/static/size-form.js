@@ -1,16 +1,15 @@
-// The form for one more size: width, shape and format, or steps for those who know them. Nothing is made before it is sent.
+// The form for one more size: width, shape, format and watermark, or steps for those who know them. Nothing is made before it is sent.
 
 import { service } from "./api.js"
-import { button, make, settled } from "./dom.js"
+import { button, field, make, menu, settled } from "./dom.js"
+import { MarkFields } from "./mark-fields.js"
 
 const NAME = "[a-z][a-z0-9_\\-]{0,31}"
 const SHAPES = { "As it is": "", "1:1": "1x1", "4:3": "4x3", "16:9": "16x9", "3:4": "3x4", "9:16": "9x16" }
 const FORMATS = { WebP: "webp", JPEG: "jpeg", AVIF: "avif", PNG: "png" }
 const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] }
 
-const field = (text, control) => make("label", {}, text, control)
-const menu = (label, choices) =>
-  make("select", { "aria-label": label }, ...Object.entries(choices).map(([text, value]) => make("option", { value }, text)))
+const option = (box, text) => make("label", { className: "option" }, box, text)
 const within = (value, most) => Math.max(0, Math.min(most, value))
 
 export class SizeForm {
@@ -18,6 +17,10 @@ export class SizeForm {
   #shape = menu("Shape", SHAPES)
   #format = menu("Format", FORMATS)
   #plain = make("fieldset", {}, field("Width", this.#width), field("Shape", this.#shape), field("Format", this.#format))
+  #automatic = make("input", { type: "checkbox" })
+  #crop = option(this.#automatic, "Automatic crop: keep the subject")
+  #effort = make("input", { type: "checkbox" })
+  #marks
   #name = make("input", { pattern: NAME, size: 12, autocapitalize: "off", title: "Up to 32 small letters, digits, _ and -, beginning with a letter" })
   #steps = make("input", { size: 28, maxLength: 1000, autocapitalize: "off" })
   #more = make("details", {}, make("summary", {}, "More options"), field("Name", this.#name), field("Steps", this.#steps))
@@ -29,9 +32,12 @@ export class SizeForm {
   // As fractions from the left and the top.
   #point = null
 
-  constructor(action, onAdd, presetsOnly = false) {
+  // `owner`: whose watermarks are offered; by default, the user's.
+  constructor(action, onAdd, presetsOnly = false, owner = undefined) {
+    this.#marks = new MarkFields(owner)
+    this.#plain.append(this.#crop, this.#focus, this.#marks.element, option(this.#effort, "Smaller file, which takes longer"))
     const submit = button(action, null, { type: "submit", className: "main" })
-    this.element = make("form", { className: "size", noValidate: true }, this.#plain, submit, this.#focus, this.#more, this.#verdict)
+    this.element = make("form", { className: "size", noValidate: true }, this.#plain, this.#more, submit, this.#verdict)
     this.#plain.hidden = this.#more.open = this.#steps.required = presetsOnly
     this.#steps.setAttribute("list", "examples")
     this.#steps.oninput = settled(() => this.#check())
@@ -67,12 +73,15 @@ export class SizeForm {
   #show() {
     const [width, shape, format] = [this.#width.valueAsNumber || 1, this.#shape.value, this.#format.value]
     const [across, down] = shape.split("x")
-    const size = shape ? [`${width}x${Math.round((width * down) / across)}`, "fill", this.#point?.join("x")] : [width]
+    const [auto, mark] = [shape && this.#automatic.checked && "auto", this.#marks.step]
+    const size = shape ? [`${width}x${Math.round((width * down) / across)}`, "fill", auto || this.#point?.join("x")] : [width]
     const isTyped = this.#plain.hidden || Boolean(this.#steps.value.trim())
     this.#plain.disabled = this.#name.required = isTyped
-    this.#steps.placeholder = isTyped ? "@preset" : `resize:${size.filter(Boolean).join(":")}:down|format:${format}`
-    this.#name.placeholder = isTyped ? "" : [format, width, shape].filter(Boolean).join("-")
-    this.#focus.hidden = isTyped || !shape || !this.#picture.naturalWidth
+    const steps = [`resize:${size.filter(Boolean).join(":")}:down`, mark, `format:${format}`, this.#effort.checked && "effort:high"]
+    this.#steps.placeholder = isTyped ? "@preset" : steps.filter(Boolean).join("|")
+    this.#name.placeholder = isTyped ? "" : [format, width, shape, auto, mark && "marked"].filter(Boolean).join("-")
+    this.#crop.hidden = !shape
+    this.#focus.hidden = isTyped || !shape || this.#automatic.checked || !this.#picture.naturalWidth
     if (!this.#focus.hidden) this.#showFrame(across / down)
   }
 

@@ -5,7 +5,7 @@ import { find, make } from "./dom.js"
 import { SizeForm } from "./size-form.js"
 
 const USUAL = { large: "resize:1600:down|format:webp", medium: "resize:800:down|format:webp", thumb: "resize:200x200:fill|format:webp" }
-const EXAMPLES = ["resize:1200", "resize:400x400:fill|format:webp", "resize:800|grayscale", "format:avif|quality:60", "trim|pad:1000x1000"]
+const EXAMPLES = ["resize:1200", "resize:400x400:fill:auto|format:webp", "resize:800|grayscale", "format:avif|quality:60|effort:high", "trim|pad:1000x1000"]
 
 let available = {}
 export let presetsOnly = false

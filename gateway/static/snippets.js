@@ -13,7 +13,7 @@ const title = (image) => image.filename.replace(/\.[^.]*$/, "")
 export const isSameShape = (a, b) => Math.abs(a.width / a.height - b.width / b.height) < 0.02 * (a.width / a.height)
 
 // The steps that change more than size and format.
-const effects = ({ processing }) => processing.split("|").filter((step) => !/^(resize|format|quality):/.test(step)).join()
+const effects = ({ processing }) => processing.split("|").filter((step) => !/^(resize|format|quality|effort):/.test(step)).join()
 
 // `made`: all finished results of the image, each with its name.
 export function snippets(image, result, made) {

@@ -6,7 +6,7 @@ import { once } from "node:events"
 import { readFile } from "node:fs/promises"
 import { createServer } from "node:http"
 import { test } from "node:test"
-import { Client, InvalidWebhook, Links, NotFinished, Unreachable, uploadWithTicket, verifyWebhook } from "image-processor-client"
+import { Client, InvalidWebhook, Links, NotFinished, Unreachable, uploadWithTicket, verifyWebhook, watermark } from "image-processor-client"
 
 const { SERVICE_URL } = process.env
 const service = new Client(`${SERVICE_URL}/`, { clientId: "my-backend", clientSecret: "secret" })
@@ -53,6 +53,16 @@ test("the service accepts the links that the client signs", async () => {
   const sources = (await links.srcset(image, [9000, 40, 8000], { ratio: 1 })).split(", ").map((each) => each.split(" "))
   assert.deepEqual(sources.map(([, width]) => width), ["40w", "1600w"])
   assert.equal((await fetch(sources[0][0])).status, 200)
+})
+
+test("a watermark, an automatic crop and more effort go into a srcset", async () => {
+  const logo = await service.upload(photo, { processing: "none" })
+  const processing = `${watermark(logo, { scale: 1 / 3 })}|effort:high`
+  const [url] = (await links.srcset(logo, [40], { ratio: 2, position: "auto", processing })).split(" ")
+  assert.ok(url.endsWith(`/resize:40x20:fill:auto/watermark:${logo.id}:bottom-right:0.333:1/effort:high`), url)
+  assert.equal((await fetch(url)).status, 200)
+  assert.throws(() => watermark(logo, { opacity: 50 }), TypeError)
+  assert.throws(() => watermark("logo.png"), TypeError)
 })
 
 test("a webhook is accepted only as the service sent it", async (t) => {

@@ -92,6 +92,26 @@ def test_the_arrow_keys_go_through_the_pictures_except_in_a_field(page, stack):
     expect(page.get_by_role("dialog")).to_be_hidden()
 
 
+def test_a_watermark_an_automatic_crop_and_more_effort_need_no_grammar(page, stack):
+    page.goto(f"{stack.url}/#{stored(stack, 'marked.jpg')['id']}")
+    expect(page.get_by_text("Upload a logo")).to_be_visible()
+    logo = stored(stack, "<b>logo.jpg", "none", tag="watermark")
+
+    page.get_by_label("Shape").select_option("1:1")
+    page.get_by_label("Automatic crop").check()
+    page.get_by_role("combobox", name="Watermark").focus()
+    page.get_by_role("combobox", name="Watermark").select_option(label=logo["filename"])
+    page.get_by_label("Place").select_option("Top left")
+    page.get_by_label("Opacity").fill("57")
+    page.get_by_label("Smaller file").check()
+    page.get_by_role("button", name="Make").click()
+
+    made = page.get_by_role("listitem").filter(has_text="webp-800-1x1-auto-marked")
+    expect(made).to_contain_text("200 × 200 · WebP")
+    expect(made).to_contain_text(f"resize:800x800:fill:auto:down|watermark:{logo['id']}:top-left:0.2:0.57|format:webp|effort:high")
+    assert_accessible(page)
+
+
 def test_a_square_is_made_by_clicks_and_shown_beside_its_original(page, stack):
     image = stored(stack, "square.jpg")
     page.goto(f"{stack.url}/#{image['id']}")
