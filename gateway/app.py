@@ -7,19 +7,18 @@ from functools import wraps
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
 
-from fastapi import Depends, FastAPI, Request, Response, Security
+from fastapi import FastAPI, Request, Response
 
 from common.config.settings import Settings
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
 from common.usecases.check_dependencies import Dependencies
 from gateway.answers.reading import add_read
-from gateway.inputs.parameters import only_known_parameters
 from gateway.middleware import middleware
 from gateway.problems import DOCUMENTED, install_problems
 from gateway.routes.description import DescribedApi
 from gateway.routes.direct_uploads import announced_files_router, direct_uploads_router
-from gateway.routes.documentation import add_docs, security_schemes
+from gateway.routes.documentation import add_docs
 from gateway.routes.events import events_router
 from gateway.routes.images import images_router
 from gateway.routes.links import links_router, shown_router
@@ -38,6 +37,22 @@ if TYPE_CHECKING:
 DESCRIPTION = """Send a picture, follow its status, fetch it processed.
 
 All image routes need an access token. Every error is `application/problem+json` (RFC 9457)."""
+# Routes are tried in this order, so the most frequent ones come first.
+ROUTERS = (
+    shown_router,
+    images_router,
+    uploads_router,
+    renditions_router,
+    links_router,
+    listing_router,
+    tickets_router,
+    by_ticket_router,
+    direct_uploads_router,
+    announced_files_router,
+    processing_router,
+    events_router,
+    webhooks_router,
+)
 
 
 def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None, stopping: asyncio.Event | None = None) -> FastAPI:
@@ -54,25 +69,14 @@ def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None
         responses=DOCUMENTED,
         redirect_slashes=False,
         middleware=middleware(settings),
+        # The middleware does these. FastAPI would look for their providers in every request.
+        telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     app.state.gateway = Gateway(settings, ports, stopping)
     app.state.dependencies = Dependencies(ports, judges_tokens=True)
     install_problems(app)
-    secured = [Security(scheme) for scheme in security_schemes(settings)] + [Depends(only_known_parameters)]
-    # Routes are tried in this order, so the most frequent ones come first.
-    app.include_router(shown_router())
-    app.include_router(images_router(), dependencies=secured)
-    app.include_router(renditions_router(), dependencies=secured)
-    app.include_router(links_router(), dependencies=secured)
-    app.include_router(uploads_router(), dependencies=secured)
-    app.include_router(listing_router(), dependencies=secured)
-    app.include_router(tickets_router(), dependencies=secured)
-    app.include_router(by_ticket_router())
-    app.include_router(direct_uploads_router(), dependencies=secured)
-    app.include_router(announced_files_router())
-    app.include_router(processing_router(), dependencies=secured)
-    app.include_router(events_router(), dependencies=secured)
-    app.include_router(webhooks_router(), dependencies=secured)
+    # With `include_router`, FastAPI would search each router on the way, and the right one twice.
+    app.router.routes.extend(route for make in ROUTERS for route in make().routes)
     as_text: dict[str, Any] = {"response_class": Response, "responses": {200: {"content": {"text/plain": {}}}}}
     for path, endpoint in (PROBES | {METRICS: _limited_metrics}).items():
         add_read(app.router, path, endpoint, tags=["System"], **(as_text if path == METRICS else {}))

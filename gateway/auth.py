@@ -6,10 +6,13 @@ The token is checked first, and then the caller's rate, before anything else in 
 from typing import Annotated
 
 from fastapi import Depends, Request
+from fastapi.openapi.models import HTTPBearer
+from fastapi.security.base import SecurityBase
 
 from common.domain.principal import Principal
 from common.errors import RateLimited, Unauthorized, Unavailable
 from common.observability.telemetry import RATE_LIMITED, RATE_UNKNOWN, log
+from gateway.inputs.parameters import only_known_parameters
 from gateway.state import Gateway, gateway_of
 
 
@@ -47,4 +50,19 @@ async def check_rate(gateway: Gateway, account: str) -> None:
             log.debug("rate not looked up", reason=error.reason)
 
 
-Caller = Annotated[Principal, Depends(caller_of)]
+class _Admission(SecurityBase):
+    """Checks the token, the rate and the names in the query, and tells OpenAPI that the route needs a token.
+
+    This is one dependency, because FastAPI takes longer to resolve one than most of these checks take."""
+
+    scheme_name = "token"
+    model = HTTPBearer(bearerFormat="JWT", description="An access token you have")
+
+    async def __call__(self, request: Request) -> Principal:
+        caller = await caller_of(request)
+        only_known_parameters(request)
+        return caller
+
+
+# Make it a route's first parameter, so that it is checked first.
+Caller = Annotated[Principal, Depends(_Admission())]

@@ -7,12 +7,14 @@ import asyncio
 import re
 import time
 from contextlib import AbstractContextManager
+from functools import cache
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
 
 import structlog
-from starlette.datastructures import Headers, MutableHeaders
+from prometheus_client import Counter, Histogram
+from starlette.datastructures import Headers
 from starlette.middleware import Middleware
 from starlette.middleware.cors import CORSMiddleware
 from starlette.requests import ClientDisconnect
@@ -41,6 +43,7 @@ MAX_PARSED_BYTES = 2 * 1024
 _PARSED = frozenset(name.lower().encode() for name in PARSED)
 # The answer to a preflight request repeats the names of headers. nginx takes a gateway for broken if an answer's head is too long.
 MAX_REPEATED_BYTES = 1024
+_NO_SNIFFING = b"x-content-type-options", b"nosniff"
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
 # A ticket is left out also if it was cut short.
@@ -94,7 +97,8 @@ class RequestRecord:
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
-        request_id = _request_id(scope)
+        headers = Headers(scope=scope)
+        request_id = _request_id(headers)
         scope.setdefault("state", {})["request_id"] = request_id
         status: int | None = None
 
@@ -102,29 +106,29 @@ class RequestRecord:
             nonlocal status
             if message["type"] == "http.response.start":
                 status = message["status"]
-                headers = MutableHeaders(scope=message)
-                headers["X-Request-ID"] = request_id
-                headers["X-Content-Type-Options"] = "nosniff"
+                message["headers"] = [*message["headers"], (b"x-request-id", request_id.encode()), _NO_SNIFFING]
             await send(message)
 
         started = time.perf_counter()
-        with structlog.contextvars.bound_contextvars(request_id=request_id), _span(scope, request_id) as traced:
+        with _span(scope, headers, request_id) as traced:
+            bound = structlog.contextvars.bind_contextvars(request_id=request_id)
             try:
                 await self._app(scope, receive, send_with_id)
             finally:
                 _record(scope, traced, status, time.perf_counter() - started)
+                structlog.contextvars.reset_contextvars(**bound)
 
 
-def _request_id(scope: Scope) -> str:
-    given = Headers(scope=scope).getlist("X-Request-ID")
+def _request_id(headers: Headers) -> str:
+    given = headers.getlist("X-Request-ID")
     return given[0] if len(given) == 1 and _REQUEST_ID.fullmatch(given[0]) else str(uuid7())
 
 
-def _span(scope: Scope, request_id: str) -> AbstractContextManager[Span]:
+def _span(scope: Scope, headers: Headers, request_id: str) -> AbstractContextManager[Span]:
     """Continues the client's trace if it sent one. Probes aren't traced."""
     if scope["path"] in PROBES:
         return NO_SPAN
-    return span(scope["method"], "server", Headers(scope=scope).get("traceparent"), request_id=request_id)
+    return span(scope["method"], "server", headers.get("traceparent"), request_id=request_id)
 
 
 def _record(scope: Scope, traced: Span, status: int | None, seconds: float) -> None:
@@ -134,13 +138,19 @@ def _record(scope: Scope, traced: Span, status: int | None, seconds: float) -> N
     method = scope["method"] if scope["method"] in METHODS else "other"
     # Every pair of method and route makes /metrics longer and slower for good.
     counted = "other" if status == HTTPStatus.METHOD_NOT_ALLOWED else method
-    HTTP_REQUESTS.labels(counted, route, str(status or "none")).inc()
-    HTTP_SECONDS.labels(counted, route).observe(seconds - scope["state"].get("waited_seconds", 0.0))
+    requests, times = _series(counted, route, status)
+    requests.inc()
+    times.observe(seconds - scope["state"].get("waited_seconds", 0.0))
     level = log.debug if route in PROBES and status == 200 else log.info
     path = quote(_LONG_SEGMENT.sub("...", scope["path"][:2000])[:500])
     if traced.is_recording():
         _describe(traced, method, route, path, status)
     level("request", method=method, route=route, path=path, status=status, milliseconds=round(seconds * 1000, 1))
+
+
+@cache
+def _series(method: str, route: str, status: int | None) -> tuple[Counter, Histogram]:
+    return HTTP_REQUESTS.labels(method, route, str(status or "none")), HTTP_SECONDS.labels(method, route)
 
 
 def _describe(traced: Span, method: str, route: str, path: str, status: int | None) -> None:

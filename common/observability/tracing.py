@@ -126,6 +126,8 @@ def traceparent() -> str | None:
 
 def ids() -> dict[str, str]:
     """Returns the open span's ids, for log lines."""
+    if _tracer is None:
+        return {}
     opened = trace.get_current_span().get_span_context()
     if not opened.is_valid:
         return {}

@@ -11,6 +11,7 @@ from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, I
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import IO
 
@@ -37,6 +38,7 @@ PATIENCE_SECONDS = 30.0
 # A phone with a poor connection sends 10 MB in 20 minutes.
 LEAST_BYTES_PER_SECOND = 8 * 1024
 BATCH_BYTES = 256 * 1024
+SHORT_BYTES = 4096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,21 +91,31 @@ async def receive_form(
         file = tempfile.NamedTemporaryFile(prefix="upload-")  # noqa: SIM115 - closed below, outside this `with`
     try:
         reader = _FormReader(boundary, file, max_file_bytes, fields)
-        received, batch = 0, bytearray()
+        received = fed = 0
+        batch: list[bytes] = []
         async for chunk in patiently(body):
             received += len(chunk)
             if received > limit:
                 raise too_large(fields.file[0], max_file_bytes)
-            batch += chunk
-            if len(batch) >= BATCH_BYTES:
+            _add(batch, chunk)
+            if received - fed >= BATCH_BYTES:
                 await in_thread(partial(reader.feed, batch))
-                batch = bytearray()
+                batch, fed = [], received
         await in_thread(partial(reader.finish, batch))
+        batch.clear()
         yield reader.form()
     finally:
         # Closing fails if the disk was full, but it removes the file all the same.
         with suppress(OSError):
             file.close()
+
+
+def _add(batch: list[bytes], chunk: bytes) -> None:
+    """Keeps long chunks as they are, which the parser then doesn't copy either. Joins short ones, as each takes memory and time."""
+    if batch and len(batch[-1]) < SHORT_BYTES:
+        batch[-1] += chunk
+    elif chunk:  # an empty one would close the parser
+        batch.append(chunk)
 
 
 async def patiently(body: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
@@ -159,15 +171,15 @@ class _FormReader:
         # The text field that is being read; None while it is the file.
         self._text: tuple[str, bytearray] | None = None
 
-    def feed(self, body: bytearray) -> None:
+    def feed(self, batch: list[bytes]) -> None:
         with translated_errors():
-            for event in self._parser.parse(body):
+            for event in chain.from_iterable(map(self._parser.parse, batch)):
                 if isinstance(event, MultipartSegment):
                     self._begin(event)
                 elif event is not None:
                     self._take(event)
 
-    def finish(self, rest: bytearray) -> None:
+    def finish(self, rest: list[bytes]) -> None:
         self.feed(rest)
         with translated_errors():
             self._parser.close()

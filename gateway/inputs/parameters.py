@@ -5,19 +5,19 @@ from collections import Counter
 from typing import Annotated, get_origin
 from uuid import UUID
 
-from fastapi import Depends, Path, Request
+from fastapi import Path, Request
+from pydantic import BeforeValidator
 
 from common.errors import ImageNotFound, InvalidParameter
-from gateway.auth import Caller
 from gateway.http.filenames import readable
 
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 
 
-async def only_known_parameters(request: Request, caller: Caller) -> None:
-    """Allows only the operation's parameters, each once unless it is a list. Runs after the token was checked.
-
-    Raises InvalidParameter."""
+def only_known_parameters(request: Request) -> None:
+    """Allows only the operation's parameters, each once unless it is a list. Raises InvalidParameter."""
+    if not request.scope["query_string"]:
+        return
     known = {field.alias: field.field_info.annotation for field in request.scope["route"].dependant.query_params}
     for name, count in Counter(name for name, _ in request.query_params.multi_items()).items():
         if name not in known:
@@ -27,11 +27,11 @@ async def only_known_parameters(request: Request, caller: Caller) -> None:
             raise InvalidParameter(name, "may be given once")
 
 
-async def image_id_of(image_id: Annotated[str, Path(alias="id", json_schema_extra={"format": "uuid"})]) -> UUID:
+def image_id_of(image_id: str) -> UUID:
     """Reads the id in the path. An id that isn't a UUID can't belong to an image, so this raises ImageNotFound."""
     if not _UUID.fullmatch(image_id):
         raise ImageNotFound
     return UUID(image_id)
 
 
-ImageId = Annotated[UUID, Depends(image_id_of)]
+ImageId = Annotated[UUID, Path(alias="id"), BeforeValidator(image_id_of)]

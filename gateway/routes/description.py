@@ -9,7 +9,9 @@ from typing import Any, Literal
 from fastapi import FastAPI
 from pydantic import BaseModel
 
+from common.ports.issuer_discovery import Endpoints
 from gateway.problems import ERRORS, MEDIA_TYPE, STATUSES
+from gateway.routes.documentation import realm_scheme
 
 Json = dict[str, Any]
 
@@ -83,6 +85,9 @@ class DescribedApi(FastAPI):
             return self.openapi_schema
         document = super().openapi()
         paths, schemas = document["paths"], document["components"]["schemas"]
+        settings, components = self.state.gateway.settings, document["components"]
+        realm = realm_scheme(settings, Endpoints.of_realm(settings.issuer))
+        components["securitySchemes"] = {"realm": realm, **components["securitySchemes"]}
         for path, operations in paths.items():
             for method, operation in operations.items():
                 _complete(method, path, operation)
@@ -100,6 +105,8 @@ class DescribedApi(FastAPI):
 
 def _complete(method: str, path: str, operation: Json) -> None:
     answers = operation["responses"]
+    if "security" in operation:
+        operation["security"].insert(0, {"realm": []})
     kinds = [KINDS[slug] for slug in sorted(set(_problems(method, path, operation)))]
     for status in sorted({kind.status for kind in kinds}):
         slugs = ", ".join(f"`{kind.slug}`" for kind in kinds if kind.status == status)

@@ -24,6 +24,7 @@ from gateway.inputs.parameters import ImageId
 from gateway.inputs.terms import WantedImage, read_wanted, terms_as_text
 from gateway.inputs.tickets import TICKET, ticket_url, valid_ticket
 from gateway.inputs.uploads import body_in_time
+from gateway.problems import DOCUMENTED
 from gateway.routes.uploads import accepted
 from gateway.state import InGateway
 
@@ -58,7 +59,7 @@ class DirectUpload(BaseModel):
 
 
 def direct_uploads_router() -> APIRouter:
-    router = APIRouter(tags=["Uploads"])
+    router = APIRouter(tags=["Uploads"], responses=DOCUMENTED)
     router.post(UPLOADS, status_code=201, response_model=DirectUpload, openapi_extra=describes_json(AnnouncedFile))(announce_upload)
     router.post(f"{UPLOADS}/{{id}}/complete", status_code=202, response_model=ImageResource)(complete_upload)
     return router
@@ -66,7 +67,7 @@ def direct_uploads_router() -> APIRouter:
 
 def announced_files_router() -> APIRouter:
     """This route needs no token."""
-    router = APIRouter(tags=["Uploads"])
+    router = APIRouter(tags=["Uploads"], responses=DOCUMENTED)
     body = {"requestBody": {"required": True, "content": {_BYTES: {"schema": {"type": "string", "format": "binary"}}}}}
     router.put(f"{TICKET}/file", response_class=Response, openapi_extra=body)(put_announced_file)
     return router

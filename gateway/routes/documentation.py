@@ -11,8 +11,6 @@ from typing import Any
 
 from fastapi import FastAPI, Request, Response
 from fastapi.openapi.docs import get_swagger_ui_html, get_swagger_ui_oauth2_redirect_html
-from fastapi.openapi.models import OAuthFlows
-from fastapi.security import HTTPBearer, OAuth2
 
 from common.config.settings import Settings
 from common.ports.issuer_discovery import Endpoints
@@ -25,13 +23,9 @@ REDIRECT = f"{DOCS}/oauth2-redirect"
 ASSETS = f"{DOCS}/assets"
 
 
-def security_schemes(settings: Settings) -> list[OAuth2 | HTTPBearer]:
-    """For the description only. `auth.caller_of` checks the tokens."""
-    flows = OAuthFlows.model_validate(_flows(settings, Endpoints.of_realm(settings.issuer)))
-    return [
-        OAuth2(flows=flows, scheme_name="realm", description="A user or a backend", auto_error=False),
-        HTTPBearer(bearerFormat="JWT", scheme_name="token", description="An access token you have", auto_error=False),
-    ]
+def realm_scheme(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
+    """Describes the login at the issuer for OpenAPI."""
+    return {"type": "oauth2", "description": "A user or a backend", "flows": _flows(settings, endpoints)}
 
 
 def _flows(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
@@ -59,7 +53,7 @@ def add_docs(app: FastAPI, settings: Settings) -> None:
     def encoded(endpoints: Endpoints) -> bytes:
         """FastAPI's own route would take milliseconds for this in each request."""
         described = app.openapi()
-        described["components"]["securitySchemes"]["realm"]["flows"] = _flows(settings, endpoints)
+        described["components"]["securitySchemes"]["realm"] = realm_scheme(settings, endpoints)
         return json.dumps(described).encode()
 
     async def description(request: Request) -> Response:

@@ -14,6 +14,7 @@ from gateway.answers.events import EventStream
 from gateway.answers.reading import add_read
 from gateway.auth import Caller
 from gateway.http.negotiation import EVENT_STREAM, wants_stream
+from gateway.problems import DOCUMENTED
 from gateway.routes.listing import NOT_KEPT
 from gateway.state import InGateway
 
@@ -36,7 +37,7 @@ class EventPage(BaseModel):
 
 
 def events_router() -> APIRouter:
-    router = APIRouter(tags=["Events"])
+    router = APIRouter(tags=["Events"], responses=DOCUMENTED)
     last_seen = {"name": LAST_SEEN, "in": "header", "schema": {"type": "string"}, "description": "as `after`"}
     add_read(router, EVENTS, read_events, response_model=EventPage, responses=ANSWERS, openapi_extra={"parameters": [last_seen]})
     return router

@@ -18,6 +18,7 @@ from gateway.auth import Caller
 from gateway.http.bodies import describes_json
 from gateway.http.negotiation import require_json, wants_content
 from gateway.inputs.parameters import ImageId
+from gateway.problems import DOCUMENTED
 from gateway.routes.changes import ImageChange, patch_image
 from gateway.state import InGateway
 
@@ -32,7 +33,7 @@ BYTES: dict[int | str, dict[str, Any]] = {
 
 
 def images_router() -> APIRouter:
-    router = APIRouter(tags=["Images"])
+    router = APIRouter(tags=["Images"], responses=DOCUMENTED)
     of_state = _headers(Prefer="wait=30", If_None_Match='W/"3"')
     of_bytes = _headers(If_None_Match='"9f86d081884c7d65"', Range="bytes=0-65535", If_Range='"9f86d081884c7d65"')
     for path in (f"{IMAGE}/status", "/status/{id}"):

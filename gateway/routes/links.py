@@ -19,7 +19,7 @@ from gateway.auth import Caller
 from gateway.http.bodies import describes_json, json_body
 from gateway.inputs.parameters import ImageId, image_id_of
 from gateway.inputs.renditions import DESCRIBED, resolved
-from gateway.problems import ANY_ORIGIN
+from gateway.problems import ANY_ORIGIN, DOCUMENTED
 from gateway.routes.images import BYTES, IMAGE
 from gateway.state import Gateway, InGateway
 
@@ -42,7 +42,7 @@ class LinkResource(BaseModel):
 
 
 def links_router() -> APIRouter:
-    router = APIRouter(tags=["Links"])
+    router = APIRouter(tags=["Links"], responses=DOCUMENTED)
     router.add_api_route(
         f"{IMAGE}/links",
         make_link,
@@ -55,7 +55,7 @@ def links_router() -> APIRouter:
 
 
 def shown_router() -> APIRouter:
-    router = APIRouter(tags=["Links"])
+    router = APIRouter(tags=["Links"], responses=DOCUMENTED)
     names = {"signature": {}, "id": {"format": "uuid"}, "steps": {"description": "of a processing, with / between them"}}
     parameters = [
         {"name": name, "in": "path", "required": True, "schema": {"type": "string", **kind}} for name, kind in names.items()
@@ -119,7 +119,7 @@ async def _read(gateway: Gateway, request: Request) -> Link:
     given_id, _, steps = signed.partition("/")
     text, expires_at = without_end(steps)
     _seconds_left(expires_at)
-    image_id = await image_id_of(given_id)
+    image_id = image_id_of(given_id)
     processing, picks_format = parse_linked(text)
     accept = ",".join(request.headers.getlist("Accept")) if picks_format else ""
     return Link(image_id, processing, picks_format, accept, expires_at)

@@ -16,6 +16,7 @@ from gateway.answers.schemas import TAGS, USAGE, ImagePage, TagCount, TagPage, U
 from gateway.auth import Caller
 from gateway.http.negotiation import require_json
 from gateway.inputs.cursors import cursor_of, cursor_of_tag, position_in, tag_in
+from gateway.problems import DOCUMENTED
 from gateway.state import InGateway
 
 Status = Annotated[ImageStatus | None, Query(description="only images with this status")]
@@ -34,7 +35,7 @@ NOT_KEPT = NEGOTIATED | {"Cache-Control": "private, no-store"}
 
 
 def listing_router() -> APIRouter:
-    router = APIRouter(tags=["Images"])
+    router = APIRouter(tags=["Images"], responses=DOCUMENTED)
     add_read(router, IMAGES, list_page, response_model=ImagePage)
     add_read(router, TAGS, tag_page, response_model=TagPage)
     add_read(router, USAGE, usage, response_model=UsageResource)

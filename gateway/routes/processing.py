@@ -9,6 +9,7 @@ from gateway.answers.reading import add_read, json_response
 from gateway.auth import Caller
 from gateway.http.negotiation import require_json
 from gateway.inputs.renditions import DESCRIBED, resolved
+from gateway.problems import DOCUMENTED
 from gateway.routes.listing import NOT_KEPT
 from gateway.state import InGateway
 
@@ -23,7 +24,7 @@ class ProcessingResource(BaseModel):
 
 
 def processing_router() -> APIRouter:
-    router = APIRouter(tags=["Renditions"])
+    router = APIRouter(tags=["Renditions"], responses=DOCUMENTED)
     add_read(router, PROCESSING, check_processing, response_model=ProcessingResource)
     return router
 

@@ -20,6 +20,7 @@ from gateway.http.bodies import describes_json, json_body
 from gateway.http.negotiation import prefers_json
 from gateway.inputs.parameters import ImageId
 from gateway.inputs.renditions import DESCRIBED, NAME, check_name, checked_priority, resolved
+from gateway.problems import DOCUMENTED
 from gateway.routes.images import BYTES, IMAGE
 from gateway.state import Gateway, InGateway
 
@@ -35,7 +36,7 @@ class WantedRendition(BaseModel):
 
 
 def renditions_router() -> APIRouter:
-    router = APIRouter(tags=["Renditions"])
+    router = APIRouter(tags=["Renditions"], responses=DOCUMENTED)
     router.add_api_route(
         RENDITION,
         make_rendition,

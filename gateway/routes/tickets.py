@@ -23,6 +23,7 @@ from gateway.inputs.parameters import ImageId
 from gateway.inputs.terms import WantedTerms, read_wanted, stored_terms, terms_as_text
 from gateway.inputs.tickets import TICKET, ticket_url, valid_ticket
 from gateway.inputs.uploads import FIELDS, KeyHeader, accept_upload, received_form
+from gateway.problems import DOCUMENTED
 from gateway.state import Gateway, InGateway
 
 # Some versions of Uppy call the field files[].
@@ -56,7 +57,7 @@ _IMAGE = _public(ImageResource, result=_RESULT, renditions=dict[str, _RENDITION]
 
 
 def tickets_router() -> APIRouter:
-    router = APIRouter(tags=["Tickets"])
+    router = APIRouter(tags=["Tickets"], responses=DOCUMENTED)
     body = describes_json(WantedTicket, is_required=False)
     router.post("/api/v1/tickets", status_code=201, response_model=IssuedTicket, openapi_extra=body)(issue_ticket)
     return router
@@ -64,7 +65,7 @@ def tickets_router() -> APIRouter:
 
 def by_ticket_router() -> APIRouter:
     """These routes need no token."""
-    router = APIRouter(tags=["Tickets"])
+    router = APIRouter(tags=["Tickets"], responses=DOCUMENTED)
     body = {"requestBody": {"required": True, "content": {"multipart/form-data": {"schema": _FORM}}}}
     router.post(TICKET, status_code=202, response_model=_IMAGE, openapi_extra=body)(upload_by_ticket)
     add_read(router, f"{TICKET}/images/{{id}}", read_by_ticket, response_model=_IMAGE)

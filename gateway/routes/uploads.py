@@ -14,13 +14,14 @@ from gateway.http.bodies import is_json
 from gateway.inputs.imports import WantedImport, import_image
 from gateway.inputs.renditions import PROCESSING
 from gateway.inputs.uploads import FIELDS, KeyHeader, accept_upload, received_form, terms_of
+from gateway.problems import DOCUMENTED
 from gateway.state import Gateway, InGateway
 
 ADDRESSES = ("/api/v1/upload", IMAGES, "/upload")
 
 
 def uploads_router() -> APIRouter:
-    router = APIRouter(tags=["Uploads"])
+    router = APIRouter(tags=["Uploads"], responses=DOCUMENTED)
     for path in ADDRESSES:
         body = _form_documentation()
         if path == IMAGES:

@@ -19,6 +19,7 @@ from gateway.auth import Caller
 from gateway.http.bodies import describes_json, json_body
 from gateway.http.negotiation import require_json
 from gateway.inputs.cursors import cursor_of, position_in
+from gateway.problems import DOCUMENTED
 from gateway.routes.listing import NOT_KEPT, Cursor, Limit
 from gateway.state import Gateway, InGateway
 
@@ -111,7 +112,7 @@ class DeliveryPage(BaseModel):
 
 
 def webhooks_router() -> APIRouter:
-    router = APIRouter(tags=["Webhooks"])
+    router = APIRouter(tags=["Webhooks"], responses=DOCUMENTED)
     described: dict[str, Any] = {"openapi_extra": describes_json(WantedWebhook)}
     router.add_api_route(WEBHOOKS, create, methods=["POST"], status_code=201, response_model=NewWebhook, **described)
     add_read(router, WEBHOOKS, read_all, response_model=WebhookList)

@@ -75,7 +75,10 @@ def _pool(url: str, ca_file: Path | None) -> BlockingConnectionPool:
     try:
         # With version 3 of the protocol, the SDK doesn't notice that a kept connection is dead.
         # It would also tell the server its own name, with a command that the programs' accounts may not use.
-        return BlockingConnectionPool.from_url(url, max_connections=CONNECTIONS, protocol=2, driver_info=None, **trust)
+        # Its own time limit would cost a task for each write and a timer for each answer. Callers limit whole round trips.
+        return BlockingConnectionPool.from_url(
+            url, max_connections=CONNECTIONS, protocol=2, driver_info=None, socket_timeout=None, **trust
+        )
     except ValueError:
         # Its text could contain the password.
         raise WrongConfiguration("REDIS_URL", "must be redis://[[USER]:PASSWORD@]HOST:PORT/DATABASE") from None

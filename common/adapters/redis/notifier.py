@@ -17,6 +17,8 @@ from common.observability.telemetry import log
 CHANNEL = "images:final"
 # Only writing to a connection shows that it has died silently.
 PING_SECONDS = 10.0
+# Any call may have to connect first, and the client has no time limit for subscriptions.
+CONNECT_SECONDS = 5.0
 
 
 class RedisStatusNotifier:
@@ -51,12 +53,14 @@ class RedisStatusNotifier:
 
     async def _pass_on_messages(self) -> None:
         async with self._redis.pubsub(ignore_subscribe_messages=True) as pubsub:
-            await pubsub.subscribe(CHANNEL)
+            async with asyncio.timeout(CONNECT_SECONDS):
+                await pubsub.subscribe(CHANNEL)
             while True:
-                message = await pubsub.get_message(timeout=PING_SECONDS)
-                if message is None:
-                    await pubsub.ping()
-                elif message["type"] == "message":
+                async with asyncio.timeout(PING_SECONDS + CONNECT_SECONDS):
+                    message = await pubsub.get_message(timeout=PING_SECONDS)
+                    if message is None:
+                        await pubsub.ping()
+                if message and message["type"] == "message":
                     # Other programs may publish here, too.
                     with suppress(ValueError):
                         await self._waiting.notify(UUID(message["data"].decode()))
