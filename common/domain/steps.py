@@ -303,7 +303,8 @@ class Watermark(Step):
 
     name = "watermark"
     examples = ()
-    cost = Cost(simd=8, stock=10)
+    # Between a mark of the usual size and one that covers the picture.
+    cost = Cost(simd=8, stock=12)
 
     image_id: UUID
     position: Point = POSITIONS["bottom-right"]
