@@ -90,6 +90,7 @@ class GatewayProcess:
         """Opens the services before the first request, and closes them after the last one."""
         # Imported here because it takes seconds. By now, this process answers the supervisor's health checks.
         from gateway.app import create_app
+        from gateway.inputs.bucket_cors import applying_bucket_cors
         from gateway.server import LimitedProtocol
 
         settings = self._settings
@@ -99,7 +100,7 @@ class GatewayProcess:
         sys.setswitchinterval(SWITCH_SECONDS)
         stopping = scope["state"]["stopping"] = asyncio.Event()
         with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), measured_lag():
-            async with open_ports(settings) as ports:
+            async with open_ports(settings) as ports, applying_bucket_cors(settings, ports.blobs):
                 self._app = create_app(settings, ports, stopping=stopping)
                 gc.freeze()  # what exists by now stays anyway, and searching it for garbage delays every request
                 await receive()

@@ -11,7 +11,7 @@ import errno
 import fcntl
 import os
 import shutil
-from collections.abc import AsyncGenerator, Callable, Iterator
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path, PurePosixPath
@@ -20,7 +20,7 @@ from uuid import uuid4
 
 from common.adapters.threads import THREADS, ObjectReader, run_to_end
 from common.errors import DISK_FULL, BlobNotFound, Full, Unavailable
-from common.ports.blob_store import CHUNK_BYTES, Bucket, UploadLink
+from common.ports.blob_store import CHUNK_BYTES, Bucket, Head, UploadLink
 
 T = TypeVar("T")
 
@@ -81,8 +81,16 @@ class FileBlobStore(ObjectReader):
     def upload_link(self, bucket: Bucket, key: str, size_bytes: int, sha256: str, seconds: int) -> UploadLink | None:
         return None
 
-    async def has_verified(self, bucket: Bucket, key: str, size_bytes: int, sha256: str) -> bool:
-        return False
+    async def head(self, bucket: Bucket, key: str, count: int) -> Head:
+        def read() -> Head:
+            file, size_bytes = self._opened(bucket, key, None)
+            with file:
+                return Head(file.read(count), size_bytes)
+
+        return await self._call(read)
+
+    async def allow_uploads_from(self, bucket: Bucket, origins: Sequence[str]) -> None:
+        """There are no upload links."""
 
     async def check(self) -> None:
         def try_out() -> None:

@@ -1,6 +1,6 @@
 """The port to the object store."""
 
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from enum import StrEnum
@@ -19,6 +19,14 @@ class Blob:
 
     size_bytes: int
     chunks: AsyncIterator[bytes]
+
+
+class Head(NamedTuple):
+    """An object's first bytes, and its whole size. `sha256`: its hexadecimal digest, if the store itself has checked that."""
+
+    content: bytes
+    size_bytes: int
+    sha256: str | None = None
 
 
 class UploadLink(NamedTuple):
@@ -69,7 +77,11 @@ class BlobStore(Protocol):
         """Returns a presigned URL by which anybody can store exactly these bytes, for up to `seconds`. `sha256` is hexadecimal.
         Returns None in the same cases as `link`, and waits for no request."""
 
-    async def has_verified(self, bucket: Bucket, key: str, size_bytes: int, sha256: str) -> bool:
-        """Returns whether the store itself has found that the object has this size and digest. False if it doesn't say."""
+    async def head(self, bucket: Bucket, key: str, count: int) -> Head:
+        """Reads up to `count` bytes from the object's beginning, in one request. Raises BlobNotFound."""
+
+    async def allow_uploads_from(self, bucket: Bucket, origins: Sequence[str]) -> None:
+        """Lets pages of these origins use upload links, instead of those of an earlier call. What others have allowed stays.
+        Raises WrongConfiguration if the store refuses."""
 
     async def check(self) -> None: ...

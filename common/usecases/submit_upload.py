@@ -27,19 +27,18 @@ LONGEST_STATEMENT = timedelta(minutes=10)
 async def submit_upload(
     ports: Ports,
     image: Image,
-    path: Path,
+    source: Path | str,
     stale_after: timedelta,
     idempotency_key: str | None = None,
     max_stored_bytes: int | None = None,
     turn: AbstractAsyncContextManager[None] | None = None,
     ticket_id: UUID | None = None,
-    source_key: str | None = None,
 ) -> Image:
-    """Stores a new image with its renditions, whose file was checked and is at `path`, and returns it as `uploaded`. Order: object,
+    """Stores a new image with its renditions, whose file was checked, and returns it as `uploaded`. Order: object,
     rows, message. `turn` is held while the object is stored. An image without renditions is `completed`, and needs no message.
 
-    `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source_key`: the file is
-    copied from this object instead, which raises BlobNotFound if it is gone.
+    `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source`: the file,
+    or the key of an object to copy, which raises BlobNotFound if it is gone.
 
     If the owner has used the idempotency key for the same upload, this stores nothing and returns that upload's image.
     The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken.
@@ -52,10 +51,10 @@ async def submit_upload(
     async with turn or nullcontext():
         try:
             with span("store original", size_bytes=image.size_bytes):
-                if source_key is not None:
-                    await ports.blobs.copy(Bucket.RAW, source_key, image.raw_key, image.content_type)
+                if isinstance(source, str):
+                    await ports.blobs.copy(Bucket.RAW, source, image.raw_key, image.content_type)
                 else:
-                    await ports.blobs.put(Bucket.RAW, image.raw_key, path, image.content_type)
+                    await ports.blobs.put(Bucket.RAW, image.raw_key, source, image.content_type)
         except (ImageProcessorError, asyncio.CancelledError):
             await asyncio.shield(_remove_object(ports, image))
             raise

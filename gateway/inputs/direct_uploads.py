@@ -6,8 +6,8 @@ image, or bring a deleted one back.
 
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from dataclasses import replace
 from datetime import UTC, datetime
+from pathlib import Path
 from uuid import UUID
 
 from common.domain.image import Image
@@ -29,11 +29,11 @@ from common.ports.blob_store import Bucket
 from gateway.http.multipart import BATCH_BYTES, ReceivedFile
 from gateway.inputs.files import received_file
 from gateway.inputs.terms import stored_terms
-from gateway.inputs.uploads import accept_upload
+from gateway.inputs.uploads import StoredFile, accept_upload
 from gateway.state import Gateway
 
 # The checks of a JPEG end where its pixels begin. That is within the first of these, unless it has much metadata.
-HEADS_BYTES = (96 * 1024, 1024 * 1024)
+HEAD_BYTES, LONG_HEAD_BYTES = 96 * 1024, 1024 * 1024
 
 
 async def complete(gateway: Gateway, caller: Principal, upload_id: UUID, request_id: str) -> Image:
@@ -67,35 +67,31 @@ async def _find(gateway: Gateway, caller: Principal, upload_id: UUID) -> Ticket:
 
 
 async def _accept(gateway: Gateway, ticket: Ticket, request_id: str) -> Image:
-    terms, is_verified = stored_terms(ticket), await _is_verified(gateway, ticket)
+    key, size_bytes, sha256 = ticket.incoming_key, ticket.max_bytes, str(ticket.sha256)
 
-    async def accept(file: ReceivedFile) -> Image:
-        source_key = ticket.incoming_key if is_verified else None
-        return await accept_upload(gateway, ticket.owner, file, terms, None, request_id, ticket.id, source_key)
+    async def accept(file: ReceivedFile | StoredFile) -> Image:
+        return await accept_upload(gateway, ticket.owner, file, stored_terms(ticket), None, request_id, ticket.id)
 
-    for head_bytes in (each for each in HEADS_BYTES if is_verified and each < ticket.max_bytes):
-        async with _fetched(gateway, ticket, range(head_bytes)) as head:
-            if not _is_jpeg(head):
-                break
-            with suppress(UnsupportedMedia):  # perhaps only because the head is too short
-                return await accept(replace(head, size_bytes=ticket.max_bytes, sha256=str(ticket.sha256)))
-    async with _fetched(gateway, ticket, None) as file:
-        if (file.size_bytes, file.sha256) != (ticket.max_bytes, ticket.sha256):
-            raise NotUploaded("The file that was sent isn't the announced one. Send that one, and then complete the upload.")
-        return await accept(file)
+    def stored(head: bytes | Path) -> StoredFile:
+        return StoredFile(key=key, head=head, filename=ticket.filename, size_bytes=size_bytes, sha256=sha256)
 
-
-async def _is_verified(gateway: Gateway, ticket: Ticket) -> bool:
-    """Returns whether the gateway or the store has checked the file when it arrived. Some stores ignore checksums."""
-    if ticket.secret_hash is not None:
-        return True
     async with gateway.limits.transfers.slot(ticket.owner):
-        return await gateway.ports.blobs.has_verified(Bucket.RAW, ticket.incoming_key, ticket.max_bytes, str(ticket.sha256))
-
-
-def _is_jpeg(file: ReceivedFile) -> bool:
-    with file.path.open("rb") as content:
-        return sniff(content.read(64)) is Format.JPEG
+        head = await gateway.ports.blobs.head(Bucket.RAW, key, HEAD_BYTES)
+    # Whether the gateway or the store has checked the file when it arrived. Some stores ignore checksums.
+    is_verified = head.size_bytes == size_bytes and (ticket.secret_hash is not None or head.sha256 == sha256)
+    if is_verified and len(head.content) == size_bytes:
+        return await accept(stored(head.content))
+    if is_verified and sniff(head.content) is Format.JPEG:
+        with suppress(UnsupportedMedia):  # perhaps only because the head is too short
+            return await accept(stored(head.content))
+        if size_bytes > LONG_HEAD_BYTES:
+            async with _fetched(gateway, ticket, range(LONG_HEAD_BYTES)) as file:
+                with suppress(UnsupportedMedia):
+                    return await accept(stored(file.path))
+    async with _fetched(gateway, ticket, None) as file:
+        if (file.size_bytes, file.sha256) != (size_bytes, sha256):
+            raise NotUploaded("The file that was sent isn't the announced one. Send that one, and then complete the upload.")
+        return await accept(stored(file.path) if is_verified else file)
 
 
 @asynccontextmanager

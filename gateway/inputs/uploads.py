@@ -10,6 +10,7 @@ from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
+from pathlib import Path
 from typing import Annotated, Any, TypeVar
 from uuid import UUID
 
@@ -22,6 +23,7 @@ from common.domain.labels import checked_key, checked_tags, parsed_metadata
 from common.domain.principal import Principal
 from common.domain.processing import Processing
 from common.errors import BadRequest, InvalidParameter, TooManyRenditions
+from common.formats.reading import read_header
 from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, log
 from common.observability.tracing import traceparent
 from common.usecases.add_rendition import RenditionPolicy, expected_bytes
@@ -63,6 +65,17 @@ class Terms:
     tags: tuple[str, ...] = ()
     metadata: dict[str, Any] = field(default_factory=dict)
     key: str | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StoredFile:
+    """A file that is in the raw bucket already. `head`: as much of it as the checks need, in memory or in a file."""
+
+    key: str
+    head: bytes | Path
+    filename: str | None
+    size_bytes: int
+    sha256: str
 
 
 @asynccontextmanager
@@ -132,33 +145,32 @@ def checked_renditions(asked: Iterable[tuple[str, str]], settings: Settings) -> 
 async def accept_upload(
     gateway: Gateway,
     owner: str,
-    file: ReceivedFile,
+    file: ReceivedFile | StoredFile,
     terms: Terms,
     key: str | None,
     request_id: str,
     ticket_id: UUID | None = None,
-    source_key: str | None = None,
 ) -> Image:
     """Checks the picture against the limits and the terms, and stores it. `key`: the Idempotency-Key.
-    `submit_upload` explains the last two arguments.
+    `submit_upload` explains `ticket_id`.
 
     Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `submit_upload` does."""
     policy = gateway.renditions
     await check_marks(gateway.ports, owner, terms.renditions.values())
     image = await in_thread(gateway, owner, partial(_checked_image, owner, file, terms, policy, request_id))
     slot = gateway.limits.transfers.slot(owner)
-    image = await submit_upload(
-        gateway.ports, image, file.path, policy.stale_after, key, policy.max_stored_bytes, slot, ticket_id, source_key
-    )
+    source = file.key if isinstance(file, StoredFile) else file.path
+    image = await submit_upload(gateway.ports, image, source, policy.stale_after, key, policy.max_stored_bytes, slot, ticket_id)
     UPLOADS.labels(image.content_type).inc()
     UPLOAD_BYTES.inc(image.size_bytes)
     log.info("upload accepted", image_id=str(image.id), content_type=image.content_type, size_bytes=image.size_bytes)
     return image
 
 
-def _checked_image(owner: str, file: ReceivedFile, terms: Terms, policy: RenditionPolicy, request_id: str) -> Image:
+def _checked_image(owner: str, file: ReceivedFile | StoredFile, terms: Terms, policy: RenditionPolicy, request_id: str) -> Image:
     """Blocks: a hostile file can take a tenth of a second, and each rendition some milliseconds."""
-    header = inspect(file.path, policy.limits)
+    content = file.head if isinstance(file, StoredFile) else file.path
+    header = read_header(content, policy.limits) if isinstance(content, bytes) else inspect(content, policy.limits)
     size, names = header.upright_size, terms.renditions
     # Two names for the same processing share a rendition.
     expected = {steps.canonical: expected_bytes(steps, header.kind, size, header.frames, policy) for steps in names.values()}

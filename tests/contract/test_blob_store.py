@@ -8,6 +8,7 @@ from contextlib import aclosing
 from pathlib import Path
 from uuid import uuid4
 
+import httpx
 import pytest
 
 from common.adapters.files import FileBlobStore
@@ -16,6 +17,7 @@ from common.config.settings import Settings
 from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import BlobStore, Bucket
 from tests.support.fakes import FakeBlobStore
+from tests.support.polling import eventually
 from tests.support.seaweedfs import running_seaweedfs
 
 MIB = 1024 * 1024
@@ -386,7 +388,6 @@ async def test_a_copy_outlasts_its_source(blobs, new_key, tmp_path):
 
     await blobs.fetch(Bucket.RAW, copy, tmp_path / "copy")
     assert (tmp_path / "copy").read_bytes() == b"content"
-    assert not await blobs.has_verified(Bucket.RAW, copy, 7, "00" * 32)
     with pytest.raises(BlobNotFound):
         await blobs.copy(Bucket.RAW, source, new_key(), "image/jpeg")
 
@@ -401,3 +402,28 @@ async def test_a_server_keeps_only_the_bytes_of_the_given_digest(blobs, key, fil
     await blobs.put(Bucket.RAW, key, file(b"content"), "image/png")
 
     assert await streamed(blobs, key) == b"content"
+
+
+async def test_a_head_has_the_first_bytes_and_the_whole_size(blobs, key, file):
+    with pytest.raises(BlobNotFound):
+        await blobs.head(Bucket.RAW, key, 7)
+    for content in (b"content" + bytes(MIB), b"short"):
+        await blobs.put(Bucket.RAW, key, file(content), "image/jpeg")
+        assert await blobs.head(Bucket.RAW, key, 7) == (content[:7], len(content), None)
+
+
+@pytest.mark.slow
+async def test_a_real_bucket_lets_the_pages_of_each_installation_upload(settings, seaweedfs):
+    for prefix, origin in (("a/", "https://old.example"), ("b/", "https://b.example"), ("a/", "https://a.example")):
+        store = minio(settings, seaweedfs, locations={Bucket.RAW: ("shared", prefix)})
+        await store.allow_uploads_from(Bucket.RAW, [origin])
+        await store.close()
+
+    async def allowed():
+        asked = {"Access-Control-Request-Method": "PUT", "Access-Control-Request-Headers": "x-amz-checksum-sha256"}
+        origins = [f"https://{name}.example" for name in ("a", "b", "old")]
+        answers = [await http.options(f"http://{seaweedfs}/shared/a/1", headers=asked | {"Origin": each}) for each in origins]
+        return [answer.headers.get("Access-Control-Allow-Origin") for answer in answers] == [*origins[:2], None]
+
+    async with httpx.AsyncClient(trust_env=False) as http:
+        await eventually(allowed, "the rules to apply", 10)

@@ -8,12 +8,13 @@ from uuid import uuid4
 
 import httpx
 import pytest
+from urllib3 import PoolManager
 
 from common.adapters.files import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.ports.blob_store import Bucket
 from common.usecases.sweep import sweep
-from gateway.inputs.direct_uploads import HEADS_BYTES
+from gateway.inputs.direct_uploads import LONG_HEAD_BYTES
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.gateway import ALICE, BOB, ORIGINAL, PICTURE, running, slug
 from tests.support.nginx import nginx_before
@@ -136,7 +137,7 @@ async def test_the_checks_are_those_of_an_upload(client):
 
 
 @on_minio
-@pytest.mark.parametrize(("comments", "reads"), [(0, 1), (3, 2), (20, 3)])
+@pytest.mark.parametrize(("comments", "reads"), [(0, 0), (3, 1), (20, 2)])
 async def test_a_jpeg_is_read_only_as_far_as_its_metadata_need(client, comments, reads):
     content = with_segments(PICTURE, *[jpeg_segment(0xFE, bytes(60_000))] * comments) + bytes(1 << 20)
     upload = await client.sent(content)
@@ -144,14 +145,26 @@ async def test_a_jpeg_is_read_only_as_far_as_its_metadata_need(client, comments,
     with patch.object(client.blobs, "open", wraps=client.blobs.open) as opening:
         image = (await client.complete(upload)).json()
 
-    assert [call.args[2] for call in opening.call_args_list] == [*map(range, HEADS_BYTES), None][:reads]
+    assert [call.args[2] for call in opening.call_args_list] == [range(LONG_HEAD_BYTES), None][:reads]
     assert image.items() >= announcement(content).items()
     assert (await client.world.get(ORIGINAL, image["id"])).content == content
 
 
 @on_minio
-async def test_the_gateway_checks_a_file_that_the_store_has_not(client, tmp_path):
-    padding = bytes(200_000)
+async def test_a_jpeg_or_a_small_file_takes_three_requests_and_no_temporary_file(client):
+    for content in (PICTURE + bytes(1 << 20), photo_png(40, 30)):
+        upload = await client.sent(content)
+        with (
+            patch.object(PoolManager, "urlopen", autospec=True, side_effect=PoolManager.urlopen) as requests,
+            patch("tempfile.NamedTemporaryFile", side_effect=OSError),
+        ):
+            assert (await client.complete(upload)).status_code == 202
+        assert [call.args[1] for call in requests.call_args_list] == ["GET", "PUT", "DELETE"]
+
+
+@on_minio
+@pytest.mark.parametrize("padding", [b"", bytes(200_000)], ids=["small", "large"])
+async def test_the_gateway_checks_a_file_that_the_store_has_not(client, tmp_path, padding):
     upload = await client.announce(PICTURE + padding)
     for content, status in ((OTHER, 409), (PICTURE, 202)):
         (tmp_path / "file").write_bytes(content + padding)

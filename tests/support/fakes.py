@@ -21,7 +21,7 @@ from common.domain.processing import Processing
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendered, Rendition, Result
 from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, KeyTaken, QuotaExceeded, TooManyRenditions, Unauthorized
 from common.formats import Size
-from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
+from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head
 from common.ports.event_log import BEGINNING
 from common.ports.image_store import PAGE_ROWS, Backlog
 from tests.support.fake_tickets import FakeTickets
@@ -494,8 +494,12 @@ class FakeBlobStore:
     def upload_link(self, bucket, key, size_bytes, sha256, seconds):
         return None
 
-    async def has_verified(self, bucket, key, size_bytes, sha256):
-        return False
+    async def head(self, bucket, key, count):
+        content = self._content(bucket, key)
+        return Head(content[:count], len(content))
+
+    async def allow_uploads_from(self, bucket, origins):
+        pass
 
     async def fetch(self, bucket: Bucket, key: str, target: Path) -> str:
         target.write_bytes(content := self._content(bucket, key))

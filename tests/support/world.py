@@ -132,7 +132,13 @@ class Upload:
 
 
 async def submitted(
-    ports: Ports, principal: Principal, upload: Upload, stale_after: timedelta = STALE, max_stored_bytes: int | None = None, **more
+    ports: Ports,
+    principal: Principal,
+    upload: Upload,
+    stale_after: timedelta = STALE,
+    max_stored_bytes: int | None = None,
+    source_key=None,
+    **more,
 ) -> Image:
     """Does what the gateway does with an upload."""
     processings = upload.processing.canonical, *upload.further
@@ -150,7 +156,9 @@ async def submitted(
         traceparent=traceparent(),
     )
     image = Image.new(sent, dict.fromkeys(processings, 0), upload.priority, datetime.now(UTC))
-    return await submit_upload(ports, image, upload.path, stale_after, upload.idempotency_key, max_stored_bytes, **more)
+    return await submit_upload(
+        ports, image, source_key or upload.path, stale_after, upload.idempotency_key, max_stored_bytes, **more
+    )
 
 
 class World:

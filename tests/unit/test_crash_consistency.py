@@ -537,11 +537,11 @@ PORTS: dict[str, type] = {
 ONLY_LOOK = {
     *("images.check", "blobs.check", "queue.check", "gauge.depths", "cache.check", "cache.version"),
     *("upkeep.backlog", "images.usage", "images.page", "blobs.open", "blobs.link", "notifier.subscribe"),
-    *("blobs.has_verified", "blobs.upload_link", "images.tag_counts"),
+    *("blobs.head", "blobs.upload_link", "images.tag_counts"),
 }
 # The job goes on whatever becomes of the first, see test_process_image.py; the second is done at a start, before anything else.
-# The last only brings forward what is due later anyway, see test_dispatch_backlog.py.
-APART = {"images.renew", "images.make_all_due", "images.make_waiting_due"}
+# The third only brings forward what is due later anyway, see test_dispatch_backlog.py. The last touches no image.
+APART = {"images.renew", "images.make_all_due", "images.make_waiting_due", "blobs.allow_uploads_from"}
 
 
 def test_no_call_is_forgotten() -> None:

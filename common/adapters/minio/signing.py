@@ -1,6 +1,7 @@
 """Signs the requests that the MinIO SDK can't make."""
 
 import base64
+import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from urllib.parse import SplitResult
@@ -18,6 +19,11 @@ UNSIGNED_PAYLOAD = "UNSIGNED-PAYLOAD"
 def checksum_of(sha256: str) -> str:
     """Returns a hexadecimal digest as S3 writes it."""
     return base64.b64encode(bytes.fromhex(sha256)).decode()
+
+
+def digest_of(checksum: str) -> str | None:
+    """The reverse of `checksum_of`. Returns None for anything else, such as the checksum of an object that came in parts."""
+    return base64.b64decode(checksum).hex() if re.fullmatch(r"[A-Za-z0-9+/]{43}=", checksum) else None
 
 
 def signed_headers(

@@ -12,31 +12,32 @@ and the object isn't lost.
 import asyncio
 import base64
 import hashlib
-import re
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import UTC, datetime
+from functools import partial
 from http import HTTPStatus
 from itertools import islice
 from pathlib import Path
 from typing import BinaryIO, TypeVar
-from urllib.parse import quote
-from xml.etree.ElementTree import ParseError
+from urllib.parse import SplitResult, quote
 
 from minio import Minio
 from minio.credentials.credentials import Credentials
 from minio.credentials.providers import StaticProvider
-from minio.error import MinioException, S3Error
+from minio.error import S3Error
 from minio.helpers import BaseURL
 from minio.signer import presign_v4
-from urllib3 import BaseHTTPResponse, PoolManager, Retry, Timeout
-from urllib3.exceptions import HTTPError, MaxRetryError
+from urllib3 import BaseHTTPResponse, PoolManager, Timeout
+from urllib3.exceptions import HTTPError
 
+from common.adapters.minio.cors import allow_uploads
 from common.adapters.minio.credentials import AwsCredentials
-from common.adapters.minio.signing import CHECKSUM, checksum_of, presigned_put, signed_headers
+from common.adapters.minio.failures import FAILURES, RETRIES, reason_of
+from common.adapters.minio.signing import CHECKSUM, digest_of, presigned_put, signed_headers
 from common.adapters.threads import THREADS, ObjectReader, run_to_end
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
-from common.ports.blob_store import LINK_SECONDS, Bucket, UploadLink
+from common.ports.blob_store import LINK_SECONDS, Bucket, Head, UploadLink
 from common.runtime.tls import trusting
 
 T = TypeVar("T")
@@ -48,23 +49,6 @@ LISTED = 1000
 NO_OBJECT = "NoSuchKey"
 NO_BUCKET = "NoSuchBucket"
 MADE_MEANWHILE = ("BucketAlreadyOwnedByYou", "BucketAlreadyExists")
-# What the SDK raises if the store doesn't answer, or if the answer isn't S3.
-FAILURES = (MinioException, HTTPError, OSError, ParseError, UnicodeDecodeError)
-# S3 answers 500 now and then, and 503 (SlowDown) while it scales. The pauses add up to less than a second.
-RETRIES = Retry(
-    total=3,
-    status_forcelist=(429, 500, 502, 503, 504),
-    backoff_factor=0.1,
-    backoff_jitter=0.15,
-    respect_retry_after_header=False,
-    raise_on_status=False,
-    connect=False,
-    read=False,
-    redirect=False,
-    other=0,
-)
-# How a store answers a request that was meant for another region.
-ELSEWHERE = (HTTPStatus.MOVED_PERMANENTLY, HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.BAD_REQUEST)
 
 
 class MinioBlobStore(ObjectReader):
@@ -194,9 +178,19 @@ class MinioBlobStore(ObjectReader):
         origin = f"{url.scheme}://{url.netloc}"
         return UploadLink((self._upload_proxy or origin) + signed.removeprefix(origin), headers)
 
-    async def has_verified(self, bucket: Bucket, key: str, size_bytes: int, sha256: str) -> bool:
-        found = (await self._call(lambda: self._request("HEAD", bucket, key, {"X-Amz-Checksum-Mode": "ENABLED"}))).headers
-        return (found.get("Content-Length"), found.get(CHECKSUM)) == (str(size_bytes), checksum_of(sha256))
+    async def head(self, bucket: Bucket, key: str, count: int) -> Head:
+        def read() -> Head:
+            # The answer to a range has no checksum. So this asks for everything, and closes the connection if more follows.
+            answer, size_bytes = self._opened(bucket, key, None, {"X-Amz-Checksum-Mode": "ENABLED"})
+            with answer:
+                return Head(answer.read(count), size_bytes, digest_of(answer.headers.get(CHECKSUM, "")))
+
+        return await self._call(read)
+
+    async def allow_uploads_from(self, bucket: Bucket, origins: Sequence[str]) -> None:
+        name, prefix = self._locations[bucket]
+        url = self._url.build(method="GET", region=self._region, bucket_name=name, query_params={"cors": ""})
+        await self._call(partial(allow_uploads, partial(self._request_to, url), name, prefix, origins))
 
     async def check(self) -> None:
         def look() -> None:
@@ -239,6 +233,11 @@ class MinioBlobStore(ObjectReader):
     ) -> BaseHTTPResponse:
         name, path = self._locate(bucket, key)
         url = self._url.build(method=method, region=self._region, bucket_name=name, object_name=path)
+        return self._request_to(url, method, headers, body)
+
+    def _request_to(
+        self, url: SplitResult, method: str, headers: dict[str, str], body: BinaryIO | bytes | None
+    ) -> BaseHTTPResponse:
         headers = signed_headers(method, url, headers, self._region, self._credentials.retrieve())
         return self._http.request(method, url.geturl(), body=body, headers=headers)
 
@@ -252,9 +251,11 @@ class MinioBlobStore(ObjectReader):
             if error.code not in MADE_MEANWHILE:
                 raise
 
-    def _opened(self, bucket: Bucket, key: str, part: range | None) -> tuple[BaseHTTPResponse, int]:
+    def _opened(
+        self, bucket: Bucket, key: str, part: range | None, headers: Mapping[str, str] | None = None
+    ) -> tuple[BaseHTTPResponse, int]:
         offset, length = (part.start, len(part)) if part else (0, 0)
-        response = self._client.get_object(*self._locate(bucket, key), offset, length)
+        response = self._client.get_object(*self._locate(bucket, key), offset, length, dict(headers or {}))
         # Without a length, the end couldn't be told from a broken connection.
         size = response.length_remaining
         if size is None or (part and size != length):
@@ -274,7 +275,7 @@ class MinioBlobStore(ObjectReader):
         except FAILURES as error:
             if isinstance(error, S3Error) and error.code == NO_OBJECT:
                 raise BlobNotFound("The object store has no such object.") from None
-            raise Unavailable("object store", _reason(error, self._region)[:500]) from error
+            raise Unavailable("object store", reason_of(error, self._region)[:500]) from error
         finally:
             self._free.release()
 
@@ -284,16 +285,3 @@ def _base_url(variable: str, endpoint: str, region: str) -> BaseURL:
         return BaseURL(endpoint if "://" in endpoint else f"http://{endpoint}", region)
     except ValueError as error:
         raise WrongConfiguration("MINIO_REGION" if "invalid region" in str(error) else variable, str(error)) from None
-
-
-def _reason(error: Exception, region: str) -> str:
-    if isinstance(error, MaxRetryError) and error.reason:
-        error = error.reason
-    if not isinstance(error, S3Error):
-        return f"{type(error).__name__}: {error}"
-    if error.response.status in ELSEWHERE:
-        named = re.search(rb"<Region>([\w-]+)</Region>", error.response.data or b"")
-        right = named[1].decode() if named else error.response.headers.get("x-amz-bucket-region")
-        if right and right != region:
-            return f"the bucket is in the region {right}, not in {region}; set MINIO_REGION={right}"
-    return f"{error.code}: {error.message}"

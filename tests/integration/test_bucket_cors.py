@@ -1,0 +1,93 @@
+"""CORS_ORIGINS reaches the bucket, and the operator's rules stay. tests/contract/test_blob_store.py tries it on a real one."""
+
+import re
+
+import pytest
+from structlog.testing import capture_logs
+
+from common.adapters.minio import MinioBlobStore
+from gateway.inputs.bucket_cors import apply_bucket_cors
+from tests.support.sockets import Server, http_answer
+
+SHOP = "https://shop.example"
+ALLOWING = f"<AllowedHeader>*</AllowedHeader><AllowedMethod>PUT</AllowedMethod><AllowedOrigin>{SHOP}</AllowedOrigin>"
+OURS = f"<CORSRule><ID>image-processor</ID>{ALLOWING}</CORSRule>"
+THEIRS = "<CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod><MaxAgeSeconds>9</MaxAgeSeconds></CORSRule>"
+
+
+def document(rules):
+    return f'<CORSConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">{rules}</CORSConfiguration>'.encode()
+
+
+def error(status, code):
+    return http_answer(f"{status} No", f"<Error><Code>{code}</Code></Error>".encode())
+
+
+OK, NO_RULES, DENIED = http_answer("200 OK"), error(404, "NoSuchCORSConfiguration"), error(403, "AccessDenied")
+
+
+async def logged(settings, address, **changes):
+    keys = settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value()
+    blobs, changes = (
+        MinioBlobStore(address, *keys, "us-east-1", 20),
+        {"cors_origins": [SHOP], "minio_upload_endpoint": address} | changes,
+    )
+    if address == settings.minio_endpoint:
+        await blobs.check()  # creates the bucket
+    with capture_logs() as logs:
+        await apply_bucket_cors(settings.model_copy(update=changes), blobs)
+    await blobs.close()
+    return logs
+
+
+async def applied(settings, *answers, **changes):
+    """Returns what was written to a store that gives these answers, and the log."""
+    written = []
+
+    async def store(reader, writer):
+        for answer in answers:
+            head = await reader.readuntil(b"\r\n\r\n")
+            if head.startswith(b"PUT /raw-images?cors"):
+                written.append(await reader.readexactly(int(re.search(rb"Content-Length: (\d+)", head)[1])))
+            writer.write(answer)
+
+    async with Server(store) as server:
+        return written, await logged(settings, server.address, **changes)
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        (THEIRS, [THEIRS + OURS]),
+        (OURS.replace("shop", "old") + THEIRS, [THEIRS + OURS]),
+        (OURS + THEIRS, []),
+        (f"<CORSRule>{ALLOWING}</CORSRule>", []),
+    ],
+    ids=["added", "replaced", "there already", "allowed by the operator"],
+)
+async def test_only_our_own_rule_changes(settings, before, after):
+    written, _ = await applied(settings, http_answer("200 OK", document(before)), OK)
+    assert written == [*map(document, after)]
+
+
+async def test_nothing_is_written_until_the_rules_could_be_read(settings, monkeypatch):
+    monkeypatch.setattr("gateway.inputs.bucket_cors.FIRST_PAUSE_SECONDS", 0)
+    written, logs = await applied(settings, error(404, "NoSuchBucket"), http_answer("200 OK", b"<html/>"), NO_RULES, OK)
+    assert written == [document(OURS)]
+    assert [line["log_level"] for line in logs[:2]] == ["warning"] * 2
+
+
+@pytest.mark.parametrize("answers", [[DENIED], [NO_RULES, DENIED]], ids=["reading", "writing"])
+async def test_a_refusal_is_one_line_that_names_the_rights(settings, answers):
+    _, (line,) = await applied(settings, *answers)
+    assert "s3:PutBucketCORS" in line["reason"]
+
+
+async def test_minio_has_no_rules_for_buckets(settings, minio_endpoint):
+    (line,) = await logged(settings, minio_endpoint)
+    assert "the store's own settings" in line["reason"]
+
+
+@pytest.mark.parametrize("change", [{"cors_origins": []}, {"minio_upload_endpoint": None}, {"minio_upload_endpoint": "proxy"}])
+async def test_a_bucket_that_no_page_reaches_is_left_alone(settings, change):
+    assert await applied(settings, NO_RULES, OK, **change) == ([], [])
