@@ -1,28 +1,76 @@
-"""Encodes still pictures as JPEG, WebP and AVIF."""
+"""Encodes still pictures as JPEG, WebP and AVIF. `scripts/bench bytes` measures what the settings save and cost."""
 
 import io
+from functools import cache
+from math import hypot
+from typing import Any
 
 import pillow_avif  # type: ignore[import-untyped] # noqa: F401 - writes AVIF, which only some builds of Pillow do themselves
-from PIL import Image
+from PIL import Image, ImageFile
 
+from common.domain.levels import level_of
 from common.domain.processing import Effort
+from common.domain.quality import FULL_COLOUR_QUALITY
+from common.formats import Format
 from worker.imaging.decoding.picture import check_memory
+from worker.imaging.encoding.surface import has_alpha
 
-# libaom's fastest for still pictures. With 6, the plugin's choice, files are 4 % smaller and take twenty times as long.
-_AVIF_SPEED = 9
-# With less memory than this, libaom crashes. It takes about 30 bytes a pixel, and fails properly if it has nearly as much.
-_AVIF_BYTES_PER_PIXEL = 24
+# For each channel of a JPEG (luma, blue, red): the quantization step of a block's mean, and that of its lowest frequencies.
+_JPEG_STEPS = {"L": ((9.7, 16.2),), "RGB": ((10.8, 18.0), (8.1, 14.4), (6.5, 11.5))}
+# More than noise takes at quality 100.
+_JPEG_BYTES_PER_PIXEL = 5
+# Method 6 tries everything on the alpha channel, which takes many times as long.
+_WEBP_METHOD_WITH_ALPHA = 5
+# With less memory than this, libaom crashes. It takes somewhat more, and fails properly if it has nearly as much.
+_AVIF_BYTES_PER_PIXEL = {"4:0:0": 24, "4:2:0": 24, "4:4:4": 40}
+# An AVIF with colours at full resolution is smaller for the same look, but takes more memory to write.
+_AVIF_FULL_COLOUR_PIXELS = 13_000_000
 
 
 def write_jpeg(output: io.BytesIO, image: Image.Image, quality: int, effort: Effort) -> None:
-    image.save(output, "JPEG", quality=quality, progressive=effort is Effort.HIGH)
+    """Both efforts give the same pixels."""
+    options: dict[str, Any] = {"quality": quality, "subsampling": "4:4:4"}
+    if quality < FULL_COLOUR_QUALITY:
+        options = {"qtables": _jpeg_tables(image.mode, quality)}
+    if level_of(Format.JPEG, effort, image.size).setting:
+        # Progressive scans save bytes in photos, and cost some in tiny or plain pictures.
+        output.write(min((_optimized_jpeg(image, progressive=each, **options) for each in (False, True)), key=len))
+    else:
+        image.save(output, "JPEG", **options)
+
+
+@cache
+def _jpeg_tables(mode: str, quality: int) -> list[list[int]]:
+    """Returns quantization tables that are flatter than the standard's examples, and finer for colours. They save nothing from
+    quality 90 on.
+
+    The figures are fitted to photos: the shape for the fewest bytes at equal SSIMULACRA2 and PSNR, and the scale so that a quality
+    looks as it does with libjpeg's tables."""
+    scale = (50 / quality if quality < 50 else 2 - quality / 50) ** 0.92
+    growth = [1 + 2.3 * (hypot(*divmod(place, 8)) / 7) ** 1.8 for place in range(1, 64)]
+    tables = ([mean, *(lowest * factor for factor in growth)] for mean, lowest in _JPEG_STEPS[mode])
+    return [[min(255, round(step * scale)) for step in table] for table in tables]
+
+
+def _optimized_jpeg(image: Image.Image, **options: Any) -> bytes:
+    """libjpeg needs room for the whole file here, and Pillow's guess is too small for a grainy picture."""
+    output, usual = io.BytesIO(), ImageFile.MAXBLOCK
+    ImageFile.MAXBLOCK = usual + _JPEG_BYTES_PER_PIXEL * (image.width + 16) * (image.height + 16)
+    try:
+        image.save(output, "JPEG", optimize=True, **options)
+    finally:
+        ImageFile.MAXBLOCK = usual
+    return output.getvalue()
 
 
 def write_webp(output: io.BytesIO, image: Image.Image, quality: int, effort: Effort) -> None:
-    image.save(output, "WEBP", quality=quality, method=6 if effort is Effort.HIGH else 2)
+    method = level_of(Format.WEBP, effort, image.size).setting
+    image.save(output, "WEBP", quality=quality, method=min(method, _WEBP_METHOD_WITH_ALPHA) if has_alpha(image) else method)
 
 
 def write_avif(output: io.BytesIO, image: Image.Image, quality: int, effort: Effort, **metadata: bytes) -> None:
-    check_memory(_AVIF_BYTES_PER_PIXEL * image.width * image.height)
+    pixels, speed = image.width * image.height, level_of(Format.AVIF, effort, image.size).setting
+    subsampling = "4:0:0" if image.mode in ("L", "LA") else "4:4:4" if pixels <= _AVIF_FULL_COLOUR_PIXELS else "4:2:0"
+    check_memory(_AVIF_BYTES_PER_PIXEL[subsampling] * pixels)
     # One thread, as the other cores have pictures of their own, and each thread's stack counts against the memory limit.
-    image.save(output, "AVIF", quality=quality, speed=6 if effort is Effort.HIGH else _AVIF_SPEED, max_threads=1, **metadata)
+    image.save(output, "AVIF", quality=quality, speed=speed, subsampling=subsampling, max_threads=1, **metadata)

@@ -1,0 +1,32 @@
+"""Says how hard the encoder of a lossy still picture works. Workers encode by this table, and gateways estimate by it.
+
+Larger pictures get faster levels, so that no effort takes a render over the default limits of time and memory.
+"""
+
+from math import inf
+from typing import NamedTuple
+
+from common.domain.processing import Effort
+from common.formats import Format, Size
+
+
+class Level(NamedTuple):
+    """`setting`: libwebp's method, libaom's speed, or whether a JPEG's codes are optimized. `milliseconds`: a megapixel's cost."""
+
+    most_megapixels: float
+    setting: int
+    milliseconds: int
+
+
+LEVELS = {
+    (Format.JPEG, Effort.NORMAL): [Level(inf, False, 10)],
+    (Format.JPEG, Effort.HIGH): [Level(25, True, 60), Level(inf, False, 10)],
+    (Format.WEBP, Effort.NORMAL): [Level(4, 3, 150), Level(inf, 2, 60)],
+    (Format.WEBP, Effort.HIGH): [Level(6, 6, 500), Level(25, 3, 150), Level(inf, 2, 60)],
+    (Format.AVIF, Effort.NORMAL): [Level(3, 8, 600), Level(inf, 9, 150)],
+    (Format.AVIF, Effort.HIGH): [Level(0.7, 5, 8000), Level(3, 6, 2000), Level(8, 8, 600), Level(inf, 9, 150)],
+}
+
+
+def level_of(kind: Format, effort: Effort, size: Size) -> Level:
+    return next(level for level in LEVELS[kind, effort] if size[0] * size[1] <= level.most_megapixels * 1e6)
