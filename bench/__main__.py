@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from bench import brokers, direct_uploads, importing, installed
+from bench import brokers, direct_uploads, file_sizes, importing, installed
 from bench import costs as each
 from bench import crops as cropping
 from bench import engine as engines
@@ -109,6 +109,19 @@ def crops(
     if not (photos / "ImageSets/Main/val.txt").exists():
         raise typer.BadParameter("name the folder that has Annotations, ImageSets and JPEGImages", param_hint="--photos")
     cropping.run(out, photos, quick=quick)
+
+
+@app.command("bytes")
+def bytes_(
+    photos: Annotated[Path, typer.Option(metavar="FOLDER", exists=True, file_okay=False, help="lossless photos")],
+    screenshots: Annotated[
+        Path | None, typer.Option(metavar="FOLDER", exists=True, file_okay=False, help="default: those in the docs")
+    ] = None,
+    most: Annotated[int, typer.Option(metavar="N", min=1, help="how many photos to take, and half as many screenshots")] = 6,
+    out: Out = Path("bench-results"),
+) -> None:
+    """Bytes and CPU time of each format and effort at equal SSIMULACRA2, beside libvips and sharp. Needs Node and Rust."""
+    file_sizes.run(out, photos, screenshots, most)
 
 
 @app.command()

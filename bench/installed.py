@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 HERE = Path(__file__).parent / "peers"
@@ -64,6 +64,11 @@ def _install_floor() -> None:
     _run("cc", "-O2", HERE / "floor.c", "-o", HOME / "floor" / "peer", "-ljpeg")
 
 
+def _install_ssimulacra2() -> None:
+    shutil.copytree(HERE / "ssimulacra2", HOME / "ssimulacra2/source", dirs_exist_ok=True)
+    _run("cargo", "build", "--quiet", "--release", folder=HOME / "ssimulacra2/source")
+
+
 def _nothing() -> None:
     pass
 
@@ -86,6 +91,11 @@ REFERENCE = Peer(
     "reference", [_python("reference"), str(HERE / "reference.py")], _environment_with("reference", "numpy", "pillow"), {}
 )
 PLOT = Peer("plot", [_python("plot"), str(HERE / "plot.py")], _environment_with("plot", "matplotlib"), {})
+# What bench/file_sizes.py runs. It installs the metric itself, because nothing else needs Rust.
+_ENCODERS = {"libvips": "vips_encoder.py", "sharp": "sharp_encoder.mjs"}
+ENCODERS = [replace(peer, command=[peer.command[0], str(HERE / _ENCODERS[peer.name])]) for peer in PEERS if peer.name in _ENCODERS]
+SSIMULACRA2 = Peer("ssimulacra2", [str(HOME / "ssimulacra2/source/target/release/peer")], _install_ssimulacra2, {})
+PLOT_BYTES = replace(PLOT, command=[_python("plot"), str(HERE / "plot_bytes.py")])
 # A whole system, which bench/systems.py runs.
 CELERY = Peer(
     "celery",

@@ -1,0 +1,186 @@
+"""Bytes and CPU time of the encoders at equal SSIMULACRA2, beside libvips and sharp. docs/reference/bytes.md has the method."""
+
+import io
+import json
+import os
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from statistics import fmean, geometric_mean
+from typing import IO, Any, NamedTuple, cast
+
+import typer
+from PIL import Image, ImageDraw
+from rich.console import Console
+from rich.table import Table
+
+from bench import installed
+from bench.results import show, write_results
+from common.domain.processing import DEFAULT_QUALITY, Effort
+from common.formats import Format
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.encoding import encode
+
+SCORE = 75
+# Where the search for the score begins, and how far apart the two qualities around it may be.
+FIRST_QUALITY, STEP = {Format.JPEG: 75, Format.WEBP: 80, Format.AVIF: 60}, 8
+STILL, ANIMATED = (Format.JPEG, Format.WEBP, Format.AVIF, Format.PNG), (Format.GIF, Format.WEBP)
+LONGEST_SIDE, FRAMES, FRAME_MS = 768, 20, 100
+OWN_SCREENSHOTS = ("page.png", "prometheus-alerts.png", "prometheus-backlog.png")
+
+Frames = list[Image.Image]
+# From frames, a lossless file of them, a format and a quality to the encoded file and its CPU milliseconds.
+Encoder = Callable[[Frames, Path, Format, int | None], tuple[bytes, float]]
+
+
+class Point(NamedTuple):
+    quality: int | None
+    score: float
+    size: float
+    cpu_ms: float
+
+
+def run(out: Path, photos: Path, screenshots: Path | None, most: int) -> None:
+    shots = screenshots.iterdir() if screenshots else (installed.ROOT / "docs/images" / name for name in OWN_SCREENSHOTS)
+    sets = list(_sets(_pictures(photos.iterdir(), most, "--photos"), _pictures(shots, max(1, most // 2), "--screenshots")))
+    for peer in (*installed.ENCODERS, installed.SSIMULACRA2):
+        if not peer.is_installed and (reason := installed.install(peer)):
+            raise SystemExit(f"This needs {peer.name}, which can't be installed: {reason}")
+    console, rows = Console(), []
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        encoders = dict(_peer(stack, peer) for peer in installed.ENCODERS)
+        encoders |= {f"effort:{effort}": partial(_ours, effort) for effort in Effort}
+        table = Table("", *encoders, title="Bytes as a share of libvips's, and CPU time a picture", title_justify="left")
+        for name, pictures, kinds in sets:
+            for kind in kinds:
+                case = f"{name}, {kind.label}"
+                found = _rows(case, [_points(encoders, frames, kind, folder) for frames in pictures])
+                console.print(f"{case}: {' | '.join(map(_cell, found))}")
+                table.add_row(case, *map(_cell, found))
+                rows += found
+    show(console, out, "bytes", [table])
+    console.print(f"Written: {write_results(out, 'bytes', rows, x='case', y='of_libvips', by='encoder')}")
+    if installed.PLOT_BYTES.is_installed:
+        installed.run(installed.PLOT_BYTES, out / "bytes.json", out / "bytes.png")
+        console.print(f"Written: {out / 'bytes.png'}")
+
+
+def _pictures(files: Iterator[Path], most: int, option: str) -> list[Image.Image]:
+    """Takes files at even distances in the order of their names, and the middle of large pictures."""
+    paths = sorted(path for path in files if path.suffix.lower() in (".png", ".tif", ".tiff", ".bmp", ".ppm"))
+    if not paths:
+        raise typer.BadParameter("The folder has no lossless pictures (PNG, TIFF, BMP or PPM).", param_hint=option)
+    pictures, every = [], max(1, len(paths) // most)
+    for path in paths[every - 1 :: every][:most]:
+        with Image.open(path) as image:
+            left, top = (max(0, side - LONGEST_SIDE) // 2 for side in image.size)
+            pictures.append(image.convert("RGB").crop((left, top, image.width - left, image.height - top)))
+        pictures[-1].info = {}
+    return pictures
+
+
+def _sets(photos: list[Image.Image], screenshots: list[Image.Image]) -> Iterator[tuple[str, list[Frames], tuple[Format, ...]]]:
+    yield "photos", [[each] for each in photos], STILL
+    yield "screenshots", [[each] for each in screenshots], STILL
+    small = photos[0].reduce(2)
+    pan = [small.crop((2 * at, at, 2 * at + small.width * 3 // 4, at + small.height * 3 // 4)) for at in range(FRAMES)]
+    yield "camera pan", [pan], ANIMATED
+    recording = [screenshots[0].copy() for _ in range(FRAMES)]
+    for at, frame in enumerate(recording):
+        ImageDraw.Draw(frame).regular_polygon((40 + 15 * at, 60 + 9 * at, 9), 3, fill="black", outline="white")
+        ImageDraw.Draw(frame).text((8, 8), f"12:00:{at:02}", fill="gray")
+    yield "screen recording", [recording], ANIMATED
+
+
+def _started(stack: ExitStack, peer: installed.Peer, *arguments: int) -> Callable[[bytes], str]:
+    """Returns a function that sends something to the peer and reads a line from it."""
+    command, pipe = [*peer.command, *map(str, arguments)], subprocess.PIPE
+    process = stack.enter_context(subprocess.Popen(command, stdin=pipe, stdout=pipe, env=os.environ | peer.environment))
+    questions, answers = cast(IO[bytes], process.stdin), cast(IO[bytes], process.stdout)
+
+    def ask(question: bytes) -> str:
+        questions.write(question)
+        questions.flush()
+        if not (answer := answers.readline()):
+            raise RuntimeError(f"{peer.name} ended without an answer.")
+        return answer.decode().strip()
+
+    return ask
+
+
+def _peer(stack: ExitStack, peer: installed.Peer) -> tuple[str, Encoder]:
+    ask = _started(stack, peer)
+
+    def encoder(_frames: Frames, source: Path, kind: Format, quality: int | None) -> tuple[bytes, float]:
+        target = source.with_name(f"result.{kind.label}")
+        cpu_ms = float(ask(json.dumps([str(source), str(target), quality]).encode() + b"\n"))
+        return target.read_bytes(), cpu_ms
+
+    return f"{peer.name} {ask(b'')}", encoder
+
+
+def _ours(effort: Effort, frames: Frames, _source: Path, kind: Format, quality: int | None) -> tuple[bytes, float]:
+    given = iter([Frame(image=each.copy(), duration_ms=FRAME_MS) for each in frames])
+    began = time.process_time()
+    content = encode(given, kind, quality or DEFAULT_QUALITY, count=len(frames), loops=0, effort=effort)
+    return content, (time.process_time() - began) * 1000
+
+
+def _points(encoders: dict[str, Encoder], frames: Frames, kind: Format, folder: Path) -> dict[str, Point]:
+    """Measures one picture with each encoder. An animation has the score of its last frame, where errors have added up."""
+    source = folder / ("source.webp" if frames[1:] else "source.tif")
+    frames[0].save(source, save_all=bool(frames[1:]), append_images=frames[1:], duration=FRAME_MS, lossless=True, method=0)
+    with ExitStack() as stack:
+        score = _started(stack, installed.SSIMULACRA2, *frames[0].size)
+        score(frames[-1].tobytes() * 2)  # it answers only from the second picture on
+
+        def measured(encoder: Encoder, quality: int | None) -> Point:
+            content, cpu_ms = encoder(frames, source, kind, quality)
+            with Image.open(io.BytesIO(content)) as result:
+                result.seek(getattr(result, "n_frames", 1) - 1)
+                return Point(quality, float(score(result.convert("RGB").tobytes())), len(content), cpu_ms)
+
+        points, quality = {}, FIRST_QUALITY.get(kind)
+        # Each search begins where the last one ended, and ours are the cheapest.
+        for name in sorted(encoders, key=lambda name: name != f"effort:{Effort.NORMAL}"):
+            points[name] = _at_score(partial(measured, encoders[name]), quality) if quality else measured(encoders[name], None)
+            quality = points[name].quality
+    return {name: points[name] for name in encoders}
+
+
+def _at_score(measured: Callable[[int], Point], quality: int) -> Point:
+    """Interpolates between the two qualities around SCORE. If there are none, returns the end of the scale."""
+    point = measured(quality)
+    while (following := max(1, min(100, quality + (STEP if point.score < SCORE else -STEP)))) != quality:
+        other = measured(following)
+        if (other.score < SCORE) != (point.score < SCORE):
+            share = (SCORE - point.score) / (other.score - point.score)
+            size, cpu_ms = point.size * (other.size / point.size) ** share, point.cpu_ms + share * (other.cpu_ms - point.cpu_ms)
+            return Point(round(quality + share * (following - quality)), SCORE, size, cpu_ms)
+        point, quality = other, following
+    return point
+
+
+def _rows(case: str, pictures: list[dict[str, Point]]) -> list[dict[str, Any]]:
+    libvips = next(iter(pictures[0]))
+    return [
+        {
+            "case": case,
+            "encoder": name,
+            "of_libvips": geometric_mean(each[name].size / each[libvips].size for each in pictures),
+            "cpu_ms": fmean(each[name].cpu_ms for each in pictures),
+            "score": fmean(each[name].score for each in pictures),
+            "pictures": [each[name]._asdict() for each in pictures],
+        }
+        for name in pictures[0]
+    ]
+
+
+def _cell(row: dict[str, Any]) -> str:
+    score = "" if row["score"] in (SCORE, 100) else f", score {row['score']:.0f}"
+    return f"{row['of_libvips']:.2f} ({row['cpu_ms']:,.0f} ms{score})"
