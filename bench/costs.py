@@ -11,7 +11,7 @@ from rich.table import Table
 
 from bench.results import show, write_results
 from common.domain import cost
-from common.domain.processing import Processing, parse
+from common.domain.processing import Effort, Processing, parse
 from common.domain.steps import STEPS
 from common.formats import Format, Limits
 from tests.support.pictures import photo
@@ -47,14 +47,16 @@ def _tasks(size: tuple[int, int]) -> Iterator[tuple[str, int, float, Callable[[]
         width, height = steps.check_size(Format.PNG, size, 1, LIMITS)
         figure = cost.step_milliseconds(steps.steps[0].cost)
         yield text, figure, max(megapixels, width * height / 1e6), partial(carried_out, steps, picture, size)
-    for kind in Format:
-        yield f"write {kind.label}", cost.ENCODING.get(kind, cost.OTHER_ENCODING), megapixels, partial(_write, picture, kind)
+    for kind in (kind for kind in Format if kind.is_written):
+        for effort in Effort:
+            figure = cost.encoding_milliseconds(kind, effort, size, 1)
+            yield f"write {kind.label}, effort:{effort}", figure, megapixels, partial(_write, picture, kind, effort)
         if kind is not Format.AVIF:
             yield f"read {kind.label}", cost.DECODING, megapixels, partial(_read, _write(picture, kind))
 
 
-def _write(picture: Image.Image, kind: Format) -> bytes:
-    return encode(iter([Frame(image=picture)]), kind, 85, count=1, loops=0)
+def _write(picture: Image.Image, kind: Format, effort: Effort = Effort.NORMAL) -> bytes:
+    return encode(iter([Frame(image=picture)]), kind, 85, count=1, loops=0, effort=effort)
 
 
 def _read(content: bytes) -> None:

@@ -10,7 +10,7 @@ sharp.cache(false);
 async function five() {
   const { data, info } = await sharp(picture).resize(2000).raw().toBuffer({ resolveWithObject: true });
   for (const size of [[2000], [1200], [800], [400], [200, 200]]) {
-    await sharp(data, { raw: info }).resize(...size).webp({ quality: 85, effort: 2 }).toFile(result);
+    await sharp(data, { raw: info }).resize(...size).webp({ quality: 85, effort: 3 }).toFile(result);
   }
 }
 

@@ -35,7 +35,7 @@ def five() -> None:
     largest = thumbnail(2000).copy_memory()
     smaller = [largest.thumbnail_image(width, height=100_000) for width in (1200, 800, 400)]
     for image in (largest, *smaller, largest.thumbnail_image(200, height=200, crop="centre")):
-        image.webpsave(str(RESULT), Q=85, effort=2, keep=pyvips.ForeignKeep.NONE)
+        image.webpsave(str(RESULT), Q=85, effort=3, keep=pyvips.ForeignKeep.NONE)
 
 
 def work() -> None:

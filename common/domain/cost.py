@@ -9,7 +9,9 @@ from importlib.metadata import distributions
 from operator import itemgetter
 
 from common.domain.arguments import MAX_SIDE
-from common.domain.processing import Processing
+from common.domain.levels import LEVELS, level_of
+from common.domain.processing import Effort, Processing
+from common.domain.quality import FULL_COLOUR_QUALITY
 from common.domain.steps import Cost, Pad, Resize, Trim
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
@@ -17,9 +19,12 @@ from common.formats import Format, Size
 DECODING = 20
 # Gateways and workers are installed alike.
 HAS_SIMD = any(distributions(name="pillow-simd"))
-ENCODING = {Format.JPEG: 10, Format.BMP: 5, Format.AVIF: 150}
+# For what levels.py doesn't cover: animations and lossless formats.
+ENCODING = {Format.BMP: 5, Format.AVIF: 150}
 # Right for animations, whose frames mostly repeat what was there. A photo as PNG costs up to three times as much.
 OTHER_ENCODING = 60
+HIGH_EFFORT_STILL = {Format.PNG: 700, Format.GIF: 300}
+HIGH_EFFORT_ANIMATED = {Format.PNG: 200, Format.GIF: 150, Format.WEBP: 150, Format.AVIF: 400}
 # How large noise becomes, which compresses worst. A photo takes a fortieth to a third of this.
 BYTES_PER_PIXEL = {
     Format.JPEG: 0.7,
@@ -43,6 +48,14 @@ def step_milliseconds(cost: Cost) -> int:
     return cost.simd if HAS_SIMD else cost.stock
 
 
+def encoding_milliseconds(output: Format, effort: Effort, size: Size, frames: int) -> int:
+    """Returns what it costs to write a megapixel of a result with that size and number of frames."""
+    if frames == 1 and (output, effort) in LEVELS:
+        return level_of(output, effort, size).milliseconds
+    usual = ENCODING.get(output, OTHER_ENCODING)
+    return (HIGH_EFFORT_ANIMATED if frames > 1 else HIGH_EFFORT_STILL).get(output, usual) if effort is Effort.HIGH else usual
+
+
 def check_cost(processing: Processing, given: Format, size: Size, frames: int, limit_seconds: float) -> None:
     """Raises InvalidProcessing if rendering takes more CPU seconds than the limit, and names what takes most. Call
     `processing.check_size` first."""
@@ -55,8 +68,11 @@ def check_cost(processing: Processing, given: Format, size: Size, frames: int, l
         between = step.size_between(size, size_after)
         milliseconds[step.canonical] += step_milliseconds(step.cost) * max(_weight(between), _weight(size_after))
         size = size_after
-    milliseconds[f"format:{output.label}"] += ENCODING.get(output, OTHER_ENCODING) * _weight(size)
     kept = frames if output.is_animated else 1
+    usual = encoding_milliseconds(output, Effort.NORMAL, size, kept)
+    milliseconds[f"format:{output.label}"] = usual * _weight(size)
+    if processing.effort is Effort.HIGH:
+        milliseconds["effort:high"] = (encoding_milliseconds(output, Effort.HIGH, size, kept) - usual) * _weight(size)
     seconds = kept * (decoding + sum(milliseconds.values())) / 1000
     if seconds > limit_seconds:
         costliest, most = max(milliseconds.items(), key=itemgetter(1))
@@ -74,6 +90,8 @@ def result_bytes(processing: Processing, given: Format, size: Size, frames: int)
     per_pixel = BYTES_PER_PIXEL[output]
     if output in LOSSY:
         per_pixel += BYTES_OF_QUALITY * max(0, processing.output_quality(output) - 85)
+    if output is Format.AVIF or (output is Format.JPEG and processing.output_quality(output) >= FULL_COLOUR_QUALITY):
+        per_pixel *= 2  # colours at full resolution
     if output in KEEP_ALPHA and given is not Format.JPEG and processing.background is None:
         per_pixel += 1
     return int(width * height * (frames if output.is_animated else 1) * per_pixel)

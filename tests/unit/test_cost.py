@@ -81,3 +81,18 @@ def test_the_operators_limit_counts() -> None:
     check_cost(many, Format.PNG, ALL_FRAMES, 300, 120)
     with pytest.raises(InvalidProcessing, match=r"^format:png: .* the limit is 2\. .* smaller first\.$"):
         check_cost(parse("format:png"), Format.JPEG, ALL_PIXELS, 1, 2)
+
+
+@pytest.mark.parametrize(
+    ("given", "frames", "seconds"), [(Format.AVIF, 1, 2), (Format.PNG, 1, 0.2), (Format.WEBP, 300, 30), (Format.GIF, 300, 20)]
+)
+def test_high_effort_counts_and_is_named(given, frames, seconds):
+    check_cost(parse("flip"), given, ALL_FRAMES, frames, seconds)
+    with pytest.raises(InvalidProcessing, match=r"^effort:high: takes about"):
+        check_cost(parse("flip|effort:high"), given, ALL_FRAMES, frames, seconds)
+
+
+@pytest.mark.parametrize("given", [Format.JPEG, Format.WEBP, Format.AVIF])
+def test_high_effort_leaves_a_lossy_still_picture_most_of_its_time(given):
+    for side in range(100, 5001, 100):
+        check_cost(parse("effort:high"), given, (side, side), 1, RENDER_SECONDS / 3)

@@ -15,23 +15,24 @@ from common.formats import Format
 from worker.imaging.decoding.picture import check_memory
 from worker.imaging.encoding.surface import has_alpha
 
-# For each channel of a JPEG (luma, blue, red): the quantization step of a block's mean, and that of its lowest frequencies.
-_JPEG_STEPS = {"L": ((9.7, 16.2),), "RGB": ((10.8, 18.0), (8.1, 14.4), (6.5, 11.5))}
+# For each channel of a JPEG (luma, blue, red): the quantization step of a block's mean, that of its lowest frequencies, and
+# how fast the steps grow with the frequency.
+_JPEG_STEPS = ((11, 13, 4.5), (8.5, 15, 2.5), (7, 12, 2.5))
 # More than noise takes at quality 100.
 _JPEG_BYTES_PER_PIXEL = 5
 # Method 6 tries everything on the alpha channel, which takes many times as long.
 _WEBP_METHOD_WITH_ALPHA = 5
-# With less memory than this, libaom crashes. It takes somewhat more, and fails properly if it has nearly as much.
-_AVIF_BYTES_PER_PIXEL = {"4:0:0": 24, "4:2:0": 24, "4:4:4": 40}
-# An AVIF with colours at full resolution is smaller for the same look, but takes more memory to write.
-_AVIF_FULL_COLOUR_PIXELS = 13_000_000
+# With less memory than this, libaom crashes. It takes about 30 bytes a pixel, and fails properly if it has nearly as much.
+_AVIF_BYTES_PER_PIXEL = 24
+# An AVIF with colours at full resolution is smaller for the same look, but takes up to 46 bytes a pixel to write.
+_AVIF_FULL_COLOUR_PIXELS, _AVIF_FULL_COLOUR_BYTES = 13_000_000, 56
 
 
 def write_jpeg(output: io.BytesIO, image: Image.Image, quality: int, effort: Effort) -> None:
     """Both efforts give the same pixels."""
     options: dict[str, Any] = {"quality": quality, "subsampling": "4:4:4"}
-    if quality < FULL_COLOUR_QUALITY:
-        options = {"qtables": _jpeg_tables(image.mode, quality)}
+    if quality < FULL_COLOUR_QUALITY and image.mode == "RGB":
+        options = {"qtables": _jpeg_tables(quality)}
     if level_of(Format.JPEG, effort, image.size).setting:
         # Progressive scans save bytes in photos, and cost some in tiny or plain pictures.
         output.write(min((_optimized_jpeg(image, progressive=each, **options) for each in (False, True)), key=len))
@@ -40,15 +41,15 @@ def write_jpeg(output: io.BytesIO, image: Image.Image, quality: int, effort: Eff
 
 
 @cache
-def _jpeg_tables(mode: str, quality: int) -> list[list[int]]:
-    """Returns quantization tables that are flatter than the standard's examples, and finer for colours. They save nothing from
-    quality 90 on.
+def _jpeg_tables(quality: int) -> list[list[int]]:
+    """Returns quantization tables that are flatter than the standard's examples, and finer for colours. They save little in gray
+    pictures, and nothing from quality 90 on.
 
     The figures are fitted to photos: the shape for the fewest bytes at equal SSIMULACRA2 and PSNR, and the scale so that a quality
     looks as it does with libjpeg's tables."""
     scale = (50 / quality if quality < 50 else 2 - quality / 50) ** 0.92
-    growth = [1 + 2.3 * (hypot(*divmod(place, 8)) / 7) ** 1.8 for place in range(1, 64)]
-    tables = ([mean, *(lowest * factor for factor in growth)] for mean, lowest in _JPEG_STEPS[mode])
+    frequencies = [(hypot(*divmod(place, 8)) / 7) ** 1.8 for place in range(1, 64)]
+    tables = ([mean, *(lowest * (1 + growth * each) for each in frequencies)] for mean, lowest, growth in _JPEG_STEPS)
     return [[min(255, round(step * scale)) for step in table] for table in tables]
 
 
@@ -70,7 +71,15 @@ def write_webp(output: io.BytesIO, image: Image.Image, quality: int, effort: Eff
 
 def write_avif(output: io.BytesIO, image: Image.Image, quality: int, effort: Effort, **metadata: bytes) -> None:
     pixels, speed = image.width * image.height, level_of(Format.AVIF, effort, image.size).setting
-    subsampling = "4:0:0" if image.mode in ("L", "LA") else "4:4:4" if pixels <= _AVIF_FULL_COLOUR_PIXELS else "4:2:0"
-    check_memory(_AVIF_BYTES_PER_PIXEL[subsampling] * pixels)
+    subsampling = "4:0:0" if image.mode in ("L", "LA") else "4:4:4" if _has_room_for_full_colour(pixels) else "4:2:0"
+    check_memory(_AVIF_BYTES_PER_PIXEL * pixels)
     # One thread, as the other cores have pictures of their own, and each thread's stack counts against the memory limit.
     image.save(output, "AVIF", quality=quality, speed=speed, subsampling=subsampling, max_threads=1, **metadata)
+
+
+def _has_room_for_full_colour(pixels: int) -> bool:
+    try:
+        check_memory(_AVIF_FULL_COLOUR_BYTES * pixels)
+    except MemoryError:
+        return False
+    return pixels <= _AVIF_FULL_COLOUR_PIXELS
