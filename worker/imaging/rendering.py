@@ -4,7 +4,6 @@ The output has the format and exactly the size that the processing computes, and
 pass through one by one, so memory depends on their size, and hardly on their number.
 """
 
-import hashlib
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
@@ -82,7 +81,7 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
     return Rendered(
         content_type=kind.value,
         size_bytes=len(content),
-        sha256=hashlib.sha256(content).hexdigest(),
+        sha256="",  # the worker hashes its own copy (see `take_result`)
         width=width,
         height=height,
         color=placeholders[0][0],

@@ -1,6 +1,5 @@
 """What holds whatever the format: sizes, limits, no metadata, never half a picture, and nothing but a refusal for what is none."""
 
-import hashlib
 import io
 import struct
 import tracemalloc
@@ -55,7 +54,7 @@ def test_the_default_makes_it_800_wide_and_gray_in_its_own_format(tmp_path: Path
     assert replace(rendered, color=None, thumbhash=None) == Rendered(
         content_type=f"image/{kind.lower()}",
         size_bytes=len(result),
-        sha256=hashlib.sha256(result).hexdigest(),
+        sha256="",
         width=800,
         height=533,
     )
