@@ -19,6 +19,7 @@ from common.formats.jpeg import JpegHeader, read_jpeg
 from tests.support.pictures import exif_block, jpeg, jpeg_segment, photo, photo_jpeg, stored, with_exif, with_segments
 from tests.support.rendering import QUARTERS, RED, corners, image, is_near, refusal
 from worker.imaging.decoding import damage_is_refused, decode
+from worker.imaging.decoding.colour_space import adobe_rgb
 from worker.imaging.decoding.jpeg_scans import Scans, coefficient_bytes
 from worker.imaging.steps.drawing import carried_out
 
@@ -252,3 +253,13 @@ except MemoryError:
 def test_a_decoder_that_is_not_installed_is_no_damage() -> None:
     with pytest.raises(ImportError), damage_is_refused():
         raise ModuleNotFoundError("No module named 'decoder'")
+
+
+def test_a_profile_that_is_converted_after_reducing_gives_the_same_picture(tmp_path: Path) -> None:
+    """Of colours that sRGB has. Others are clipped, and at their edges it matters when."""
+    content = jpeg(photo(640, 480).point(lambda level: 96 + level // 3), icc_profile=adobe_rgb())
+    converted_first = image(tmp_path, content, "format:bmp").resize((200, 150), Image.Resampling.LANCZOS)
+
+    reduced_first = image(tmp_path, content, "resize:200|format:bmp")
+
+    assert max(ImageStat.Stat(ImageChops.difference(reduced_first, converted_first)).rms) < 1

@@ -45,9 +45,13 @@ def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing) -> Iter
     else:
         image = blank(mode, size)
         draw_jpeg(data, header, image, raw_mode, reduction)
-        image = to_srgb(image, profile)
-        if reduction > 1:
-            image = resampled(image, target, part)
+        if mode == "RGB" and target[0] * target[1] < size[0] * size[1]:
+            # Converting a profile takes longer than all else, so it gets the fewer pixels.
+            image = to_srgb(resampled(image, target, part), profile)
+        else:
+            image = to_srgb(image, profile)
+            if reduction > 1:
+                image = resampled(image, target, part)
     return still(image, header.orientation)
 
 

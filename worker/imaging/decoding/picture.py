@@ -21,6 +21,8 @@ _TURNS = {
     7: Image.Transpose.TRANSVERSE,
     8: Image.Transpose.ROTATE_90,
 }
+# A render process doesn't keep a larger block for the next picture (see `keep_freed_memory`). Pillow takes several small ones.
+_BLOCK_BYTES = 60 << 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,7 +77,10 @@ def mapped(mode: str, size: Size, pixels: bytes | mmap.mmap, offset: int = 0) ->
 
 def blank(mode: str, size: Size) -> Image.Image:
     """Returns a picture for a decoder that writes every pixel or fails."""
-    image = mapped(mode, size, unfilled(size[0] * size[1] * (1 if mode == "L" else 4)))
+    size_bytes = size[0] * size[1] * (1 if mode == "L" else 4)
+    if size_bytes > _BLOCK_BYTES:
+        return Image.new(mode, size, None)
+    image = mapped(mode, size, unfilled(size_bytes))
     image.readonly = False
     return image
 

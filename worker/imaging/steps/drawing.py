@@ -32,6 +32,8 @@ _SHARPENED_SIGMA = 1
 def carried_out(processing: Processing, image: Image.Image, size: Size) -> Image.Image:
     """Returns the picture after all steps. `size` is that of the upright original. The decoder may have done the first resize
     already."""
+    if image.mode == "RGB" and processing.leading_resize and not processing.needs_colours:
+        image = image.convert("L")  # a quarter of the bytes to resize
     for step, after in processing.sizes(size):
         image = FUNCTIONS[step.name](image, step, after)
     return image
@@ -110,5 +112,6 @@ def _blurred(image: Image.Image, sigma: float) -> Image.Image:
         # pillow-simd would mix in the memory on both sides of a single pixel.
         doubled = image.resize((max(2, image.width), max(2, image.height)), Image.Resampling.NEAREST)
         return _blurred(doubled, sigma).crop((0, 0, *image.size))
-    weighed = image.convert(_WEIGHED.get(image.mode, image.mode))
-    return weighed.filter(ImageFilter.GaussianBlur(sigma)).convert(image.mode)
+    if image.mode not in _WEIGHED:
+        return image.filter(ImageFilter.GaussianBlur(sigma))
+    return image.convert(_WEIGHED[image.mode]).filter(ImageFilter.GaussianBlur(sigma)).convert(image.mode)
