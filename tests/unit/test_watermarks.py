@@ -75,7 +75,7 @@ async def test_a_worker_fetches_a_mark_once_and_gives_it_to_its_owner_only(world
 
     async def once(*arguments):
         world.blobs.fetch = away
-        await fetch(*arguments)
+        return await fetch(*arguments)
 
     world.blobs.fetch = once
     await asyncio.gather(*(files.fetch(world.ports, "alice", mark, tmp_path / name) for name in "abc"))
