@@ -19,6 +19,7 @@ from bench import renditions as several_renditions
 from bench import scale as scales
 from bench import simulation as simulations
 from bench import statements as sql_statements
+from bench import steps as other_steps
 from bench import workers as several
 from bench.results import fill
 
@@ -86,7 +87,7 @@ def steps(
     out: Out = Path("bench-results"),
 ) -> None:
     """CPU time of other steps than the default ones, beside libvips."""
-    engines.run_steps(out, quick=quick)
+    other_steps.run(out, quick=quick)
 
 
 @app.command()

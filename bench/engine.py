@@ -23,13 +23,7 @@ from bench.results import show, write_results
 from tests.support.pictures import jpeg, photo, png
 
 ROUNDS, SECONDS_PER_TURN = 5, 1.0
-STEPS_ROUNDS, SECONDS_PER_STEPS_TURN = 3, 0.6
 DEFAULT = "resize:800|grayscale"
-# What libvips has an equivalent of.
-STEPS = [
-    *("resize:800", "resize:320", "resize:320|grayscale", "resize:1600", "resize:1600|grayscale", "resize:400x400:fill"),
-    *("resize:800|blur:2", "resize:800|sharpen:1", "resize:800|rotate:90", "grayscale"),
-]
 
 
 @dataclass(frozen=True)
@@ -116,35 +110,6 @@ def run(out: Path, *, quick: bool) -> None:
         for (name, picture), measured in found.items()
     ]
     console.print(f"Written: {write_results(out, 'engine', rows, x='picture', y='cpu_ms', by='contender')}")
-
-
-def run_steps(out: Path, *, quick: bool) -> None:
-    """Other steps than the default ones, beside libvips."""
-    console = Console()
-    libvips = next(peer for peer in PEERS if peer.name == "libvips")
-    peers = [OURS, *([libvips] if libvips.is_installed else [])]
-    with tempfile.TemporaryDirectory(prefix="bench-") as name:
-        pictures = {name: path for name, path in make_pictures(Path(name), quick=quick).items() if path.suffix == ".jpg"}
-        turns = Turns(Path(name), SECONDS_PER_STEPS_TURN)
-        tasks = {(picture, steps): Task(f"{picture} {steps}", path, steps) for steps in STEPS for picture, path in pictures.items()}
-        turns.take(console, [(peer, task) for task in tasks.values() for peer in peers], rounds=1 if quick else STEPS_ROUNDS)
-    rows = [
-        {"steps": steps, "picture": picture, "contender": peer.name, "version": turns.versions[peer.name], "cpu_ms": measured.cpu}
-        for (picture, steps), task in tasks.items()
-        for peer in peers
-        for measured in [turns.found[peer.name, task.label]]
-    ]
-    table = Table(title="CPU ms, and libvips' as a multiple", title_justify="left")
-    for column in ("steps", *pictures):
-        table.add_column(column, justify="left" if column == "steps" else "right")
-    for steps in STEPS:
-        cells = []
-        for picture in pictures:
-            mine, *theirs = [turns.found[peer.name, tasks[picture, steps].label].cpu for peer in peers]
-            cells.append(" ".join([f"{mine:.1f}", *(f"× {other / mine:.2f}" for other in theirs)]))
-        table.add_row(steps, *cells)
-    show(console, out, "steps", [table])
-    console.print(f"Written: {write_results(out, 'steps', rows, x='steps', y='cpu_ms', by='contender')}")
 
 
 class Turns:
