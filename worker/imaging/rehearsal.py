@@ -14,8 +14,8 @@ from worker.pool.files import Files
 
 # Large enough to take a photo's way through the code. Nothing here may start a thread, which would make forking unsafe.
 _SIZE, _PROCESSINGS = (128, 16), ("resize:104|grayscale", "resize:104", "resize:104|format:webp")
-# Python 3.11 specializes a function at its eighth call.
-_TIMES = 9
+# Python 3.11 specializes a function at its eighth call. More renders would only delay the start.
+_TIMES = 3
 
 
 def rehearse() -> None:
