@@ -2,9 +2,9 @@
 
 A gateway is one process, so one core: what counts is requests per CPU second of its own. Status reads are measured from the cache,
 as a 304, and from the database, all with the caller's rate being counted, and from the cache once more without; then a link's
-picture of 40 KB. They take turns with an empty FastAPI route behind the same token check, served in the same way
-(bench/empty_route.py), so that what else the machine does meets all of them. The figures are medians over all turns. Latencies are
-those of a gateway that so many connections keep busy.
+picture of 40 KB, and a token with a wrong signature. They take turns with an empty FastAPI route behind the same token check,
+served in the same way (bench/empty_route.py), so that what else the machine does meets all of them. The figures are medians over
+all turns. Latencies are those of a gateway that so many connections keep busy.
 
 The client is a process of its own (bench/load.py); its share of a core is in the table, so that it is seen not to be the limit.
 """
@@ -43,13 +43,14 @@ CONNECTIONS = 16
 BOUNDARY = "boundary"
 # So high that it is never reached; it is counted all the same.
 RATE = "999999999/second"
-EMPTY_ROUTE, HIT, UNCHANGED, MISS, UNLIMITED, LINK = (
+EMPTY_ROUTE, HIT, UNCHANGED, MISS, UNLIMITED, LINK, REFUSED = (
     "empty route",
     "status, cached",
     "status, 304",
     "status, not cached",
     "status, cached, rate not counted",
     "link to a picture",
+    "wrong token",
 )
 
 
@@ -151,7 +152,7 @@ class Bench:
         self._empty = empty
         self._effort = effort
         self._progress = progress
-        self._task = progress.add_task("gateway", total=2 + 6 * effort.turns + 1)
+        self._task = progress.add_task("gateway", total=2 + 7 * effort.turns + 1)
 
     def uploads(self, folder: Path) -> dict[str, Measured]:
         found = {}
@@ -168,7 +169,7 @@ class Bench:
         cached = [f"{IMAGES}/{completed['id']}/status"]
         slices = iter(self._copies(completed["id"]))
         limited, unlimited = self._system.gateways
-        found = {name: Measured() for name in (EMPTY_ROUTE, HIT, UNCHANGED, MISS, UNLIMITED, LINK)}
+        found = {name: Measured() for name in (EMPTY_ROUTE, HIT, UNCHANGED, MISS, UNLIMITED, LINK, REFUSED)}
         for _ in range(self._effort.turns):
             self._turn(EMPTY_ROUTE, found[EMPTY_ROUTE], self._plan([EMPTY], url=self._empty.url), self._empty, 200)
             self._turn(HIT, found[HIT], self._plan(cached), limited, 200)
@@ -178,6 +179,8 @@ class Bench:
             self._turn(MISS, found[MISS], self._plan(others, requests=len(others)), limited, 200)
             self._turn(UNLIMITED, found[UNLIMITED], self._plan(cached, url=unlimited.url), unlimited, 200)
             self._turn(LINK, found[LINK], self._plan([completed["link"]]), limited, 200)
+            wrong = {"Authorization": self._system.as_user()["Authorization"][:-10] + "A" * 10}
+            self._turn(REFUSED, found[REFUSED], self._plan(cached, headers=wrong), limited, 401)
         return found
 
     def crowd(self, folder: Path) -> Crowd:

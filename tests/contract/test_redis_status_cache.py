@@ -205,6 +205,7 @@ async def test_commands_that_share_a_round_trip_end_each_for_itself(redis_url: s
         try:
             await client.set(key, "no list")
             good = [asyncio.ensure_future(client.get(key)) for _ in range(3)]
+            await asyncio.sleep(0)  # also those of a later turn of the event loop
             bad = asyncio.ensure_future(client.lpush(key, "x"))
             cancelled = asyncio.ensure_future(client.get(key))
             await asyncio.sleep(0)

@@ -11,6 +11,8 @@ from common.errors import Unavailable, WrongConfiguration
 
 SERVICE = "cache"
 CONNECTIONS = 32
+# A command waits so many turns of the event loop for others. On an idle loop, a turn takes microseconds.
+GATHERED_TURNS = 2
 # How long no command is sent after Redis could not be reached.
 PAUSE_SECONDS = 1.0
 # OSError includes TimeoutError. uvloop raises RuntimeError when something is written to a connection that was closed a moment ago.
@@ -34,7 +36,7 @@ class RedisClient(Redis):
         self._round_trip: asyncio.Task[list[Any]]
 
     async def execute_command(self, *command: Any, **options: Any) -> Any:
-        """Sends a command together with others of the same turn of the event loop. Most of what a command costs a busy gateway is
+        """Sends a command together with others that come at about the same time. Most of what a command costs a busy gateway is
         the round trip, which these share."""
         if asyncio.get_running_loop().time() < self._paused_until:
             raise Unavailable(self._service, "Redis failed a moment ago")
@@ -53,6 +55,8 @@ class RedisClient(Redis):
 
     async def _send(self) -> list[Any]:
         """Returns the answer to each command, or the exception that it ended with."""
+        for _ in range(GATHERED_TURNS):
+            await asyncio.sleep(0)
         commands, self._unsent = self._unsent, []
         now = asyncio.get_running_loop().time
         if self._paused_until:
