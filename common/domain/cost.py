@@ -24,7 +24,7 @@ ENCODING = {Format.BMP: 5, Format.AVIF: 150}
 # Right for animations, whose frames mostly repeat what was there. A photo as PNG costs up to three times as much.
 OTHER_ENCODING = 60
 HIGH_EFFORT_STILL = {Format.PNG: 700, Format.GIF: 300}
-HIGH_EFFORT_ANIMATED = {Format.PNG: 200, Format.GIF: 150, Format.WEBP: 150, Format.AVIF: 400}
+HIGH_EFFORT_ANIMATED = {Format.PNG: 200, Format.GIF: 150, Format.WEBP: 150, Format.AVIF: 200}
 # How large noise becomes, which compresses worst. A photo takes a fortieth to a third of this.
 BYTES_PER_PIXEL = {
     Format.JPEG: 0.7,
@@ -68,7 +68,7 @@ def check_cost(processing: Processing, given: Format, size: Size, frames: int, l
         between = step.size_between(size, size_after)
         milliseconds[step.canonical] += step_milliseconds(step.cost) * max(_weight(between), _weight(size_after))
         size = size_after
-    kept = frames if output.is_animated else 1
+    kept = frames if output.keeps_frames_of(given) else 1
     usual = encoding_milliseconds(output, Effort.NORMAL, size, kept)
     milliseconds[f"format:{output.label}"] = usual * _weight(size)
     if processing.effort is Effort.HIGH:
@@ -94,7 +94,7 @@ def result_bytes(processing: Processing, given: Format, size: Size, frames: int)
         per_pixel *= 2  # colours at full resolution
     if output in KEEP_ALPHA and given is not Format.JPEG and processing.background is None:
         per_pixel += 1
-    return int(width * height * (frames if output.is_animated else 1) * per_pixel)
+    return int(width * height * (frames if output.keeps_frames_of(given) else 1) * per_pixel)
 
 
 def _largest_size(processing: Processing, size: Size) -> Size:

@@ -12,7 +12,7 @@ from typing import Any
 from uuid import UUID
 
 from common.domain.arguments import MAX_SIDE, within, words_of
-from common.domain.steps import STEPS, Grayscale, Resize, Step, Watermark
+from common.domain.steps import STEPS, Crop, Grayscale, Resize, Step, Trim, Watermark
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size
 
@@ -24,6 +24,8 @@ MAX_TEXT = 1_000
 # Of that, the steps in OUTPUT take at most this much.
 _OUTPUT_TEXT = 60
 MAX_STEPS = 20
+# Of one frame. With transparency, the encoder takes about 180 bytes a pixel, and a render has 1 GiB by default.
+MAX_MOVING_AVIF_PIXELS = 4_000_000
 # Each is a file in the worker's folder for temporary files, which may be small.
 MAX_MARKS = 5
 
@@ -79,13 +81,20 @@ class Processing:
         return [*{step.image_id: None for step in self.steps if isinstance(step, Watermark)}]
 
     def sizes(self, size: Size) -> Iterator[tuple[Step, Size]]:
-        """Yields each step with the size after it, for a picture of that size. Raises InvalidProcessing, which names the step."""
+        """Yields each step with the size after it, for a picture of that size. Raises InvalidProcessing, which names the step.
+
+        After a `trim`, the sizes are those of the untrimmed picture. A step is then refused only if it fits nothing that may be
+        left, be that a row, a column or a pixel."""
+        possible = [size]
         for step in self.steps:
+            if isinstance(step, Trim):
+                width, height = map(max, zip(*possible, strict=True))
+                possible = [possible[0], (width, height), (width, 1), (1, height), (1, 1)]
             try:
-                size = step.size_after(size)
+                possible = _sizes_after(step, possible)
             except InvalidProcessing as error:
                 raise InvalidProcessing(f"{step.canonical}: {error.detail}") from None
-            yield step, size
+            yield step, possible[0]
 
     def output_format(self, given: Format) -> Format:
         return self.format or (given if given.is_written else Format.JPEG)
@@ -98,10 +107,12 @@ class Processing:
 
         Raises InvalidProcessing, which names the step, if that isn't possible or is over a limit."""
         output = self.output_format(given)
-        size = self.check_steps(size, frames if output.is_animated else 1, limits)
-        if max(size) > output.max_side or size[0] * size[1] > output.max_pixels:
+        kept = frames if output.keeps_frames_of(given) else 1
+        size = self.check_steps(size, kept, limits)
+        most = MAX_MOVING_AVIF_PIXELS if output is Format.AVIF and kept > 1 else output.max_pixels
+        if max(size) > output.max_side or size[0] * size[1] > most:
             raise InvalidProcessing(
-                f"format:{output.label}: a side may have {output.max_side} pixels and the whole {output.max_pixels}, and the "
+                f"format:{output.label}: a side may have {output.max_side} pixels and the whole {most}, and the "
                 f"picture has {size[0]} × {size[1]}. Make it smaller, or choose another format."
             )
         return size
@@ -121,6 +132,20 @@ class Processing:
                 )
             size = width, height
         return size
+
+
+def _sizes_after(step: Step, possible: list[Size]) -> list[Size]:
+    """Returns the size after the step for each possible one. Raises InvalidProcessing if it can be done with none of them."""
+    after, errors = [], []
+    for size in possible:
+        try:
+            after.append(step.size_after(size))
+        except InvalidProcessing as error:
+            errors.append(error)
+    if not after:
+        raise errors[0]
+    # The worker clips a crop to what is left.
+    return [*after, (1, 1)] if errors and isinstance(step, Crop) else after
 
 
 def _format(arguments: list[str]) -> Format:

@@ -35,8 +35,12 @@ class Format(StrEnum):
 
     @property
     def is_animated(self) -> bool:
-        """Whether an output of this format keeps several frames."""
+        """Whether an output of this format keeps the frames of any animation."""
         return self in (Format.PNG, Format.WEBP, Format.GIF)
+
+    def keeps_frames_of(self, given: "Format") -> bool:
+        """Whether an output of this format keeps the frames of an upload in the given one. An AVIF keeps only an AVIF's."""
+        return self.is_animated or self is given is Format.AVIF
 
     @property
     def max_side(self) -> int:
@@ -61,7 +65,7 @@ class Limits:
     """The most that a picture may have: `pixels` in one frame, `frames`, and `total_pixels` in all frames together. `result_bytes`
     limits the size of a result's file."""
 
-    pixels: int = 50_000_000
+    pixels: int = 8192 * 6144
     frames: int = 300
     total_pixels: int = 200_000_000
     result_bytes: int = 104_857_600
@@ -83,7 +87,7 @@ def sniff(head: bytes) -> Format | None:
         return Format.BMP
     if head[4:8] == b"ftyp":
         end = min(int.from_bytes(head[:4], "big"), len(head))
-        # The main brand comes first, then a version, then the compatible brands.
-        brands = (head[at : at + 4] for at in (8, *range(16, end, 4)))
+        # The main brand comes first, then a version, then the compatible brands. In a short header, the version is a brand.
+        brands = (head[at : at + 4] for at in (8, *range(12, end, 4)))
         return next((_BRANDS[brand] for brand in brands if brand in _BRANDS), None)
     return None

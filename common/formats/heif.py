@@ -1,19 +1,24 @@
-"""HEIC and AVIF: reads the boxes that describe the file's main picture. In a sequence, that is the still picture in front.
+"""HEIC and AVIF: reads the boxes that describe the file's main picture, or an AVIF's animation. Of a HEIC sequence, the still
+picture in front counts.
 
 Source: ISO/IEC 23008-12, 6.5 (properties) and 6.6.2.3 (grids).
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from common.errors import TooLarge
-from common.formats import Size
+from common.formats import Format, Size
 from common.formats.header import Box, Extent, FileBytes, Header
 from common.formats.heif_boxes import Span, inside_meta, kinds, places, properties, references
-from common.formats.heif_properties import colours, shown
+from common.formats.heif_properties import Properties, colours, shown
+from common.formats.heif_tracks import read_track
 
 # The fixed part of HEVC's settings, and a limit for the parameter sets that follow. Each tile is decoded with a copy.
 _SETTINGS_BYTES = range(23, 16 * 1024)
+# In the third byte of AV1's settings. Source: AV1 Codec ISO Media File Format Binding, 2.3.3.
+_DEPTH = 0x60
 _GRID = b"grid"
+_DERIVED = {b"iovl": "pictures that are laid over each other", b"iden": "a picture that is derived from another one"}
 _ALPHA = (b"urn:mpeg:mpegB:cicp:systems:auxiliary:alpha\0", b"urn:mpeg:hevc:2015:auxid:1\0")
 
 
@@ -45,18 +50,40 @@ class HeifHeader(Header):
     orientation is applied.
 
     `profile`: an ICC profile. `colours`: the numbers of primaries and transfer characteristics in ITU-T H.273. `layers`: the
-    colours and perhaps the transparency if the coding is HEVC, and none for AV1."""
+    colours and perhaps the transparency if the coding is HEVC, and none for AV1. `matrix`: H.273's number of the way from
+    the coded channels to RGB. `odd_alpha`: what libavif may refuse about the transparency."""
 
     coded_size: Size
     part: Box
     profile: bytes | None
     colours: tuple[int, int] | None
-    layers: tuple[Layer, ...]
-    is_premultiplied: bool
+    matrix: int | None
+    layers: tuple[Layer, ...] = ()
+    is_premultiplied: bool = False
+    odd_alpha: str | None = None
 
 
 def read_heif(data: FileBytes) -> HeifHeader:
-    return _Items(Span(data, 0, data.size)).header()
+    file = Span(data, 0, data.size)
+    track = read_track(file) if data.kind is Format.AVIF else None
+    if track is None:
+        return _Items(file).header()
+    return replace(_header(data.kind, track.size, track.properties, []), frames=track.frames, loops=track.loops)
+
+
+def _header(kind: Format, size: Size, own: Properties, of_tile: Properties) -> HeifHeader:
+    profile, code_points = colours(own + of_tile)
+    part, orientation = shown(own, size)
+    return HeifHeader(
+        kind=kind,
+        size=(part[2] - part[0], part[3] - part[1]),
+        orientation=orientation,
+        coded_size=size,
+        part=part,
+        profile=profile,
+        colours=(int.from_bytes(code_points[:2]), int.from_bytes(code_points[2:4])) if code_points else None,
+        matrix=int.from_bytes(code_points[4:6]) if code_points else None,
+    )
 
 
 class _Items:
@@ -80,24 +107,17 @@ class _Items:
         first_tile = self._tiles(item)[0]
         coding = self._kinds.get(first_tile, b"")
         if coding not in (b"hvc1", b"av01"):
-            raise file.unsupported("another coding than HEVC and AV1", "JPEG")
+            raise file.unsupported(_DERIVED.get(coding, "another coding than HEVC and AV1"), "JPEG")
         size = self._checked_size(item)
         alphas = self._alphas({item})
         for one in (item, *alphas):
             for tile in self._tiles(one):
                 self._extents(tile)
-        profile, code_points = self._colours(item, first_tile)
-        part, orientation = self._shown(item, size)
-        return HeifHeader(
-            kind=file.kind,
-            size=(part[2] - part[0], part[3] - part[1]),
-            orientation=orientation,
-            coded_size=size,
-            part=part,
-            profile=profile,
-            colours=(int.from_bytes(code_points[:2]), int.from_bytes(code_points[2:4])) if code_points else None,
+        return replace(
+            _header(file.kind, size, self._properties[item], self._properties[first_tile]),
             layers=tuple(self._layer(one) for one in (item, *alphas[:1])) if coding == b"hvc1" else (),
             is_premultiplied=any(name == b"prem" and of == item for name, of, _ in self._references),
+            odd_alpha=self._oddity(item, alphas[0]) if alphas and coding == b"av01" else None,
         )
 
     def _checked_size(self, item: int) -> Size:
@@ -177,6 +197,14 @@ class _Items:
         """Returns the items that are the transparency of any of these."""
         beside = {of for name, of, to in self._references if name == b"auxl" and not pictures.isdisjoint(to)}
         return [one for one in sorted(beside) if self._is_alpha(one)]
+
+    def _oddity(self, item: int, alpha: int) -> str | None:
+        if self._found(alpha, b"ispe") is None:
+            return "doesn't say how large it is, as in files of early encoders"
+        if self._size_of(alpha) != self._size_of(item):
+            return "has another size than its colours"
+        depths = {box.take(3)[2] & _DEPTH for one in (item, alpha) if (box := self._found(one, b"av1C"))}
+        return "has another bit depth than its colours" if len(depths) > 1 else None
 
     def _is_alpha(self, item: int) -> bool:
         box = self._found(item, b"auxC")

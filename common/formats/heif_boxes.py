@@ -61,13 +61,19 @@ class Span:
 
 def inside_meta(file: Span) -> dict[bytes, Span]:
     """Returns the boxes inside `meta`. If there are several of a name, the first one counts."""
+    has_video = False
     for name, box in file.boxes():
+        has_video |= name == b"moov"
+        if name == b"mini":
+            raise file.file.unsupported("the short header for small pictures (mini)", "JPEG")
         if name == b"meta":
             box.versioned()
             found = dict(reversed(list(box.boxes())))
             if b"pitm" not in found:
                 raise file.file.unsupported("a video without a still picture", "JPEG")
             return found
+    if has_video:
+        raise file.file.unsupported("a video without a still picture", "JPEG")
     raise file.file.damaged("it has no list of its contents")
 
 

@@ -50,7 +50,7 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
     with damage_is_refused():
         header, frames = decode_or_share(files.shared, data, wanted, limits)
     kind = wanted.output_format(header.kind)
-    count = header.frames if kind.is_animated else 1
+    count = header.frames if kind.keeps_frames_of(header.kind) else 1
     with damage_is_refused():  # what is left after a trim may become too large
         again = partial(_decoded_again, files.shared, data, wanted, limits, count)
         wanted = with_cuts(wanted, header.upright_size, again, count, limits)

@@ -1,6 +1,7 @@
 """HEIC and AVIF: what is shown of them, and that nothing is shown of what lacks pixels."""
 
 import io
+import struct
 from dataclasses import replace
 from itertools import permutations
 from pathlib import Path
@@ -183,3 +184,40 @@ def test_of_what_is_not_supported_it_is_said(tmp_path: Path) -> None:
         refused.detail
         == "The HEIC file uses another coding than HEVC and AV1, which is not supported. Save it as JPEG and send that."
     )
+
+
+def _matrix(number):
+    return box(b"colr", b"nclx", struct.pack(">HHHB", 1, 13, number, 0))
+
+
+def _avif_with(alpha):
+    return of_items([item(AV1), alpha], (b"auxl", 2, [1])).replace(b"heic", b"avif")
+
+
+UNREADABLE = {
+    "ICtCp": heif(HEVC, _matrix(14)),
+    "YCgCo-Re": heif(HEVC, _matrix(16)),
+    "constant luminance": heif(AV1, _matrix(10)),
+    "property that the decoder doesn't know": heif(AV1, box(b"news")),
+    "doesn't call itself AVIF": heif(AV1, brand=b"heic"),
+    "more than 32768 pixels": heif(replace(AV1, size=(33_000, 8))),
+    "doesn't say how large": _avif_with(replace(item(AV1), properties=(AV1.config, ALPHA))),
+    "another size": _avif_with(item(coded(stored("ramp8-gray-12.avif")), ALPHA)),
+    "another bit depth": _avif_with(item(coded(stored("quarters-10.avif")), ALPHA)),
+    "laid over each other": heif(HEVC, kind=b"iovl"),
+    "short header": box(b"ftyp", b"mif3avif") + box(b"mini", bytes(40)),
+    "a video": box(b"ftyp", b"hevc", bytes(4)) + box(b"moov"),
+}
+
+
+@pytest.mark.parametrize("cause", UNREADABLE)
+def test_a_whole_file_that_cannot_be_decoded_is_not_called_damaged(cause, tmp_path):
+    refused = refusal(tmp_path, UNREADABLE[cause])
+
+    assert refused.failure_code is FailureCode.CORRUPT_IMAGE
+    assert cause in refused.detail
+    assert "damaged" not in refused.detail
+
+
+def test_broken_pixels_are_called_damaged(tmp_path):
+    assert "damaged" in refusal(tmp_path, heif(replace(AV1, pixels=AV1.pixels[:30]))).detail

@@ -1,4 +1,4 @@
-"""Decodes HEIC with libheif, and AVIF with libavif: the file's main picture, with tiles, transparency, and 10 or 12 bits.
+"""Decodes HEIC with libheif, and AVIF with libavif: the file's main picture or frames, with tiles, transparency, and 10 or 12 bits.
 
 If coded pixels are missing, or the memory for them, both libraries make up the rest and report nothing. So this checks first that
 everything is there.
@@ -9,6 +9,7 @@ one tile at a time, in a file that is written here.
 
 import struct
 from collections.abc import Iterator
+from dataclasses import replace
 
 import pillow_heif
 from PIL import Image
@@ -20,6 +21,7 @@ from common.formats.heif import HeifHeader, Layer, Tile
 from worker.imaging.decoding.colour import profile_in, to_srgb
 from worker.imaging.decoding.colour_space import numbered
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
+from worker.imaging.decoding.heif_causes import causes_are_named
 from worker.imaging.decoding.picture import Frame, check_memory, still, turned_upright
 
 # For the decoders' own planes, with 16 bits a sample and three samples a pixel, and for a second picture during conversion.
@@ -34,12 +36,17 @@ _FULL_RANGE = struct.pack(">HHHB", 1, 13, 6, 0x80)
 
 
 def decode_heif(data: bytes, header: HeifHeader, processing: Processing) -> Iterator[Frame]:
-    if header.layers:
-        image, orientation = _decoded_heic(data, header), 1
-    else:
-        image, orientation = _decoded_by_libavif(data, header), header.orientation
     profile = profile_in(header.profile or (numbered(*header.colours) if header.colours else None))
-    return still(to_srgb(image, profile), orientation)
+    if header.layers:
+        with causes_are_named(data, header):
+            return still(to_srgb(_decoded_heic(data, header), profile), 1)
+
+    def finished(frame: Frame) -> Frame:
+        return replace(frame, image=turned_upright(to_srgb(frame.image, profile), header.orientation))
+
+    frames = map(finished, _decoded_by_libavif(data, header))
+    # A still picture is decoded at once, which frees the decoder's memory.
+    return frames if header.frames > 1 else iter([*frames])
 
 
 def _decoded_heic(data: bytes, header: HeifHeader) -> Image.Image:
@@ -126,13 +133,23 @@ def _decoded_by_libheif(content: bytes, size: Size) -> Image.Image:
         return Image.frombytes("RGB", size, pixels, "raw", "RGB", file.stride)
 
 
-def _decoded_by_libavif(data: bytes, header: HeifHeader) -> Image.Image:
+def _decoded_by_libavif(data: bytes, header: HeifHeader) -> Iterator[Frame]:
     check_memory(_BYTES_PER_PIXEL * header.coded_size[0] * header.coded_size[1])
-    with errors_as_damage():
+    with causes_are_named(data, header), errors_as_damage():
         decoder = _avif.AvifDecoder(data, "auto", "auto", 1)
-        width, height, _, mode, *_ = decoder.get_info()
-        pixels = decoder.get_frame(0)[0]
-    if (width, height) != header.coded_size or len(pixels) != width * height * len(mode):
+        width, height, frames, mode, *_ = decoder.get_info()
+    if (width, height) != header.coded_size or frames < header.frames:
         raise Damaged("its parts do not agree on its size")
-    image = Image.frombytes(mode, header.coded_size, pixels)
-    return image if header.part == (0, 0, *header.coded_size) else image.crop(header.part)
+    for number in range(header.frames):
+        with causes_are_named(data, header), errors_as_damage():
+            pixels, per_second, begin, duration = decoder.get_frame(number)
+        if number + 1 == header.frames:
+            del decoder  # and its planes
+        if len(pixels) != width * height * len(mode):
+            raise Damaged("its parts do not agree on its size")
+        image = Image.frombytes(mode, header.coded_size, pixels)
+        del pixels
+        if header.part != (0, 0, width, height):
+            image = image.crop(header.part)
+        begin_ms, end_ms = (round(1000 * time / max(1, per_second)) for time in (begin, begin + duration))
+        yield Frame(image=image, duration_ms=end_ms - begin_ms)

@@ -1,8 +1,8 @@
 """Encodes pictures in every format, without the original's metadata.
 
 Keeps alpha if the format has it (in a GIF, all or nothing), and otherwise puts the picture on white. Never writes the colours that
-full transparency hides. Several frames become an animation if the format has animations. Takes the frames one by one, so that at
-most two are in memory.
+full transparency hides. Several frames become an animation if the format has animations. Takes the frames one by one, so that
+only a few are in memory.
 """
 
 import io
@@ -17,6 +17,7 @@ from common.domain.processing import Effort
 from common.formats import Format
 from worker.imaging.decoding.damage import lack_of_memory_is_told
 from worker.imaging.decoding.picture import Frame
+from worker.imaging.encoding.avif import write_animated_avif
 from worker.imaging.encoding.gif import write_gif
 from worker.imaging.encoding.lossy import write_avif, write_jpeg, write_webp
 from worker.imaging.encoding.png import write_apng, write_png
@@ -55,6 +56,8 @@ def encode(
                 write_apng(output, prepared, count, loops, effort)
             case Format.WEBP if count > 1:
                 write_animated_webp(output, prepared, count, loops, quality, effort)
+            case Format.AVIF if count > 1:
+                write_animated_avif(output, prepared, loops, quality, effort, **avif_metadata or {})
             case Format.AVIF:
                 write_avif(output, next(prepared).image, quality, effort, **avif_metadata or {})
             case _:

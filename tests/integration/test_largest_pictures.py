@@ -1,0 +1,60 @@
+"""The largest pictures that the default limits allow are rendered within the default memory and time."""
+
+import io
+
+import pillow_heif
+import pytest
+from PIL import Image
+
+from common.config.settings import load
+from common.domain.cost import check_cost
+from common.domain.processing import parse
+from common.formats import Format, Limits
+from common.formats.reading import read_header
+from tests.support.heif_files import coded, heif
+from tests.support.pictures import exif_block, photo
+from worker.imaging.decoding.picture import Frame
+from worker.imaging.encoding import encode
+from worker.pool.renderer import RenderPool
+
+pytestmark = pytest.mark.slow
+
+
+def _saved(size, kind, **options):
+    file = io.BytesIO()
+    photo(256, 192).resize(size, Image.Resampling.NEAREST).save(file, kind, **options)
+    return file.getvalue()
+
+
+def _heic():
+    """In tiles, as phones write it."""
+    file = io.BytesIO()
+    pillow_heif.from_pillow(photo(512, 512)).save(file, quality=40, enc_params={"preset": "ultrafast"})
+    return heif(coded(file.getvalue()), grid=(16, 12), size=(8160, 6144))
+
+
+def _animated_avif():
+    frames = (Frame(image=Image.new("RGBA", (16, 16), (level, 0, 0, level)), duration_ms=50) for level in range(50, 250, 40))
+    return encode(frames, Format.AVIF, 75, count=5, loops=0)
+
+
+CASES = {
+    "png": (lambda: _saved((8160, 6144), "PNG", compress_level=1), "resize:300", (300, 226)),
+    "jpeg": (lambda: _saved((8192, 6144), "JPEG", exif=b"Exif\0\0" + exif_block(6)), "mirror", (6144, 8192)),
+    "heic": (_heic, "resize:300", (300, 226)),
+    "animated avif": (_animated_avif, "resize:2000", (2000, 2000)),
+}
+
+
+@pytest.mark.parametrize("name", CASES)
+async def test_it_is_accepted_and_rendered(name, tmp_path):
+    (make, steps, size), settings = CASES[name], load(worker_processes=1)
+    content = make()
+    (tmp_path / "source").write_bytes(content)
+    header = read_header(content, Limits(pixels=settings.max_pixels))
+    check_cost(parse(steps), header.kind, header.upright_size, header.frames, settings.render_seconds)
+
+    async with RenderPool(settings) as pool:
+        rendered = await pool.render(tmp_path / "source", tmp_path / "target", parse(steps), "alice")
+
+    assert (rendered.width, rendered.height) == size
