@@ -112,7 +112,7 @@
 # max_upload_bytes: 10485760
 
 ## maximum pixels (width × height) of an upload or a result
-# max_pixels: 50000000
+# max_pixels: 50331648
 
 ## maximum frames of an animation
 # max_frames: 300

@@ -14,7 +14,7 @@ _PRESET_NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     max_upload_bytes: int = Field(10_485_760, ge=1, description="largest picture file that is accepted")
-    max_pixels: int = Field(50_000_000, ge=1, description="maximum pixels (width × height) of an upload or a result")
+    max_pixels: int = Field(8192 * 6144, ge=1, description="maximum pixels (width × height) of an upload or a result")
     max_frames: int = Field(300, ge=1, description="maximum frames of an animation")
     max_total_pixels: int = Field(200_000_000, ge=1, description="maximum pixels of all frames of an animation together")
     max_result_bytes: int = Field(104_857_600, ge=1, description="largest file of a result")
