@@ -117,12 +117,12 @@ def test_without_a_resize_the_size_stays(tmp_path: Path) -> None:
     assert image(tmp_path, photo_jpeg(333, 222), "grayscale").size == (333, 222)
 
 
-def test_the_encoding_is_plain(tmp_path: Path) -> None:
-    _, result = render(tmp_path, photo_jpeg(900, 600), "resize:800")
+def test_the_default_encoding_is_plain(tmp_path: Path) -> None:
+    _, result = render(tmp_path, photo_jpeg(900, 600))
 
     image = Image.open(io.BytesIO(result))
     assert "progression" not in image.info
-    assert image.quantization == Image.open(io.BytesIO(jpeg(photo(80, 60), quality=85))).quantization  # type: ignore[attr-defined] # of JPEGs
+    assert image.quantization == Image.open(io.BytesIO(jpeg(photo(80, 60).convert("L"), quality=85))).quantization  # type: ignore[attr-defined] # of JPEGs
 
 
 @pytest.mark.parametrize("encode", [jpeg, png])
