@@ -5,7 +5,9 @@ import os
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, replace
+from multiprocessing import get_context
 from pathlib import Path
 from statistics import fmean, median
 from typing import Any
@@ -34,7 +36,7 @@ KINDS: dict[str, Callable[[Label], Box | None]] = {
 # A box counts as whole if this much of it stays.
 WHOLE = 0.9
 TIMED = [((500, 375), "JPEG"), ((1920, 1080), "JPEG"), ((4000, 3000), "JPEG"), ((1920, 1080), "PNG")]
-TURNS = 15
+TURNS = 41
 SHEET_COLUMNS, SHEET_ROWS, TILE = 6, 4, 260
 
 
@@ -53,7 +55,13 @@ class Case:
 
 
 def run(out: Path, folder: Path, *, quick: bool) -> None:
-    os.environ["OPENBLAS_NUM_THREADS"] = "1"  # as in a render process
+    # A render has one thread. This process may have started numpy's threads already, and they would count as CPU time.
+    os.environ["OPENBLAS_NUM_THREADS"] = "1"
+    with ProcessPoolExecutor(1, get_context("spawn")) as process:
+        process.submit(_measure, out, folder, quick=quick).result()
+
+
+def _measure(out: Path, folder: Path, *, quick: bool) -> None:
     keep_freed_memory()
     photos = list(labelled_photos(folder, "val").items())[: 20 if quick else None]
     cases = [case for photo, labels in photos for case in _cases(photo, labels)]

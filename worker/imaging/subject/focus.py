@@ -15,7 +15,7 @@ from common.formats import Size
 from worker.imaging.subject.network import CELL, PIXELS, Array, likelihoods
 
 # What a cell is worth if it surely shows a head, a person, or any thing.
-_WORTHS = 30, 3, 1
+_WORTHS = 18, 2, 1
 # What it is worth if its colour is as far from the usual one as black is from white.
 _CONTRAST_WORTH = 0.3
 # Every cell is worth this much, so that a speck doesn't move the crop.
@@ -23,9 +23,9 @@ _LEAST_WORTH = 0.0005
 # A cell whose pixels differ from their neighbours by less than the first is smooth. From the second on, it counts fully.
 _SMOOTH, _DETAILED = 0.002, 0.008
 # So much less counts at the crop's edge than in its middle, which leaves room around the subject.
-_EDGE_LOSS = 0.4
-# To move by a tenth of the picture, the crop must keep a tenth of this more.
-_PULL_TO_MIDDLE = 0.3
+_EDGE_LOSS = 0.9
+# A crop loses this share of its worth, times its distance from the middle as a fraction of the side.
+_PULL_TO_MIDDLE = 0.4
 _POSITIONS = 200
 # Each pixel of the copy is the mean of this many, squared. The mean of all would cost more than the rest together.
 _SAMPLES = 3
@@ -59,22 +59,22 @@ def _small_copy(image: Image.Image) -> Array:
 
 
 def _worth(planes: Array) -> "Array | None":
-    """Returns what each cell is worth, or None if all are smooth."""
+    """Returns what each cell is worth, or None if the picture is blank: smooth, or one fine texture."""
     import numpy as np
 
     # Zero within one colour, and within a gradient.
     bends = np.zeros_like(planes[0])
     neighbours = planes[:, :-2, 1:-1] + planes[:, 2:, 1:-1] + planes[:, 1:-1, :-2] + planes[:, 1:-1, 2:]
     bends[1:-1, 1:-1] = abs(planes[:, 1:-1, 1:-1] - neighbours / 4).max(axis=0)
-    detail = np.interp(_cells(bends), (_SMOOTH, _DETAILED), (0, 1))
-    if not detail.any():
-        return None
-    colours = _cells(planes)
+    roughness, colours = _cells(bends), _cells(planes)
     # numpy's own median imports a module, which a render can't.
-    usual = np.sort(colours.reshape(4, -1))[:, detail.size // 2]
+    usual = np.sort(colours.reshape(4, -1))[:, roughness.size // 2]
     contrast = abs(colours - usual[:, None, None]).max(axis=0)
-    # Squared, so that one sure cell outweighs many doubtful ones.
-    recognized = likelihoods(planes[:3].transpose(1, 2, 0)) ** 2 @ _WORTHS
+    if roughness.max() <= _SMOOTH or contrast.max() < roughness.min():
+        return None
+    detail = np.interp(roughness, (_SMOOTH, _DETAILED), (0, 1))
+    # The power lets one sure cell outweigh many doubtful ones.
+    recognized = likelihoods(planes[:3].transpose(1, 2, 0)) ** 1.5 @ _WORTHS
     worth: Array = detail * (recognized + _CONTRAST_WORTH * contrast) + _LEAST_WORTH
     return worth
 
