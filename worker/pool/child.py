@@ -130,7 +130,7 @@ def serve_forks(module: str) -> None:
                 worker.close()
                 _serve_renders(server, channel, sandbox)
             os.close(alive)
-            select.select([worker, ended], [], [])
+            select.select([worker.fileno(), ended], [], [])
             os.close(ended)
             os.kill(child, signal.SIGKILL)
             with suppress(ConnectionError):
