@@ -31,7 +31,7 @@ def inside(box: Span, name: bytes, *further: bytes) -> Iterator[Span]:
 
 
 def read_track(file: Span) -> Track | None:
-    """Returns the track with the colours, or None if browsers show a still picture. Raises TooLarge if any track is over a limit."""
+    """Returns the track with the colours, or None if browsers show a still picture. Raises TooLarge for any track over a limit."""
     brands = next(inside(file, b"ftyp"))
     names = brands.take(min(brands.end - brands.at, 256))
     movie = next(inside(file, b"moov"), None) if b"avis" in names and not names.startswith(b"avif") else None

@@ -26,6 +26,9 @@ _HIDDEN_UP_TO = 127
 _HAS_TABLE, _EIGHT_BITS = 0x80, 0x70
 _KEEP, _CLEAR = 1, 2
 _MOST = 65_535
+# For a change of fewer pixels, a full palette takes about as many bytes as they do. With high effort, it gets a small one, if the
+# frame has too many colours to be exact anyway.
+_SMALL_CHANGE, _FEW_COLOURS = 2000, 63
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,6 +123,7 @@ class _Screen:
         self._effort, self._moves = effort, moves
         self._meant: Image.Image | None = None
         self._shown: Image.Image | None = None
+        self._may_lose_more = False
         self.common: Palette = []
 
     def draw(self, image: Image.Image, vanishing: Box | None) -> tuple[Box, _Patch]:
@@ -130,6 +134,7 @@ class _Screen:
             self.common = patch.palette
             self._shown = patch.colours() if self._moves and patch.palette is not _LEVELS else None
         else:
+            self._may_lose_more = self._effort is Effort.HIGH and not image.getcolors(MOST_COLOURS)
             box = _around(changed_box(self._meant, image), vanishing)
             patch = self._changes(self._meant.crop(box), image.crop(box), box)
         self._meant = image.copy() if vanishing else image
@@ -163,16 +168,18 @@ class _Screen:
         if image.mode in ("L", "LA"):
             return *_gray(image.getchannel("L"), needed, visible, wants_hole=wants_hole), True
         colours = image.convert("RGB") if has_alpha(image) else image
-        own = colours_in(colours, MOST_COLOURS - wants_hole, needed)
+        own, most = colours_in(colours, MOST_COLOURS - wants_hole, needed), MOST_COLOURS - 1
         if own is None and is_opaque:
             own = colours_in(colours, MOST_COLOURS)
         if own and len({*own, *self.common}) < MOST_COLOURS:
             self.common += sorted({*own} - {*self.common})
             own = self.common
-        palette = own or chosen_palette(colours, MOST_COLOURS - 1, needed)
+        elif self._may_lose_more and needed.histogram()[255] < _SMALL_CHANGE:
+            own, most = colours_in(colours, _FEW_COLOURS, needed), _FEW_COLOURS
+        palette = own or chosen_palette(colours, most, needed, self._effort)
         indices, exact = looked_up(colours, palette)
         if own is None:
-            indices = Image.composite(indices, approximated(colours, palette), exact)
+            indices = Image.composite(indices, approximated(colours, palette, ImageChops.subtract(needed, exact)), exact)
         hole = len(palette) if wants_hole and len(palette) < MOST_COLOURS else None
         return _Patch(indices, palette, hole), ImageChops.lighter(needed, ImageChops.darker(exact, visible)), own is not None
 

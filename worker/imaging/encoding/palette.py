@@ -10,6 +10,7 @@ from typing import Any
 
 from PIL import Image, ImageChops
 
+from common.domain.processing import Effort
 from common.formats.header import Box
 from worker.imaging.encoding.changes import above
 
@@ -18,12 +19,20 @@ Palette = list[tuple[int, ...]]
 MOST_COLOURS = 256
 _STRIP_PIXELS = 1 << 19
 _SAMPLE_PIXELS = 12_000
-# A colour is flat where four pixels in a row have it. It stays exact if that is so in this share of the picture.
-_FLAT_RUN, _FLAT_SHARE, _MOST_FLAT = 4, 0.001, 64
+# A colour is flat where four pixels in a row have it. It stays exact if that is so in this share of the picture. Such
+# colours get up to a quarter of the palette.
+_FLAT_RUN, _FLAT_SHARE = 4, 0.001
 # A palette is large enough once the mean squared error of the other pixels is this small.
-_SMALL_ERROR = 3
+_SMALL_ERROR = 10
+# How much the eye minds an error in red, green and blue.
+_EYE = (3, 6, 1)
+# A colour counts by its pixels to this power, which leaves some of the palette to small things.
+_WEIGHT = 0.7
+_ROUNDS = {Effort.NORMAL: 1, Effort.HIGH: 8}
 # Dithering hides bands in smooth areas. Where neighbours differ by more levels than this, it only adds noise and bytes.
-_SMOOTH = 3
+_SMOOTH = 1
+# From so many pixels on, a table of all possible colours pays.
+_MANY_PIXELS = 50_000
 
 
 def strips(image: Image.Image) -> Iterator[Box]:
@@ -35,7 +44,7 @@ def strips(image: Image.Image) -> Iterator[Box]:
 
 def colours_in(image: Image.Image, most: int, mask: Image.Image | None = None) -> Palette | None:
     """Returns the colours of an RGB or RGBA picture within the mask, or None if there are more than `most`."""
-    if mask is not None:
+    if mask is not None and not mask.getextrema()[0]:
         first = mask.tobytes().find(255)
         if first < 0:
             return [(0,) * len(image.mode)]
@@ -73,7 +82,7 @@ def _packed(image: Image.Image) -> Any:
     return pixels if image.mode == "RGBA" else pixels & 0xFFFFFF
 
 
-def chosen_palette(image: Image.Image, most: int, mask: Image.Image) -> Palette:
+def chosen_palette(image: Image.Image, most: int, mask: Image.Image, effort: Effort) -> Palette:
     """Returns at most so many colours for the pixels of an RGB picture within the mask. Flat areas keep theirs exactly."""
     import numpy as np
 
@@ -90,13 +99,13 @@ def chosen_palette(image: Image.Image, most: int, mask: Image.Image) -> Palette:
         flats.append(run[0][(run == run[0]).all(axis=0)])
     sample = np.concatenate(samples)
     flat, counts = np.unique(np.concatenate(flats), return_counts=True)
-    flat = flat[np.argsort(-counts, kind="stable")[: min(_MOST_FLAT, (counts > _FLAT_SHARE * len(sample)).sum())]]
+    flat = flat[np.argsort(-counts, kind="stable")[: min(most // 4, (counts > _FLAT_SHARE * len(sample)).sum())]]
     # The flat colours may be nearly all of the sample, so the others get one of their own.
-    others = sample[~np.isin(sample, flat)]
+    others = sample[(sample != flat[:, None]).all(axis=0)]  # `isin` may import a module, which the sandbox forbids
     if step > 1 and len(others) < len(sample) // 4:
         others = _sample_without(image, mask, flat)
     colours, counts = np.unique(others, return_counts=True)
-    means = _means(_channels(colours).astype(float), counts**0.7, most - len(flat)) if len(colours) else []
+    means = _means(_channels(colours).astype(float), counts**_WEIGHT, most - len(flat), _ROUNDS[effort]) if len(colours) else []
     return sorted({tuple(colour) for colour in (*_channels(flat).T.tolist(), *means)})
 
 
@@ -113,9 +122,9 @@ def _channels(packed: Any) -> Any:
     return packed.astype("<u4").view("u1").reshape(-1, 4).T[:3].copy()
 
 
-def _means(colours: Any, weights: Any, most: int) -> Any:
-    """Returns the mean colours of at most so many groups. Each round halves the groups with the largest squared error, across the
-    channel in which they vary most."""
+def _means(colours: Any, weights: Any, most: int, rounds: int) -> Any:
+    """Returns the mean colours of at most so many groups. Each pass halves the groups with the largest squared error, across the
+    channel in which they vary most. Then come so many rounds of k-means."""
     import numpy as np
 
     moments = [weights, *(colours * weights), *(colours**2 * weights)]
@@ -123,25 +132,70 @@ def _means(colours: Any, weights: Any, most: int) -> Any:
     while True:
         sums = np.array([np.bincount(groups, moment) for moment in moments])
         means, made = sums[1:4] / sums[0], sums.shape[1]
-        spread = (sums[4:] - means * sums[1:4]) * [[1], [1.5], [0.5]]  # the eye minds green most
+        spread = (sums[4:] - means * sums[1:4]) * np.array(_EYE)[:, None]
         errors = spread.sum(axis=0)
         if made == most or errors.sum() <= _SMALL_ERROR * sums[0].sum():
-            return means.T.round().astype(int).tolist()
+            break
         halved = np.argsort(-errors, kind="stable")[: min(most - made, (errors > errors.max() / 3).sum())]
         upper = np.arange(made)
         upper[halved] = range(made, made + len(halved))
         channel = spread.argmax(axis=0)[groups]
         groups = np.where(colours[channel, places] > means[channel, groups], upper[groups], groups)
+    for _ in range(rounds):
+        groups = _nearest(colours, means.round())
+        sums = np.array([np.bincount(groups, moment) for moment in moments[:4]])
+        means = sums[1:, sums[0] > 0] / sums[0, sums[0] > 0]
+    return means.T.round().astype(int).tolist()
 
 
-def approximated(image: Image.Image, palette: Palette) -> Image.Image:
-    """Returns the indices of colours that are near those of an RGB picture. Only smooth areas are dithered."""
-    colours = Image.new("P", (1, 1))
-    colours.putpalette(table_of(palette))
-    # Pillow drops the lowest two bits before it looks for a colour. With 2 added, that rounds.
-    indices = image.point([*range(2, 256), 255, 255] * 3).quantize(palette=colours, dither=Image.Dither.NONE)
-    indices.paste(image.quantize(palette=colours, dither=Image.Dither.FLOYDSTEINBERG), mask=_smooth(image))
-    return Image.frombytes("L", image.size, indices.tobytes())
+def _nearest(colours: Any, palette: Any) -> Any:
+    """Returns the index of the nearest colour for each. Both have three rows of whole numbers, so the sums are exact everywhere."""
+    import numpy as np
+
+    # The squared distance, less the square of the colour itself, as one product.
+    weighed = palette * np.array(_EYE)[:, None]
+    factors = np.vstack([-2 * weighed, (weighed * palette).sum(axis=0)]).astype(np.float32)
+    rows = np.vstack([colours, np.ones(colours.shape[1])]).T.astype(np.float32, order="C")
+    return np.concatenate([(rows[at : at + 512] @ factors).argmin(axis=1) for at in range(0, len(rows), 512)])
+
+
+def approximated(image: Image.Image, palette: Palette, mask: Image.Image) -> Image.Image:
+    """Returns the indices of colours that are near those of an RGB picture, within the mask.
+
+    In smooth areas, every second pixel makes up for its neighbours' error, which is like its own. Such a fixed pattern compresses
+    better than error diffusion, and doesn't flicker in an animation."""
+    import numpy as np
+
+    colours, indices = np.array(palette, np.int16).T, Image.new("L", image.size)
+    for box in strips(image):
+        wanted = np.asarray(mask.crop(box)) > 0
+        if not wanted.any():
+            continue
+        part = image.crop(box)
+        pixels, found = _packed(part), np.zeros(wanted.shape, np.uint8)
+        found[wanted] = _nearest_to_pixels(pixels[wanted], colours)
+        dithered = wanted & (np.asarray(_smooth(part)) > 0)
+        dithered[box[1] % 2 :: 2, ::2] = dithered[1 - box[1] % 2 :: 2, 1::2] = False
+        if dithered.any():
+            beyond = 2 * _channels(pixels[dithered]).astype(np.int16) - colours.take(found[dithered], axis=1)
+            red, green, blue = beyond.clip(0, 255).astype(np.uint32)
+            found[dithered] = _nearest_to_pixels(red | green << 8 | blue << 16, colours)
+        indices.paste(Image.fromarray(found), box)
+    return indices
+
+
+def _nearest_to_pixels(packed: Any, palette: Any) -> Any:
+    """Searches only once for each colour."""
+    import numpy as np
+
+    if len(packed) < _MANY_PIXELS:
+        colours, places = np.unique(packed, return_inverse=True)
+        return _nearest(_channels(colours), palette)[places]
+    ordered = np.sort(packed)
+    colours = ordered[np.append(True, ordered[1:] != ordered[:-1])]
+    table = np.empty(1 << 24, np.uint8)
+    table[colours] = _nearest(_channels(colours), palette)
+    return table.take(packed)
 
 
 def _smooth(image: Image.Image) -> Image.Image:
