@@ -118,7 +118,8 @@ async def answers_piece_by_piece(reader: asyncio.StreamReader, writer: asyncio.S
 
 @every_operation
 async def test_a_redis_that_is_slow_at_each_step_is_unavailable_in_time(operation: Operation) -> None:
-    async with Server(answers_piece_by_piece) as server, cache_at(server.address) as cache:
+    # Choosing a database is a step of its own.
+    async with Server(answers_piece_by_piece) as server, opened_cache(f"redis://{server.address}/1", LIMIT_SECONDS) as cache:
         assert await seconds_until_unavailable(operation(cache)) < LIMIT_SECONDS + SLACK_SECONDS
 
 
@@ -179,13 +180,20 @@ async def test_it_works_again_soon_after_redis_does(to_redis: Handler) -> None:
 
 async def test_kept_connections_that_died_cost_no_call(to_redis: Handler) -> None:
     put = image()
-    async with Server(to_redis) as server, cache_at(server.address, limit_seconds=5) as cache:
+    answering = asyncio.Event()
+
+    async def held_back(reader, writer):
+        await answering.wait()
+        await to_redis(reader, writer)
+
+    async with Server(held_back) as server, cache_at(server.address, limit_seconds=5) as cache:
         # Given several kept connections, all cut, as by a restart of Redis, and one of ours that tells when that has arrived,
         callers = []
         for _ in range(5):
             callers.append(asyncio.create_task(cache.put(put)))
-            # Those that call in the same turn of the event loop share one.
-            await asyncio.sleep(0)
+            # Those that call at about the same time share one.
+            await asyncio.to_thread(wait_until, lambda: server.connections == len(callers), "one more connection")
+        answering.set()
         await asyncio.gather(*callers)
         host, port = server.address.split(":")
         reader, writer = await asyncio.open_connection(host, int(port))
