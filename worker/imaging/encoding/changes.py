@@ -18,7 +18,7 @@ def shown_ms(duration_ms: int) -> int:
 
 def changed_box(before: Image.Image, image: Image.Image) -> Box | None:
     """Returns the rectangle in which two pictures differ, or None if they are equal."""
-    return ImageChops.difference(before, image).getbbox(alpha_only=False)
+    return ImageChops.subtract_modulo(before, image).getbbox(alpha_only=False)
 
 
 def distance(one: Image.Image, other: Image.Image) -> Image.Image:

@@ -143,6 +143,8 @@ class _Screen:
         return box, patch
 
     def _changes(self, before: Image.Image, image: Image.Image, box: Box) -> _Patch:
+        if image.mode == "L" and self._effort is Effort.NORMAL:
+            return _gray_changes(before, image)
         visible = _visible(image)
         needed = ImageChops.darker(above(distance(before, image)), visible)
         patch, allowed, is_exact = self._indexed(image, needed, visible)
@@ -182,6 +184,23 @@ class _Screen:
             indices = Image.composite(indices, approximated(colours, palette, ImageChops.subtract(needed, exact)), exact)
         hole = len(palette) if wants_hole and len(palette) < MOST_COLOURS else None
         return _Patch(indices, palette, hole), ImageChops.lighter(needed, ImageChops.darker(exact, visible)), own is not None
+
+
+def _gray_changes(before: Image.Image, image: Image.Image) -> _Patch:
+    """A faster way for opaque gray, which the default processing makes."""
+    import numpy as np  # here, because only the children need it
+
+    levels = np.asarray(image)
+    changed = levels != np.asarray(before)
+    # Holes are of no use if most pixels change, or more than the picture has runs.
+    if np.count_nonzero(changed) < min(levels.size // 2, int(np.count_nonzero(levels[:, 1:] != levels[:, :-1]))):
+        new = levels[changed]
+        counts = np.bincount(new, minlength=MOST_COLOURS)
+        if not counts[hole := int(counts.argmin())]:
+            indices = np.full_like(levels, hole)
+            indices[changed] = new
+            return _Patch(Image.fromarray(indices), _LEVELS, hole)
+    return _Patch(image, _LEVELS)
 
 
 def _gray(levels: Image.Image, needed: Image.Image, visible: Image.Image, *, wants_hole: bool) -> tuple[_Patch, Image.Image]:
