@@ -26,6 +26,8 @@ _HIDDEN_UP_TO = 127
 _HAS_TABLE, _EIGHT_BITS = 0x80, 0x70
 _KEEP, _CLEAR = 1, 2
 _MOST = 65_535
+# For changes that have too many colours to be exact. A full palette would take about 7 % more bytes.
+_MOVING_COLOURS = 191
 # For a change of fewer pixels, a full palette takes about as many bytes as they do. With high effort, it gets a small one, if the
 # frame has too many colours to be exact anyway.
 _SMALL_CHANGE, _FEW_COLOURS = 2000, 63
@@ -170,7 +172,8 @@ class _Screen:
         if image.mode in ("L", "LA"):
             return *_gray(image.getchannel("L"), needed, visible, wants_hole=wants_hole), True
         colours = image.convert("RGB") if has_alpha(image) else image
-        own, most = colours_in(colours, MOST_COLOURS - wants_hole, needed), MOST_COLOURS - 1
+        most = _MOVING_COLOURS if self._meant else MOST_COLOURS - 1
+        own = colours_in(colours, MOST_COLOURS - wants_hole, needed)
         if own is None and is_opaque:
             own = colours_in(colours, MOST_COLOURS)
         if own and len({*own, *self.common}) < MOST_COLOURS:
