@@ -23,17 +23,19 @@ _CHANGE = update(TICKETS).where(_IS_IT)
 
 class SqlTickets(Database):
     async def add_ticket(self, ticket: Ticket, max_stored_bytes: int | None = None) -> None:
+        row = asdict(ticket) | {"image_ids": _ids_column(ticket)}
+        if not ticket.is_direct or max_stored_bytes is None:
+            await self.one_row(self._adding_ticket, row)
+            return
         async with self.transaction() as connection:
-            if ticket.is_direct and max_stored_bytes is not None:
-                await lock_quota(connection, ticket.owner)
-                is_open = _T.sha256.is_not(None) & (_T.image_ids == "") & (_T.expires_at > self.current_time())
-                announced = await connection.scalar(select(func.sum(_T.max_bytes)).where(_T.owner == ticket.owner, is_open))
-                await check_quota(connection, ticket.owner, ticket.max_bytes, max_stored_bytes, int(announced or 0))
-            await connection.execute(insert(TICKETS), asdict(ticket) | {"image_ids": _ids_column(ticket)})
+            await lock_quota(connection, ticket.owner)
+            is_open = _T.sha256.is_not(None) & (_T.image_ids == "") & (_T.expires_at > self.current_time())
+            announced = await connection.scalar(select(func.sum(_T.max_bytes)).where(_T.owner == ticket.owner, is_open))
+            await check_quota(connection, ticket.owner, ticket.max_bytes, max_stored_bytes, int(announced or 0))
+            await connection.execute(self._adding_ticket.statement, row)
 
     async def ticket(self, ticket_id: UUID) -> Ticket | None:
-        async with self.connected() as connection:
-            row = await self._ticket_by_id.one(connection, {"of_ticket": ticket_id})
+        row = await self.one_row(self._ticket_by_id, {"of_ticket": ticket_id})
         return _to_ticket(row) if row else None
 
     async def ticket_with(self, secret_hash: str) -> Ticket | None:
@@ -43,6 +45,10 @@ class SqlTickets(Database):
     async def forget_tickets(self, keep_for: timedelta, limit: int) -> int:
         old = select(_T.id).where(_T.expires_at <= self.after(-keep_for)).limit(limit)
         return (await self.execute(delete(TICKETS).where(_T.id.in_(old)))).rowcount
+
+    @cached_property
+    def _adding_ticket(self) -> PreparedStatement:
+        return self.prepared(insert(TICKETS))
 
     @cached_property
     def _ticket_by_id(self) -> PreparedStatement:
