@@ -97,8 +97,9 @@ def test_a_gif_stays_exact_when_its_frames_have_more_colours_than_one_palette(ef
 def test_a_slow_fade_arrives(kind):
     given = [photo(48, 32).point(lambda level, step=step: level // 2 + step) for step in range(30)]
 
-    last = _frames(_written(kind, given))[-1]
+    *earlier, last = _frames(_written(kind, given))
 
+    assert len(earlier) == 29
     assert abs((_pixels(last) - _pixels(given[-1])).mean()) < 3
 
 

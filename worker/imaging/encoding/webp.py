@@ -6,6 +6,7 @@ small differences, so it loses a slow fade unless it often writes a whole frame.
 
 import io
 import struct
+import zlib
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -50,14 +51,15 @@ class _Patch:
 def write_animated_webp(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int, quality: int, effort: Effort) -> None:
     patches: list[_Patch] = []
     sent: Image.Image | None = None
-    flags = _MOVES
+    flags, checksum = _MOVES, 0
     for frame in frames:
         image, duration_ms = frame.image, min(frame.duration_ms, _MOST, _MOST_IN_ALL // count)
+        before, checksum = checksum, zlib.crc32(image.tobytes())
         if sent is None:
             sent, patch = image.copy(), _Patch((0, 0, *image.size), _smallest(image, quality, effort))
         elif changes := _changes(sent, image, quality, effort):
             patch = changes
-        elif (together_ms := shown_ms(patches[-1].duration_ms) + shown_ms(duration_ms)) <= _MOST:
+        elif checksum == before and (together_ms := shown_ms(patches[-1].duration_ms) + shown_ms(duration_ms)) <= _MOST:
             patches[-1].duration_ms = together_ms
             continue
         else:
