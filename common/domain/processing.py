@@ -153,7 +153,8 @@ def _format(arguments: list[str]) -> Format:
     for kind in written:
         if arguments == [kind.label]:
             return kind
-    raise InvalidProcessing(f"takes one of {', '.join(kind.label for kind in written)}, as in format:webp.")
+    hint = " format:auto works in links only." if arguments == ["auto"] else ""
+    raise InvalidProcessing(f"takes one of {', '.join(kind.label for kind in written)}, as in format:webp.{hint}")
 
 
 def _quality(arguments: list[str]) -> int:
@@ -220,6 +221,8 @@ def _with_step(found: Processing, text: str, before: list[str]) -> Processing:
         return replace(found, **{name: OUTPUT[name](arguments)})
     if not name:
         raise InvalidProcessing("is empty; steps are parted by one | each.")
+    if name == "fill":
+        raise InvalidProcessing("is an argument of resize, as in resize:400x300:fill:auto.")
     raise InvalidProcessing(f"unknown step; the steps are {', '.join((*STEPS, *OUTPUT))}.")
 
 

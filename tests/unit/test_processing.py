@@ -314,3 +314,9 @@ def test_a_filter_sees_colours_unless_it_works_on_gray() -> None:
     assert not Processing(steps=(Flip(), Grayscale())).needs_colours
     assert parse("flip").needs_colours
     assert not parse("resize:50|grayscale|sharpen").needs_colours
+
+
+@pytest.mark.parametrize(("text", "hint"), [("format:auto", "in links only"), ("fill:auto", "resize:400x300:fill:auto")])
+def test_auto_in_the_wrong_place_says_where_it_belongs(text, hint):
+    with pytest.raises(InvalidProcessing, match=hint):
+        parse(text)
