@@ -49,6 +49,14 @@ async def test_a_closed_port_is_unavailable() -> None:
             assert "secret" not in outage.value.reason
 
 
+async def test_a_server_that_refuses_the_session_is_unavailable(postgres_url):
+    async with opened(urlsplit(postgres_url)._replace(path="/not_there").geturl()) as store:
+        with pytest.raises(Unavailable) as outage:
+            await store.get(image().id)
+
+    assert "not_there" in outage.value.reason
+
+
 async def test_a_server_that_never_answers_is_unavailable_within_the_limit() -> None:
     async with Server(silence) as server, opened(f"postgresql://u:p@{server.address}/d", 1, 0.3) as store:
         begin = time.monotonic()

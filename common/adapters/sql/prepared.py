@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any
 
 import asyncpg
-from sqlalchemy import Dialect
+from sqlalchemy import Dialect, exc
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 from sqlalchemy.sql.dml import Insert, Update
 from sqlalchemy.sql.selectable import Select
@@ -47,7 +47,10 @@ class PreparedStatement:
 
     async def alone(self, engine: AsyncEngine, parameters: Mapping[str, Any]) -> Row | None:
         """Does what `one` does, on a connection straight from PostgreSQL's pool."""
-        pooled = await engine.raw_connection()
+        try:
+            pooled = await engine.raw_connection()
+        except engine.dialect.loaded_dbapi.Error as error:  # wrapped, as `engine.connect` would
+            raise exc.DBAPIError.instance(None, None, error, engine.dialect.loaded_dbapi.Error) from error
         driver: Any = pooled.driver_connection
         try:
             return await self._fetch(driver, parameters)
