@@ -32,6 +32,7 @@ class Accepted:
     version: int = 0
     first_seen: dict[int, float] = field(default_factory=dict)
     status: str = "uploaded"
+    later_asked: int = 0
     delete_sent: bool = False
     is_gone: bool = False
     further: set[str] = field(default_factory=set)

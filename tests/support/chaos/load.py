@@ -200,6 +200,7 @@ class Load:
         await self._follow(entry)
         while not entry.is_gone and not entry.lost:
             path = f"/api/v1/images/{entry.image_id}/renditions/later"
+            entry.later_asked += 1
             answer = await self._ask("PUT", path, {}, json={"processing": LATER})
             if answer is None:
                 await asyncio.sleep(0.5)

@@ -111,8 +111,12 @@ def judge_told(receiver: Receiver, accepted: Collection[Accepted], rows: Mapping
     final = {(f"image.{row.status}", row.image_id) for row in rows.values() if row.upload_id is None and row.status in FINAL}
     deleted = {("image.deleted", entry.image_id) for entry in accepted if entry.delete_sent and entry.image_id not in rows}
     wrong = [f"no webhook told {event} of {image_id}" for event, image_id in (final | deleted) - ids.keys()]
+    # A PUT that is repeated, because its answer was lost, has a failed rendition tried again.
+    tries = {("rendition.failed", entry.image_id): entry.later_asked for entry in accepted if entry.later_asked}
     wrong += [
-        f"webhooks told {event} of {image_id} with {len(each)} ids" for (event, image_id), each in ids.items() if len(each) > 1
+        f"webhooks told {event} of {image_id} with {len(each)} ids"
+        for (event, image_id), each in ids.items()
+        if len(each) > tries.get((event, image_id), 1)
     ]
     ends = {f"image.{status}" for status in FINAL}
     untrue = [told for told in ids if told[0] in ends and told[1] in rows and told not in final]
