@@ -421,7 +421,7 @@ services:
       interval: 5s
       timeout: 5s
       retries: 24
-      start_period: 300s
+      start_period: 600s
     mem_limit: 1g
     cpus: 1
     pids_limit: 1024
