@@ -1,23 +1,23 @@
 """Upgrades a database to this program's revision, with the package `migrations`.
 
 An upgrade happens completely or not at all. Concurrent upgrades wait for each other, and one of them does it.
+Only an upgrade imports alembic, which would take memory and time in every gateway and worker.
 """
 
 import asyncio
 from functools import cache
 from importlib.resources import files
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from alembic import command
-from alembic.config import Config
-from alembic.migration import MigrationContext
-from alembic.script import ScriptDirectory
-from alembic.util import CommandError
-from sqlalchemy import Connection
+from sqlalchemy import Connection, inspect, text
 
 from common.adapters.sql.engine import connected, open_engine
 from common.adapters.sql.events import renumber_restored_events
 from common.errors import NotMigrated
+
+if TYPE_CHECKING:
+    from alembic.config import Config
 
 # How long another upgrade may hold SQLite's lock.
 _PATIENCE_SECONDS = 60
@@ -42,6 +42,9 @@ async def _upgrade(url: str, ca_file: Path | None) -> None:
 
 def _upgrade_alone(connection: Connection) -> None:
     """Upgrades in one transaction. If it fails, closing the connection undoes it."""
+    from alembic import command
+    from alembic.util import CommandError
+
     if connection.dialect.name == "sqlite":
         connection.exec_driver_sql("BEGIN IMMEDIATE")
     else:
@@ -56,8 +59,10 @@ def _upgrade_alone(connection: Connection) -> None:
     connection.exec_driver_sql("COMMIT")
 
 
-def config_for(connection: Connection | None) -> Config:
+def config_for(connection: Connection | None) -> "Config":
     """Returns the configuration for alembic's commands. Those that only read the revisions' files need no connection."""
+    from alembic.config import Config
+
     config = Config()
     config.set_main_option("script_location", str(files("migrations")).replace("%", "%%"))
     config.attributes["connection"] = connection
@@ -66,12 +71,17 @@ def config_for(connection: Connection | None) -> Config:
 
 def current_revision(connection: Connection) -> str | None:
     """Returns the database's revision, or None if it was never migrated."""
-    return MigrationContext.configure(connection).get_current_revision()
+    if not inspect(connection).has_table("alembic_version"):
+        return None
+    revision: str | None = connection.scalar(text("SELECT version_num FROM alembic_version"))
+    return revision
 
 
 @cache
 def head_revision() -> str:
-    head = ScriptDirectory.from_config(config_for(None)).get_current_head()
+    """The name of each migration's file begins with its revision."""
+    numbers = (file.name.partition("_")[0] for file in files("migrations").joinpath("versions").iterdir())
+    head = max(filter(str.isdigit, numbers), default=None)
     if head is None:
         raise RuntimeError("migrations/versions is not installed")
     return head
