@@ -81,7 +81,7 @@ def recorded(store: SqlImageStore) -> list[tuple[str, tuple[Any, ...]]]:
 
     def record_of_driver(logged: asyncpg.connection.LoggedQuery) -> None:
         # Without what SQLAlchemy prepares, which is recorded above.
-        if logged.query.startswith(("SELECT images", "UPDATE images", "WITH oldest", "WITH own")):
+        if logged.query.startswith(("SELECT images", "SELECT coalesce((", "UPDATE images", "WITH oldest", "WITH own")):
             ran.append((logged.query, tuple(logged.args)))
 
     return ran
