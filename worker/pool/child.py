@@ -148,7 +148,7 @@ def _serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoR
         while True:
             order, descriptors, *_ = socket.recv_fds(channel, MESSAGE_BYTES, MOST_FILES)
             _answer(channel, is_confined)
-            arguments = pickle.loads(order)  # noqa: S301 # nosec B301 - from the worker
+            arguments = pickle.loads(order)  # noqa: S301 # nosec B301  # from the worker
             outcome = render_in_child(descriptors, *arguments)
             _answer(channel, outcome, OUTGROWN if _give_back(resident_bytes=arguments[-1]) else b"")
     finally:

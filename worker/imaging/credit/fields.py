@@ -9,7 +9,7 @@ import struct
 from collections.abc import Iterable
 from dataclasses import dataclass
 from encodings import cp1252
-from xml.etree import ElementTree  # nosec B405 - see `in_xmp`
+from xml.etree import ElementTree  # nosec B405  # see `in_xmp`
 
 from common.formats import Format, Limits
 from common.formats.exif import PREFIX
@@ -70,7 +70,7 @@ def in_xmp(xmp: bytes) -> Credit:
     text = text_of(xmp).replace("\0", "").strip()
     if "<!DOCTYPE" in text:  # XMP has none, and its entities could take any amount of memory
         return Credit()
-    root = ElementTree.fromstring(text)  # noqa: S314 # nosec B314 - without a DOCTYPE, there are no entities
+    root = ElementTree.fromstring(text)  # noqa: S314 # nosec B314  # without a DOCTYPE, there are no entities
     # Descriptions further down are about other pictures, such as those that this one was made from.
     own = [description for rdf in root.iter(f"{{{RDF}}}RDF") for description in rdf]
     return credit_of(_values(own, f"{{{DUBLIN_CORE}}}creator"), _values(own, f"{{{DUBLIN_CORE}}}rights"))
