@@ -6,7 +6,6 @@ A picture that has `DEADLY` among its bytes kills the process that renders it, e
 import os
 import sys
 import time
-from functools import partial
 from pathlib import Path
 
 from cli.main import main
@@ -16,7 +15,6 @@ from tests.support.pictures import jpeg_segment, photo_jpeg, with_segments
 from worker import app
 from worker.imaging import rendering as imaging
 from worker.pool.files import Files
-from worker.pool.renderer import RenderPool
 
 DEADLY, SLOW, SLOW_SECONDS = b"kills its renderer", b"takes its time", 8.0
 PROGRAM = ["env", f"PYTHONPATH={Path(__file__).parents[3]}", sys.executable, "-m", __name__]
@@ -40,5 +38,5 @@ if __name__ == "__main__":
     # What a child of the pool imports is the module's own name, not __main__.
     from tests.support.chaos.moody import render as as_children_know_it
 
-    vars(app)["RenderPool"] = partial(RenderPool, render=as_children_know_it)
+    vars(app)["render"] = as_children_know_it
     main()
