@@ -1,12 +1,16 @@
 """Signs links without asking the service."""
 
 import hmac
+import math
 import re
 import time
 from base64 import urlsafe_b64encode
 from collections.abc import Iterable
+from contextlib import suppress
 from urllib.parse import quote
 from uuid import UUID
+
+from image_processor_client.steps import Position, position_text
 
 
 class LinkSigner:
@@ -42,15 +46,22 @@ class LinkSigner:
         processing: str = "format:auto",
         expires_in: int | None = None,
         *,
-        ratio: float | None = None,
-        position: str | None = None,
+        ratio: float | str | None = None,
+        position: Position | None = None,
     ) -> str:
         """Returns the `srcset` of an `<img>`: a link for each width in pixels. `processing`: the steps after the resizing.
 
-        `ratio` (width / height) crops, and `position` says what stays: with `auto`, the subject."""
-        if (position or ratio is not None) and not (ratio and ratio > 0):
-            raise ValueError("To crop, give a ratio above 0, as in ratio=4 / 3.")
-        fill = f"fill:{position}" if position else "fill"
-        sizes = ((width, f"{width}x{max(1, int(width / ratio + 0.5))}:{fill}" if ratio else width) for width in widths)
+        `ratio` (width / height, or text such as `16:9`) crops, and `position` says what stays: with `auto`, the subject."""
+        shape = _read_ratio(ratio) if position or ratio is not None else None
+        fill = f"fill:{position_text(position)}" if position else "fill"
+        sizes = ((width, f"{width}x{max(1, int(width / shape + 0.5))}:{fill}" if shape else width) for width in widths)
         rest = f"|{processing}" if processing else ""
         return ", ".join(f"{self.link(image_id, f'resize:{size}{rest}', expires_in)} {width}w" for width, size in sizes)
+
+
+def _read_ratio(ratio: float | str | None) -> float:
+    with suppress(ValueError):
+        sides = [float(side) for side in re.split("[:/xX×]", str(ratio), maxsplit=1)]
+        if all(0 < side < math.inf for side in sides):
+            return sides[0] / math.prod(sides[1:])
+    raise ValueError('To crop, give a ratio above 0, as in ratio=4 / 3 or ratio="16:9".')

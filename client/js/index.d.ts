@@ -150,7 +150,7 @@ export function uploadWithTicket(
 ): Promise<TicketImage>
 
 /** A name, or a point as fractions from the left and the top, such as `0.3x0.7`. */
-export type Position = "center" | "top" | "bottom" | "left" | "right" | `${"top" | "bottom"}-${"left" | "right"}` | `${number}x${number}`
+export type Position = "center" | "top" | "bottom" | "left" | "right" | `${"top" | "bottom"}-${"left" | "right"}` | `${number}x${number}` | [number, number]
 
 /** Returns the step that lays one of your images over a picture. `scale` (0.2) is its width, as a fraction of the picture's. */
 export function watermark(image: Id, options?: { position?: Position; scale?: number; opacity?: number }): string
@@ -162,10 +162,10 @@ export class Links {
   sign(image: Id, processing: string, options?: { expiresIn?: number }): Promise<string>
   /**
    * Returns the value of a `srcset`. Given a whole image, it offers nothing wider than that.
-   * `ratio` (width / height) crops, and `position` says what stays: with `auto`, the subject.
+   * `ratio` (width / height, or text such as `16:9`) crops, and `position` says what stays: with `auto`, the subject.
    * `processing` (`format:auto`) follows the resize.
    */
-  srcset(image: Id, widths: number[], options?: { processing?: string; ratio?: number; position?: Position | "auto"; expiresIn?: number }): Promise<string>
+  srcset(image: Id, widths: number[], options?: { processing?: string; ratio?: number | string; position?: Position | "auto"; expiresIn?: number }): Promise<string>
 }
 
 /** Returns the event, if the service sent it in the last five minutes. Give the body as it came. Throws InvalidWebhook. */

@@ -2,13 +2,19 @@
 
 import { InvalidWebhook } from "./errors.js"
 import { addressOf } from "./network.js"
-import { checkedId } from "./steps.js"
+import { checkedId, positionText } from "./steps.js"
 
 const TOLERANCE_SECONDS = 300
 
 const keyOf = (bytes) => crypto.subtle.importKey("raw", bytes, { name: "HMAC", hash: "SHA-256" }, false, ["sign", "verify"])
 const fromBase64 = (text) => Uint8Array.from(atob(text), (char) => char.charCodeAt(0))
 const toBase64Url = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes))).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")
+
+function readRatio(ratio) {
+  const [width, height = 1, ...more] = String(ratio).split(/[:/x×]/i).map(Number)
+  if (!more.length && [width, height].every((side) => side > 0 && side < Infinity)) return width / height
+  throw new TypeError('The ratio must be above 0, as in 4 / 3 or "16:9".')
+}
 
 export class Links {
   #url
@@ -38,12 +44,12 @@ export class Links {
     if (!widths?.length || !widths.every((width) => Number.isInteger(Number(width)) && width > 0)) {
       throw new TypeError("The widths must be whole numbers, as in [400, 800].")
     }
-    if (ratio != null && !(ratio > 0)) throw new TypeError("The ratio must be a number, as in 4 / 3.")
+    if (ratio != null) ratio = readRatio(ratio)
     if (position && !ratio) throw new TypeError("A position needs a ratio to crop to, as in ratio: 4 / 3.")
     const widest = image.width ? Math.min(image.width, ratio ? Math.ceil(image.height * ratio) : Infinity) : Infinity
     const offered = [...new Set(widths.map((width) => Math.min(width, widest)))].sort((a, b) => a - b)
     const source = async (width) => {
-      const size = ratio ? `${width}x${Math.max(1, Math.round(width / ratio))}:fill${position ? `:${position}` : ""}` : width
+      const size = ratio ? `${width}x${Math.max(1, Math.round(width / ratio))}:fill${position ? `:${positionText(position)}` : ""}` : width
       return `${await this.sign(image, `resize:${size}|${processing}`, { expiresIn })} ${width}w`
     }
     return (await Promise.all(offered.map(source))).join(", ")

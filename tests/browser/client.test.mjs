@@ -65,6 +65,16 @@ test("a watermark, an automatic crop and more effort go into a srcset", async ()
   assert.throws(() => watermark("logo.png"), TypeError)
 })
 
+test("a ratio and a point are taken as people write them", async () => {
+  const id = crypto.randomUUID()
+  for (const ratio of [16 / 9, "16:9", "16 / 9", "16x9", "1.778"]) {
+    const srcset = await links.srcset(id, [160], { ratio, position: [1 / 3, 0.7], processing: watermark(id, { position: [1, 0] }) })
+    assert.ok(srcset.endsWith(`/resize:160x90:fill:0.333x0.7/watermark:${id}:1x0:0.2:1 160w`), srcset)
+  }
+  for (const ratio of [0, Infinity, "wide", "16:0", "16:", "-16:-9", "1:2:3"]) await assert.rejects(links.srcset(id, [160], { ratio }), /ratio/)
+  for (const position of [[30, 70], [0.5], { x: 0, y: 0 }]) assert.throws(() => watermark(id, { position }), /two fractions/)
+})
+
 test("a webhook is accepted only as the service sent it", async (t) => {
   let receive
   const received = new Promise((resolve) => (receive = resolve))

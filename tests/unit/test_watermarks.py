@@ -123,3 +123,22 @@ def test_the_client_writes_the_steps():
         watermark("logo.png")
     with pytest.raises(ValueError, match="ratio"):
         signer.srcset(mark, [40], position="auto")
+
+
+@pytest.mark.parametrize("ratio", [16 / 9, "16:9", "16 / 9", "16x9", "1.778:1", "1.778"])
+def test_the_client_takes_a_ratio_and_a_point_as_people_write_them(ratio):
+    mark, signer = uuid4(), LinkSigner("http://gateway", "ab" * 16)
+    srcset = signer.srcset(mark, [160], watermark(mark, (1, 0)), ratio=ratio, position=(1 / 3, 0.7))
+    assert srcset.endswith(f"/resize:160x90:fill:0.333x0.7/watermark:{mark}:1x0:0.2:1 160w")
+
+
+@pytest.mark.parametrize("ratio", [0, -1, float("nan"), float("inf"), "wide", "", "16:0", "16:", "-16:-9", "1:2:3"])
+def test_the_client_signs_no_link_with_a_wrong_ratio(ratio):
+    with pytest.raises(ValueError, match="ratio above 0"):
+        LinkSigner("http://gateway", "ab" * 16).srcset(uuid4(), [160], ratio=ratio)
+
+
+@pytest.mark.parametrize("point", [(30, 70), (0.5,), ("top", "left")])
+def test_the_client_writes_no_wrong_point(point):
+    with pytest.raises(ValueError, match="two fractions"):
+        watermark(uuid4(), point)
