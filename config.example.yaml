@@ -15,7 +15,7 @@
 ## how long running requests and jobs may take to finish after SIGTERM
 # shutdown_seconds: 40
 
-## time limit of one call to a service
+## timeout for one call to a service
 # service_timeout_seconds: 10
 
 ## OpenTelemetry collector for traces, as in http://collector:4318; default: no traces
@@ -41,7 +41,7 @@
 ## the gateway's address for clients, with which links and tickets begin; default: http://localhost:GATEWAY_PORT
 # public_url:
 
-## time limit of one upload's body; default: none while the bytes keep coming
+## timeout for one upload's body; default: none while the bytes keep coming
 # upload_seconds:
 
 ## maximum uploads at once in a gateway process; twice as many may wait; one caller gets at most nine tenths
@@ -62,7 +62,7 @@
 ## hosts from which pictures may be imported by URL, also private ones; * allows all public ones; default: none
 # import_hosts:
 
-## time limit of fetching a picture for an import, with its redirects
+## timeout for fetching a picture for an import, with its redirects
 # import_seconds: 30
 
 # ---- Login ----
@@ -249,7 +249,7 @@
 ## a render process that keeps more memory than this after a picture gives it back
 # render_resident_bytes: 402653184
 
-## a worker that has been silent for this long is presumed dead
+## a worker that hasn't renewed its lease for this long is presumed dead
 # lease_seconds: 30
 
 ## how long a queued image waits before its message is sent again

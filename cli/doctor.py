@@ -119,7 +119,7 @@ async def examine_public_store(settings: Settings) -> Finding:
         detail = f"{address} can't be reached from here, so anybody may be able to write there: {error!r}"
         return Finding(level=Level.WARNING, detail=detail, advice=advice)
     if answer.is_server_error:
-        detail = f"{address} answers {answer.status_code}, so it is unknown whether anybody can write there"
+        detail = f"{address} responds with {answer.status_code}, so it is unknown whether anybody can write there"
         return Finding(level=Level.WARNING, detail=detail, advice=advice)
     if answer.is_success or "ChecksumMismatch" in answer.text:
         return Finding(level=Level.FAILED, detail=f"anybody who can reach {address} can overwrite pictures", advice=advice)

@@ -193,7 +193,7 @@ def _summary(row: Job) -> dict[str, Any]:
 @app.command(hidden=True)
 def accounts(
     remove: Annotated[str | None, typer.Option(metavar="NAME", help="instead, drop an account that is no longer used")] = None,
-    wait: Annotated[float, typer.Option(min=0, metavar="SECONDS", help="how long to try if a service is away")] = 0,
+    wait: Annotated[float, typer.Option(min=0, metavar="SECONDS", help="how long to retry if a service is unavailable")] = 0,
 ) -> None:
     """Make the accounts that the settings name, with the rights in accounts/. Safe to run again.
 

@@ -48,7 +48,7 @@ class Keycloak:
         if status in (400, 401):
             raise SetupError(f"{self.url} does not accept {admin} as an administrator: set KEYCLOAK_ADMIN, KEYCLOAK_ADMIN_PASSWORD")
         if status != 200 or "access_token" not in answer:
-            raise SetupError(f"{self.url} answered {status} to a login: is KEYCLOAK_URL Keycloak's address?")
+            raise SetupError(f"{self.url} responded with {status} to a login: is KEYCLOAK_URL Keycloak's address?")
         self._headers |= {"Authorization": f"Bearer {answer['access_token']}", "Content-Type": "application/json"}
 
     def ask(self, method: str, path: str, body: Any = None) -> Any:
@@ -57,7 +57,7 @@ class Keycloak:
         if status == 404:
             return None
         if status >= 400:
-            raise SetupError(f"{method} {path} answered {status}: {answer}")
+            raise SetupError(f"{method} {path} responded with {status}: {answer}")
         return answer
 
     def _send(self, method: str, path: str, body: bytes | None) -> tuple[int, Any]:
@@ -69,7 +69,7 @@ class Keycloak:
             with error:
                 return error.code, error.read().decode(errors="replace")[:200]
         except (OSError, HTTPException, ValueError) as error:
-            raise SetupError(f"{self.url} does not answer ({error}): is Keycloak up, and KEYCLOAK_URL right?") from error
+            raise SetupError(f"{self.url} does not respond ({error}): is Keycloak up, and KEYCLOAK_URL right?") from error
 
 
 def read_realm(name: str, *, demo_users: bool) -> JSON:

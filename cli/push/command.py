@@ -117,7 +117,7 @@ async def service_address(settings: Settings, url: str | None, stop: asyncio.Eve
             is_told = True
         await asyncio.sleep(0.5)
     typer.echo(
-        f"No service answers at {usual}, so this runs one until it is done. It keeps the pictures in {own.data_dir}.", err=True
+        f"No service responds at {usual}, so this runs one until it is done. It keeps the pictures in {own.data_dir}.", err=True
     )
     async with embedded_service(own, stop):
         yield address_of(own)

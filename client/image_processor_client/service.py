@@ -124,7 +124,7 @@ class Service:
             return answer
         reason = str(answer) or type(answer).__name__
         address = request.url.copy_with(raw_path=b"/")
-        raise Unreachable(f"{address} does not answer ({reason}). Check the address, and that the service is running.") from answer
+        raise Unreachable(f"{address} does not respond ({reason}). Check the address, and that the service is running.") from answer
 
     async def _send_once(
         self, request: httpx.Request, to: BinaryIO | None, is_stream: bool

@@ -10,7 +10,7 @@ export class Refused extends ImageProcessorError {
   // The service answers with a problem, an issuer with an OAuth error, and a proxy with a page.
   static async of(answer) {
     const problem = (await answer.json().catch(() => null)) ?? {}
-    const detail = problem.detail ?? problem.error_description ?? problem.error ?? `The service answered with the error ${answer.status}.`
+    const detail = problem.detail ?? problem.error_description ?? problem.error ?? `The service responded with the error ${answer.status}.`
     return Object.assign(new Refused(detail), {
       status: answer.status,
       slug: problem.type?.split(":").pop() ?? problem.error ?? null,

@@ -84,7 +84,7 @@ async function sendFromPage(url, { method, headers, body, signal }, onProgress) 
     request.send(body)
   })
   signal?.removeEventListener("abort", abort)
-  if (!request.status) throw new TypeError("There was no answer.")
+  if (!request.status) throw new TypeError("There was no response.")
   const received = [...request.getAllResponseHeaders().matchAll(/^(.+?): (.*)$/gm)].map((match) => match.slice(1))
   return new Response(request.responseText || null, { status: request.status, headers: received })
 }

@@ -123,7 +123,7 @@ class HttpWebClient:
                 stream = await start_tls(connection, self._context, host, share) if is_secure else connection
                 yield stream, share
         except TimeoutError:
-            raise NoAnswer(f"There was no answer within {self._time_limit_seconds:g} seconds.") from None
+            raise NoAnswer(f"There was no response within {self._time_limit_seconds:g} seconds.") from None
         except (httpcore.NetworkError, httpcore.ProtocolError, httpcore.TimeoutException, OSError) as error:
             raise NoAnswer(_reason(error)) from error
 
@@ -187,7 +187,7 @@ def _check_public(host: str, addresses: Collection[str]) -> None:
 
 def _reason(error: Exception) -> str:
     if isinstance(error, httpcore.ProtocolError):
-        return "The answer isn't HTTP, or too long."
+        return "The response isn't HTTP, or is too long."
     if isinstance(error, ssl.SSLError) and not isinstance(error, ssl.SSLEOFError):
         return f"The server's certificate can't be used: {error}"
     return f"The connection failed: {error or type(error).__name__}"

@@ -43,9 +43,9 @@ class HttpDownloader(HttpWebClient):
         except AddressRefused as error:
             raise ImportFailed(f"{subject} is not allowed: {error.message}.") from None
         except NoAnswer as error:
-            raise ImportFailed(f"{subject} doesn't answer with a whole file. {error.detail}") from None
+            raise ImportFailed(f"{subject} doesn't respond with a whole file. {error.detail}") from None
         except TimeoutError:
-            raise ImportFailed(f"{subject} doesn't answer with a whole file in {self._time_limit_seconds:g} seconds.") from None
+            raise ImportFailed(f"{subject} doesn't respond with a whole file in {self._time_limit_seconds:g} seconds.") from None
         raise ImportFailed(f"The address redirects more than {MOST_REDIRECTS} times. Give the picture's own address.")
 
     def _check_origin(self, scheme: str, host: str) -> None:
@@ -72,9 +72,9 @@ def _target(url: httpx.URL, location: str) -> str:
 def _size_of_file(answer: Answer) -> int | None:
     """Raises ImportFailed if the answer's body isn't the file."""
     if answer.status not in (HTTPStatus.OK, HTTPStatus.NON_AUTHORITATIVE_INFORMATION):
-        raise ImportFailed(f"The address answers with the status {answer.status}. Check that it works without a login.")
+        raise ImportFailed(f"The address responds with the status {answer.status}. Check that it works without a login.")
     if answer.headers.get("content-encoding", "").lower() in ("gzip", "deflate", "br", "zstd"):
-        raise ImportFailed("The address answers with a compressed file (Content-Encoding). Download it, and upload it.")
+        raise ImportFailed("The address responds with a compressed file (Content-Encoding). Download it, and upload it.")
     declared = answer.headers.get("content-length", "")
     # The parser allows 64 bits, after any number of zeros.
     return int(declared[-20:]) if declared.isdecimal() else None

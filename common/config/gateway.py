@@ -23,7 +23,7 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
         description="the gateway's address for clients, with which links and tickets begin; default: http://localhost:GATEWAY_PORT",
     )
     upload_seconds: float | None = Field(
-        None, gt=0, description="time limit of one upload's body; default: none while the bytes keep coming"
+        None, gt=0, description="timeout for one upload's body; default: none while the bytes keep coming"
     )
     max_concurrent_uploads: int = Field(
         200,
@@ -48,9 +48,7 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
         [],
         description="hosts from which pictures may be imported by URL, also private ones; * allows all public ones; default: none",
     )
-    import_seconds: float = Field(
-        30, gt=0, le=3600, description="time limit of fetching a picture for an import, with its redirects"
-    )
+    import_seconds: float = Field(30, gt=0, le=3600, description="timeout for fetching a picture for an import, with its redirects")
 
     @property
     def base_url(self) -> str:

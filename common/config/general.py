@@ -20,7 +20,7 @@ class GeneralSettings(BaseModel, title="General", defer_build=True):
         None, description="PEM file with the CAs of the services' certificates; default: the system's CAs"
     )
     shutdown_seconds: float = Field(40, gt=0, description="how long running requests and jobs may take to finish after SIGTERM")
-    service_timeout_seconds: float = Field(10, gt=0, description="time limit of one call to a service")
+    service_timeout_seconds: float = Field(10, gt=0, description="timeout for one call to a service")
     otel_exporter_otlp_endpoint: WebAddress | None = Field(
         None, description="OpenTelemetry collector for traces, as in http://collector:4318; default: no traces"
     )

@@ -22,7 +22,7 @@ class WorkerSettings(BaseModel, title="Worker", defer_build=True):
     render_resident_bytes: int = Field(
         3 << 27, ge=1 << 27, description="a render process that keeps more memory than this after a picture gives it back"
     )
-    lease_seconds: float = Field(30, gt=0, description="a worker that has been silent for this long is presumed dead")
+    lease_seconds: float = Field(30, gt=0, description="a worker that hasn't renewed its lease for this long is presumed dead")
     stale_seconds: float = Field(600, gt=0, description="how long a queued image waits before its message is sent again")
     dispatch_interval_seconds: float = Field(
         1, gt=0, description="how often a worker looks for images whose message has to be sent"

@@ -7,7 +7,7 @@ from uuid import UUID
 
 
 class EventType(StrEnum):
-    """What subscribers are told of. `test` is sent when somebody tries a webhook."""
+    """The type of an event. `test` is sent when somebody tests a webhook."""
 
     IMAGE_COMPLETED = "image.completed"
     IMAGE_FAILED = "image.failed"

@@ -45,26 +45,26 @@ UNFINISHED = tuple(status for status in ImageStatus if not status.is_final)
 # From how long a picture takes on an idle system to a backlog that lasts all night.
 LONG = (0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 21600)
 
-HTTP_REQUESTS = Counter("image_processor_http_requests_total", "HTTP requests answered", ["method", "route", "status"])
+HTTP_REQUESTS = Counter("image_processor_http_requests_total", "HTTP requests handled", ["method", "route", "status"])
 HTTP_SECONDS = Histogram(
     "image_processor_http_request_seconds",
-    "Time from request to the end of the answer, without the wait that it asked for",
+    "Time from request to the end of the response, without the wait that it asked for",
     ["method", "route"],
 )
 UPLOADS = Counter("image_processor_uploads_total", "Uploads accepted", ["content_type"])
 UPLOAD_BYTES = Counter("image_processor_upload_bytes_total", "Bytes of accepted uploads")
 PUBLISH_DEFERRED = Counter("image_processor_publish_deferred_total", "Uploads whose publish was left to the dispatcher")
 CACHE_READS = _from_zero(
-    Counter("image_processor_cache_reads_total", "Status reads by what the cache answered", ["result"]),
+    Counter("image_processor_cache_reads_total", "Status reads by cache result", ["result"]),
     "hit",
     "miss",
     "unavailable",
 )
 CACHE_LOST_INVALIDATIONS = Counter(
     "image_processor_cache_lost_invalidations_total",
-    "Changes that the cache could not be told of; readers may see an old state for a few seconds",
+    "Failed cache invalidations; readers may see an old state for a few seconds",
 )
-LOST_NOTIFICATIONS = Counter("image_processor_lost_notifications_total", "Final states that waiting readers could not be told of")
+LOST_NOTIFICATIONS = Counter("image_processor_lost_notifications_total", "Failed notifications of final states to waiting readers")
 WAITS = _from_zero(
     Counter("image_processor_waits_total", "Reads that waited for a final state, by how that ended", ["result"]),
     "woken",
@@ -96,7 +96,7 @@ QUOTA_USED = Histogram(
     buckets=(0.5, 0.75, 0.9, 1),
 )
 REPLAYED = Counter(
-    "image_processor_replayed_uploads_total", "Uploads answered with an earlier one's image by their idempotency key"
+    "image_processor_replayed_uploads_total", "Uploads that returned an earlier upload's image by their idempotency key"
 )
 PROCESSED = _from_zero(
     Counter("image_processor_processed_total", "Attempts by how they ended", ["outcome"]),
@@ -162,7 +162,7 @@ DISPATCHED = _from_zero(
     "unavailable",
 )
 DELIVERIES = _from_zero(
-    Counter("image_processor_deliveries_total", "Messages by how the worker answered them", ["outcome"]),
+    Counter("image_processor_deliveries_total", "Messages that workers received, by outcome", ["outcome"]),
     "ack",
     "requeue",
     "reject",
@@ -172,7 +172,7 @@ DEAD_LETTERS = _from_zero(
     *FAILURES,
 )
 PUBLISHES = _from_zero(
-    Counter("image_processor_publishes_total", "Messages sent to the broker, by its answer", ["result"]),
+    Counter("image_processor_publishes_total", "Messages sent to the broker, by its response", ["result"]),
     "confirmed",
     "refused",
     "unroutable",

@@ -77,7 +77,7 @@ class Dependencies:
             async with asyncio.timeout(time_limit_seconds):
                 await check()
         except TimeoutError:
-            word, reason = "unavailable", f"no answer in {time_limit_seconds} s"
+            word, reason = "unavailable", f"no response in {time_limit_seconds} s"
         except Exception as error:  # noqa: BLE001 - whatever is wrong with one dependency, the answer names the others, too
             word, reason = _word_for(error)
         else:

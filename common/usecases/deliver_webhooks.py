@@ -123,7 +123,9 @@ class Deliveries:
                 WEBHOOK_DELIVERIES.labels("delivered").inc()
             else:
                 hint = " Redirects aren't followed." if 300 <= status < 400 else ""
-                await self._note_failed(delivery, status, f"The receiver answered {status}.{hint}", headers.get("retry-after", ""))
+                await self._note_failed(
+                    delivery, status, f"The receiver responded with {status}.{hint}", headers.get("retry-after", "")
+                )
         return True
 
     async def _note_failed(self, delivery: Delivery, status: int | None, error: str, retry_after: str = "") -> None:
@@ -132,7 +134,7 @@ class Deliveries:
         WEBHOOK_DELIVERIES.labels("failed" if pause is None else "retried").inc()
         log.info("webhook not delivered", webhook_id=str(delivery.webhook_id), attempt=delivery.attempts, error=error)
         if status == GONE:
-            disabled = await self._ports.webhooks.disable_webhook(delivery.webhook_id, "The receiver answered 410 (Gone).")
+            disabled = await self._ports.webhooks.disable_webhook(delivery.webhook_id, "The receiver responded with 410 (Gone).")
         else:
             reason = f"Nothing could be delivered for {PATIENCE.days} days. The last error: {error}"
             disabled = await self._ports.webhooks.disable_webhook(delivery.webhook_id, reason, PATIENCE)

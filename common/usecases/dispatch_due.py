@@ -102,7 +102,7 @@ async def _dispatch(ports: Ports, policy: DispatchPolicy, job: Job, now: datetim
         DISPATCHED.labels("dead-letter").inc()
         return
     if policy.retry.gives_up(job, outage=False):
-        detail = f"Processing was tried {job.attempts} times. The last {job.deaths} times, the worker died. Tell the operator."
+        detail = f"Processing was attempted {job.attempts} times. The last {job.deaths} times, the worker died. Tell the operator."
         await fail_image(ports, job, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail))
         DISPATCHED.labels("given-up").inc()
         return

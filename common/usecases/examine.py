@@ -48,11 +48,11 @@ async def examine(ports: Ports, time_limit_seconds: float, *more: tuple[str, Exa
     """Runs all examinations, and returns a finding for each. Raises no error if a service is away. `more`: further examinations, by
     name."""
     examinations: list[tuple[str, Examination]] = [
-        ("database", lambda: _answers(ports.images.check, "answers, and is migrated to this program's revision or a later one")),
+        ("database", lambda: _answers(ports.images.check, "responds, and is migrated to this program's revision or a later one")),
         ("clock", lambda: _clock(ports)),
         ("object store", lambda: _object_store(ports)),
         ("queue", lambda: _queue(ports)),
-        ("cache", lambda: _answers(ports.cache.check, "answers, and takes entries")),
+        ("cache", lambda: _answers(ports.cache.check, "responds, and takes entries")),
         ("identity provider", lambda: _answers(ports.tokens.check, "the realm's keys are known")),
         ("backlog", lambda: _backlog(ports)),
         *more,
@@ -85,8 +85,8 @@ REASONS = {
     "is the virtual host wrong": "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
     "docs/operations/security.md lists them.",
     "CERTIFICATE_VERIFY_FAILED": "Is its certificate by a CA in TLS_CA_FILE, and for the host name in the setting?",
-    "WRONG_VERSION_NUMBER": "It answers, but not in TLS: is this its TLS port, and TLS turned on there?",
-    "rejected SSL upgrade": "It answers, but has no TLS: is ssl turned on there?",
+    "WRONG_VERSION_NUMBER": "It responds, but not in TLS: is this its TLS port, and TLS turned on there?",
+    "rejected SSL upgrade": "It responds, but has no TLS: is ssl turned on there?",
     "[SSL": "TLS cannot be agreed on: are its versions, ciphers and, where asked for, the client's certificate right?",
 }
 
@@ -117,7 +117,7 @@ def _explained(error: Exception, seconds: float, if_away: str) -> tuple[str, str
         case Unavailable():
             return error.reason, advice_on(error.reason) or if_away
         case TimeoutError():
-            return f"no answer in {seconds:g} s", if_away
+            return f"no response in {seconds:g} s", if_away
         case ImageProcessorError():
             return error.detail, ""
         case _:
@@ -159,7 +159,7 @@ async def _object_store(ports: Ports) -> Finding:
 async def _queue(ports: Ports) -> Finding:
     await ports.queue.check()
     if ports.gauge is None:
-        return Finding(detail="answers")
+        return Finding(detail="responds")
     depths = await ports.gauge.depths()
     waiting = ", ".join(f"{count} {name}" for name, count in depths.items() if name != "dead")
     if (dead := depths["dead"]) and ports.dead_letters is None:
@@ -170,7 +170,7 @@ async def _queue(ports: Ports) -> Finding:
         detail = f"images.dead holds {dead} messages of failed images (waiting: {waiting})"
         advice = "See which images failed: image-processor failed list. Then purge images.dead in RabbitMQ's console."
         return Finding(level=Level.WARNING, detail=detail, advice=advice)
-    return Finding(detail=f"answers, and has the right queues (waiting: {waiting})")
+    return Finding(detail=f"responds, and has the right queues (waiting: {waiting})")
 
 
 async def _backlog(ports: Ports) -> Finding:

@@ -210,8 +210,8 @@ async def _process(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job:
         await retry_or_fail(ports, job, policy.retry, failure, error.detail, error.failure_code, outage=False)
     except Unavailable as error:
         log.warning("attempt ended by an outage", service=error.service, reason=error.reason)
-        what = f"The {error.service} was {'full' if isinstance(error, Full) else 'away'}"
-        failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=f"{what} each time this was tried. Try again later.")
+        what = f"The {error.service} was {'full' if isinstance(error, Full) else 'unavailable'}"
+        failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=f"{what} on every attempt. Try again later.")
         await retry_after_outage(ports, job, policy.retry, policy.patience, failure, f"{what}.", error.service)
     except asyncio.CancelledError:
         await asyncio.shield(requeue_at_once(ports, job))

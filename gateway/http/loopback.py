@@ -24,4 +24,4 @@ def wrong_host(scope: Scope) -> Misdirected | None:
     hosts = Headers(scope=scope).getlist("Host")
     if len(hosts) <= 1 and all(map(_HOST.fullmatch, hosts)):
         return None
-    return Misdirected("The embedded mode only answers to the name localhost. Use that name, or send `Host: localhost`.")
+    return Misdirected("The embedded mode only accepts the host name localhost. Use that name, or send `Host: localhost`.")

@@ -44,9 +44,9 @@ WITH_LOCATION = ("upload_", "complete_upload_", "create_api_v1_webhooks")
 WAITING = ("read_image_", "read_status_", "read_rendition_", "make_rendition_", "upload_by_ticket_", "read_by_ticket_")
 
 HEADERS = {
-    "Accept-Ranges": "`bytes`, if the answer is a picture",
-    "Cache-Control": "Who may keep the answer, and for how long",
-    "Content-Disposition": "The file's name, if the answer is a picture",
+    "Accept-Ranges": "`bytes`, if the response is a picture",
+    "Cache-Control": "Who may cache the response, and for how long",
+    "Content-Disposition": "The file's name, if the response is a picture",
     "Content-Range": "Which bytes these are, and how many there are in all",
     "ETag": "For If-Match, If-None-Match and If-Range",
     "Location": "The address of what was created",
@@ -55,8 +55,8 @@ HEADERS = {
     "RateLimit-Policy": "The limit and the window's seconds, as in `100;w=60`",
     "RateLimit-Remaining": "Requests that are left in this window",
     "RateLimit-Reset": "Seconds until requests are allowed again",
-    "Retry-After": "Seconds after which to ask again, if that can help",
-    "Vary": "The request's headers on which the answer depends",
+    "Retry-After": "Seconds after which to retry, if that can help",
+    "Vary": "The request's headers on which the response depends",
     "WWW-Authenticate": "What is wrong with the token (RFC 6750)",
 }
 OF_STATUS = {
@@ -92,7 +92,7 @@ class DescribedApi(FastAPI):
             for method, operation in operations.items():
                 _complete(method, path, operation)
         for path, status, model, meaning in (
-            ("/health", "200", Health, "The process lives"),
+            ("/health", "200", Health, "The process is running"),
             ("/health/ready", "200", ReadinessReport, "Ready"),
             ("/health/ready", "503", ReadinessReport, "Not ready"),
         ):

@@ -40,7 +40,7 @@ def uploads_router() -> APIRouter:
 async def upload(caller: Caller, gateway: InGateway, request: Request, key: KeyHeader = None) -> Response:
     """Send a picture. After a `202` it is safe, and always ends as `completed` or `failed`.
 
-    With an `Idempotency-Key`, the same upload can be repeated for 24 hours, and is answered with the first one's image."""
+    With an `Idempotency-Key`, the same upload can be repeated for 24 hours, and returns the first one's image."""
     async with gateway.limits.uploads.slot(caller.subject):
         if request.scope["route"].path == IMAGES and is_json(request):
             return await accepted(gateway, await import_image(request, gateway, caller, key))

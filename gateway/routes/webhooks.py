@@ -77,7 +77,7 @@ class WebhookResource(BaseModel):
 
 
 class NewWebhook(WebhookResource):
-    """`secret` verifies what the webhook sends. No other answer has it."""
+    """`secret` verifies what the webhook sends. No other response has it."""
 
     secret: str
 
@@ -87,7 +87,7 @@ class WebhookList(BaseModel):
 
 
 class DeliveryResource(BaseModel):
-    """`last_status`: the status with which the receiver answered the last attempt; null if it did not."""
+    """`last_status`: the status of the receiver's response to the last attempt; null if there was none."""
 
     event_id: UUID
     type: EventType
@@ -128,7 +128,7 @@ def webhooks_router() -> APIRouter:
 
 
 async def create(caller: Caller, gateway: InGateway, request: Request) -> Response:
-    """Have events sent to an address. The answer has the secret that verifies them, and no later one does."""
+    """Have events sent to an address. The response has the secret that verifies them, and no later one does."""
     wanted = await json_body(request, WantedWebhook)
     if wanted.owner == EVERYBODY and not caller.is_admin:
         raise Forbidden("Only an admin can get everybody's events; leave owner out to get yours.")

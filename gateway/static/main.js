@@ -11,7 +11,7 @@ import { isSending } from "./uploads.js"
 
 const CONNECTION = {
   live: "",
-  asking: "Live updates don't get through. Looking every few seconds.",
+  asking: "Live updates don't get through. Checking every few seconds.",
   away: "The service can't be reached. Trying again …",
 }
 

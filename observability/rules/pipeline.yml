@@ -82,7 +82,7 @@ groups:
           description: >-
             Uploads go on, but their images start later. `blocked`: its memory or disk is full. `refused`: a queue has reached its
             maximum length, or Kafka's account may not write. `unroutable`: a queue, binding or topic was deleted; restart a worker, which
-            creates them. `timed-out`, `unavailable`: the broker is away.
+            creates them. `timed-out`, `unavailable`: the broker is unavailable.
           runbook: docs/operations/runbook.md#messages-and-upkeep
       - alert: LeasesLost
         expr: sum(increase(image_processor_leases_lost_total[15m])) > 0
@@ -161,7 +161,7 @@ groups:
         annotations:
           summary: No webhook has got an event for half an hour
           description: >-
-            Either every receiver is away, or the workers can't reach the internet: check firewalls and network policies. `image-processor
+            Either every receiver is unavailable, or the workers can't reach the internet: check firewalls and network policies. `image-processor
             webhooks list` names the webhooks, and `image-processor webhooks deliveries ID` the last errors. Events are sent again for
             three days.
           runbook: docs/operations/runbook.md#messages-and-upkeep

@@ -7,9 +7,9 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: Uploads are answered with 503
+          summary: Uploads fail with 503
           description: >-
-            {{ $value | humanize }} a second. `/health/ready` of a gateway says which service is away. If all are well, too many uploads
+            {{ $value | humanize }} a second. `/health/ready` of a gateway says which service is unavailable. If all are well, too many uploads
             run at once (see UploadsShed).
           runbook: docs/operations/runbook.md#probes
       - alert: UploadsShed
@@ -31,7 +31,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.route }} answers with 500"
+          summary: "{{ $labels.route }} responds with 500"
           description: >-
             This is a bug. The gateway's log has the traceback ("unhandled error"), with the request id that the client got.
           runbook: docs/operations/runbook.md#requests-gateway

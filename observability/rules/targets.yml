@@ -7,17 +7,17 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: No gateway answers
+          summary: No gateway responds
           description: >-
             Nobody can upload or read. Check whether the gateways' containers exist, and how their logs end. A gateway doesn't start if
-            the database isn't migrated (`image-processor migrate`); it does start while other services are away.
+            the database isn't migrated (`image-processor migrate`); it does start while other services are unavailable.
           runbook: docs/operations/runbook.md#probes
       - alert: NoWorker
         expr: absent(up{job="worker"} == 1)
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: No worker answers
+          summary: No worker responds
           description: >-
             Uploads are accepted, and their images wait. Check whether the workers' containers exist, and how their logs end. A worker
             stops if a queue isn't set up as it needs, and its log says which.
@@ -27,7 +27,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }} {{ $labels.instance }} does not answer"
+          summary: "{{ $labels.job }} {{ $labels.instance }} does not respond"
           description: >-
             It is stopped, hangs, or can't be reached from Prometheus. Prometheus' page "Targets" has the error.
           runbook: docs/operations/runbook.md#probes
@@ -38,5 +38,5 @@ groups:
         annotations:
           summary: "Prometheus can't evaluate {{ $labels.rule_group }}"
           description: >-
-            The alerts of this group may be silent. Prometheus' page "Rules" has the error.
+            The alerts of this group may not fire. Prometheus' page "Rules" has the error.
           runbook: docs/operations/observability.md#alerts

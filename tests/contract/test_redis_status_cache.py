@@ -128,7 +128,7 @@ async def test_silence_is_a_reason_in_words() -> None:
         with pytest.raises(Unavailable) as caught:
             await cache.check()
 
-    assert caught.value.reason == "TimeoutError: no answer in time"
+    assert caught.value.reason == "TimeoutError: no response in time"
 
 
 async def test_after_the_pause_one_caller_tries_for_all() -> None:

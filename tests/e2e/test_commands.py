@@ -115,7 +115,7 @@ def test_token_and_push_work_on_an_embedded_service(embedded_stack: Stack, tmp_p
     assert pushed.returncode == 0, pushed.stderr
     assert (tmp_path / "processed/cat.jpg").exists()
     assert (nobody.returncode, not_ours.returncode) == (1, 1)
-    assert "does not answer" in nobody.stderr
+    assert "does not respond" in nobody.stderr
     assert not_ours.stderr.endswith("is not an image processor. Check the address and its port.\n")
 
 

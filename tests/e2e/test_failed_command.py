@@ -144,7 +144,7 @@ def test_an_image_whose_store_was_away_completes_after_a_retry(operator: Operato
         way_to_store.heal()
     assert failed["error"]["code"] == "attempts-exhausted"
     [listed] = operator.listed("--code", "attempts-exhausted")
-    assert listed["last_error"]["detail"] == "The object store was away."
+    assert listed["last_error"]["detail"] == "The object store was unavailable."
 
     # when the store is back
     operator.does("retry", "--code", "attempts-exhausted", "--yes")

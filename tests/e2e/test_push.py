@@ -169,7 +169,7 @@ def test_it_needs_no_service(tmp_path: Path) -> None:
 
     assert ended.returncode == 0, ended.stderr
     assert json.loads(ended.stdout.splitlines()[0])["links"]["default"].startswith(f"http://localhost:{port}/i/")
-    assert ended.stderr.startswith("No service answers at http://localhost:")
+    assert ended.stderr.startswith("No service responds at http://localhost:")
     assert files(tmp_path / "processed") == ["cat.jpg"]
 
 

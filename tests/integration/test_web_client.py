@@ -105,7 +105,7 @@ async def test_headers_without_an_end_are_given_up_and_not_quoted(endless: bytes
             await writer.drain()
 
     async with Server(flood) as server:
-        with pytest.raises(NoAnswer, match="isn't HTTP, or too long") as raised:
+        with pytest.raises(NoAnswer, match="isn't HTTP, or is too long") as raised:
             await post(server, seconds=60)
     assert "ecret" not in raised.value.detail
 

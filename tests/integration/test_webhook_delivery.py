@@ -181,7 +181,7 @@ async def test_a_receiver_that_answers_410_is_never_called_again(store: SqlImage
         await until(store, hook, DeliveryStatus.FAILED)
         disabled = await eventually(lambda: _disabled(store, hook.id), "the webhook to be disabled")
     assert disabled is not None
-    assert disabled.disabled_reason == "The receiver answered 410 (Gone)."
+    assert disabled.disabled_reason == "The receiver responded with 410 (Gone)."
     assert len(receiver.received) == 1
 
 

@@ -167,7 +167,7 @@ async def test_a_busy_service_is_asked_again_when_it_says(
 async def test_it_gives_up_after_so_many_attempts_or_so_much_time(connect: Callable[..., Either], server: Server) -> None:
     server.on("GET", IMAGE, httpx.ConnectError("refused"))
     with pytest.raises(
-        Unreachable, match=r"^http://service/ does not answer \(refused\)\. Check the address, and that the service is running\.$"
+        Unreachable, match=r"^http://service/ does not respond \(refused\)\. Check the address, and that the service is running\.$"
     ):
         await connect(max_attempts=3).get(ID)
     assert len(server.requests) == 3

@@ -55,7 +55,7 @@ CALLS = [
 
 
 @pytest.mark.parametrize(("port", "call", "what", "variable"), CALLS)
-@pytest.mark.parametrize(("trouble", "words"), [(away, "connection refused"), (hang, "no answer in 0.05 s")])
+@pytest.mark.parametrize(("trouble", "words"), [(away, "connection refused"), (hang, "no response in 0.05 s")])
 async def test_what_does_not_answer_is_named_with_its_setting(
     world: World, monkeypatch: pytest.MonkeyPatch, port: str, call: str, what: str, variable: str, trouble: Any, words: str
 ) -> None:

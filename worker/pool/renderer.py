@@ -75,7 +75,7 @@ class RenderPool:
         """Cancelling this ends the child."""
         rendered = await self._run(self._render, source, target, processing, owner)
         if rendered is None:
-            raise RuntimeError("a render process answered without a result")
+            raise RuntimeError("a render process responded without a result")
         return await take_result(rendered, target, self._settings.max_result_bytes)
 
     async def share(self, source: Path, size: Size, wanted: Sequence[Processing], owner: str) -> None:

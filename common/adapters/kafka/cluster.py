@@ -97,7 +97,7 @@ def translated() -> Iterator[None]:
     try:
         yield
     except TimeoutError as error:
-        raise Unavailable("queue", "no answer within the time limit") from error
+        raise Unavailable("queue", "no response before the timeout") from error
     # uvloop raises RuntimeError when something is written to a connection that was closed a moment ago.
     except (KafkaError, OSError, RuntimeError) as error:
         raise Unavailable("queue", str(error) if isinstance(error, KafkaError) else f"{type(error).__name__}: {error}") from error

@@ -116,7 +116,7 @@ class Connection:
         if self._connecting is not None:
             await asyncio.wait([self._connecting], timeout=RETRY_SECONDS if self._error else self._cluster.time_limit_seconds)
         if self._clients is None:
-            error = self._error or Unavailable("queue", "no answer within the time limit")
+            error = self._error or Unavailable("queue", "no response before the timeout")
             raise Unavailable("queue", error.reason if isinstance(error, Unavailable) else error.detail)
         return self._clients
 

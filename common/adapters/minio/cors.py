@@ -54,7 +54,7 @@ def _read(request: Request, bucket: str) -> Element:
     for element in rules.iter():
         element.tag = element.tag.rpartition("}")[2]
     if rules.tag != _ROOT:
-        raise HTTPError("an answer that is no list of CORS rules")
+        raise HTTPError("the response is not a list of CORS rules")
     return rules
 
 

@@ -145,7 +145,7 @@ class MinioBlobStore(ObjectReader):
             try:
                 return [str(found.object_name) for found in islice(objects, LISTED)]
             except ValueError as error:
-                raise HTTPError(f"an answer that is no list of objects: {error}") from error
+                raise HTTPError(f"the response is not a list of objects: {error}") from error
 
         while batch := await self._call(page):
             for key in batch:
@@ -260,7 +260,7 @@ class MinioBlobStore(ObjectReader):
         size = response.length_remaining
         if size is None or (part and size != length):
             response.close()
-            raise HTTPError(f"an answer of {size} bytes, where {length or 'a known number'} were asked for")
+            raise HTTPError(f"a response of {size} bytes, where {length or 'a known number'} were asked for")
         return response, size
 
     async def _call(self, call: Callable[[], T]) -> T:

@@ -56,7 +56,7 @@ def translated() -> Iterator[None]:
     try:
         yield
     except TimeoutError as error:
-        raise Unavailable("queue", "no answer within the time limit") from error
+        raise Unavailable("queue", "no response before the timeout") from error
     except InvalidFrameError as error:
         # aiormq raises this, without the broker's reason, if the broker refuses the virtual host.
         raise Unavailable("queue", "the broker refused the connection: is the virtual host wrong?") from error

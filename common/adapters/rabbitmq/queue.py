@@ -127,7 +127,7 @@ class RabbitMqQueue:
                     await _check_not_blocked(link)
                     if self._link is link:
                         self._drop(link)
-                        self._error = Unavailable("queue", "the broker did not answer within the time limit")
+                        self._error = Unavailable("queue", "the broker did not respond before the timeout")
                 raise
 
     async def _connected(self) -> Link:

@@ -50,7 +50,7 @@ class RedisClient(Redis):
             # The SDK handles this one: it loads the script.
             raise answer
         if isinstance(answer, Exception):
-            raise Unavailable(self._service, f"{type(answer).__name__}: {str(answer) or 'no answer in time'}") from answer
+            raise Unavailable(self._service, f"{type(answer).__name__}: {str(answer) or 'no response in time'}") from answer
         return answer
 
     async def _send(self) -> list[Any]:

@@ -120,7 +120,7 @@ def translated(time_limit_seconds: float | None) -> Iterator[None]:
         # The last one: the server has just said that it ends this connection, which the pool had taken for idle.
         raise _translated(error, error) from error
     except TimeoutError as error:
-        raise Unavailable("database", f"no answer in {time_limit_seconds} s") from error
+        raise Unavailable("database", f"no response in {time_limit_seconds} s") from error
     except (exc.DisconnectionError, exc.TimeoutError, OSError) as error:
         raise Unavailable("database", f"{type(error).__name__}: {error}") from error
     except RuntimeError as error:
