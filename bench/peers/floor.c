@@ -1,5 +1,5 @@
 /* The floor for JPEG: what libjpeg-turbo alone takes for decoding the luma at the scale that is still twice the width wanted, and
- * for encoding a gray picture of the wanted size. No resize: nobody can be faster and do the work.
+ * for encoding a gray picture of the wanted size. No resize. It shows the codec's share of the time, and is no lower bound.
  * cc -O2 floor.c -o floor -ljpeg; floor PICTURE RESULT COUNT */
 #include <stdio.h>
 #include <stdlib.h>

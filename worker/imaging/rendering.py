@@ -1,4 +1,4 @@
-"""Renders a picture: one file in, one file out. Runs in a child process, under its limits (see pool.py).
+"""Renders a picture: one file in, one file out. Runs in a child process, under its limits (see worker/pool/child.py).
 
 The output has the format and exactly the size that the processing computes, and no metadata but a credit. An animation's frames
 pass through one by one, so memory depends on their size, and hardly on their number.

@@ -1,4 +1,4 @@
-"""What runs in the processes of the pool. It is apart from pool.py so that they import little and start fast.
+"""What runs in the processes of the pool. It is apart from renderer.py so that they import little and start fast.
 
 A fork server loads the decoders, and forks one render process after another. It never sees anybody's picture, so each of them
 starts without any. It has no threads, which would make forking unsafe.
