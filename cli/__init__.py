@@ -13,4 +13,8 @@ def start() -> None:
     gc.set_threshold(10_000)
     from cli.main import main
 
-    main()
+    try:
+        main()
+    finally:
+        # Otherwise Python searches all modules for garbage several times while it exits.
+        gc.freeze()

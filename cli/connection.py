@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import httpx
 
+from cli.embedded import service_using
 from cli.errors import RequestFailed, WrongUsage
 from common.config.settings import Settings
 from common.runtime.loopback import DIRECT
@@ -99,9 +100,6 @@ def _embedded_issuer(settings: Settings) -> str | None:
         return None
     address = f"http://localhost:{settings.gateway_port}"
     if not is_service(address):
-        # This loads the whole service.
-        from cli.standalone import service_using
-
         address = service_using(settings.data_dir) or ""
     with httpx.Client(mounts=DIRECT, timeout=5) as client, suppress(httpx.TransportError):
         if address and client.get(f"{address}/realms/{settings.keycloak_realm}/protocol/openid-connect/certs").is_success:

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 import typer
 
+from cli.embedded import embedded_settings, service_using
 from common.config.settings import Settings, load
 from common.errors import WrongConfiguration
 from common.ports import Ports
@@ -24,8 +25,6 @@ def settings_for(data: Path | None) -> Settings:
         return load()
     if not (data / "images.db").exists():
         raise WrongConfiguration("--data", f"{data} holds no data of the embedded mode")
-    from cli.standalone import embedded_settings, service_using
-
     # Links need the port on which the service runs.
     return embedded_settings(urlsplit(service_using(data) or "").port, data)
 

@@ -4,23 +4,22 @@ After a restart, even after `kill -9`, unfinished images go on: the queue is fil
 """
 
 import asyncio
-import fcntl
 import sys
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import typer
 
 from cli.connection import connect, token_url_of
+from cli.embedded import embedded_settings, only_user_of
 from cli.errors import RequestFailed
 from cli.gateway import SWITCH_SECONDS
 from cli.push import push
 from cli.push.report import Report
-from common.config.settings import Settings, load
+from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
-from common.errors import WrongConfiguration
 from common.runtime.serving import listen, serve
 from common.wiring import migrate, open_dev_issuer, open_ports
 from gateway.app import create_app
@@ -31,30 +30,7 @@ from worker.app import open_renderer, run_worker
 if TYPE_CHECKING:
     from common.adapters.dev_issuer import DevIssuer
 
-LOCK = "lock"
-
-
-def embedded_settings(port: int | None = None, data: Path | None = None) -> Settings:
-    """Returns settings for the embedded mode. Raises WrongConfiguration with ENVIRONMENT=production."""
-    configured = load(mode="embedded")
-    port, data = port or configured.gateway_port, data or configured.data_dir
-    url = f"http://localhost:{port}"
-    return load(
-        mode="embedded",
-        gateway_host="127.0.0.1",
-        gateway_port=port,
-        storage_type="local",
-        storage_path=data / "blobs",
-        data_dir=data,
-        public_url=url,
-        oidc_issuer=None,
-        oidc_roles_claim="realm_access.roles",
-        keycloak_url=url,
-        keycloak_public_url=url,
-        keycloak_realm="ImageProcessor",
-        keycloak_client_id="api-gateway-client",
-        log_level=configured.log_level if "log_level" in configured.model_fields_set else "warning",
-    )
+__all__ = ["address_of", "embedded_service", "embedded_settings", "run_standalone"]
 
 
 async def run_standalone(
@@ -88,7 +64,7 @@ async def embedded_service(settings: Settings, stop: asyncio.Event, address: str
     """Runs everything in this process, until the end of the block or until `stop` is set. Then finishes what has begun.
 
     `address`: where others may send pictures to it. Raises WrongConfiguration if it can't run."""
-    with _only_user_of(settings.data_dir, address):
+    with only_user_of(settings.data_dir, address):
         listener = listen(settings.gateway_host, settings.gateway_port, "--port")
         # The render processes take as long to start as the database and the key to be made.
         preparing = asyncio.create_task(asyncio.to_thread(_prepare, settings))
@@ -133,37 +109,3 @@ Or use it from a terminal ({url}/docs describes the API):
   curl -sSf "$LINK" -o result.jpg && echo "Everybody can see the picture at $LINK"
 
 The service keeps its data in the folder {settings.data_dir}. Ctrl-C stops it.""")
-
-
-@contextmanager
-def _only_user_of(data: Path, address: str) -> Iterator[None]:
-    """Raises WrongConfiguration if another process uses the folder. Each would think that nobody else works on its images."""
-    try:
-        data.mkdir(parents=True, exist_ok=True)
-        lock = (data / LOCK).open("a")
-    except OSError as error:
-        raise WrongConfiguration("--data", f"cannot use {data}: {error.strerror}") from None
-    with lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
-            other = service_using(data)
-            user = f"the service at {other}. Use that one" if other else "another process. Wait until it has ended"
-            raise WrongConfiguration("--data", f"{data} is in use by {user}, or choose another folder") from None
-        lock.truncate(0)
-        lock.write(address)
-        lock.flush()
-        yield
-
-
-def service_using(data: Path) -> str | None:
-    """Returns the address of the embedded service that uses the folder, or None. The address is empty if the service isn't for
-    others."""
-    try:
-        with (data / LOCK).open() as lock:
-            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return (data / LOCK).read_text()
-    except OSError:
-        pass
-    return None

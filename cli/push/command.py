@@ -9,6 +9,7 @@ from pathlib import Path
 import typer
 
 from cli.connection import Login, connect, fetch_token, is_service, with_scheme
+from cli.embedded import embedded_settings, service_using
 from cli.errors import RequestFailed, WrongUsage
 from cli.push import push
 from cli.push.report import Report
@@ -100,7 +101,7 @@ async def service_address(settings: Settings, url: str | None, stop: asyncio.Eve
         yield with_scheme(url or usual)
         return
     # This loads the whole service.
-    from cli.standalone import address_of, embedded_service, embedded_settings, service_using
+    from cli.standalone import address_of, embedded_service
 
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))

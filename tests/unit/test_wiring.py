@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from common.config.settings import load
-from common.wiring import open_ports
+from common.wiring import migrate, open_ports
 
 PROGRAM = """
 import asyncio, sys
@@ -37,3 +37,32 @@ async def test_rates_are_limited_where_that_is_set(rate: str, is_limited: bool) 
     # Given a Redis that is not there: nothing connects yet.
     async with open_ports(load(rate_limit=rate, redis_url="redis://127.0.0.1:1/0")) as ports:
         assert (ports.limiter is not None) == is_limited
+
+
+COMMAND = """
+import atexit, sys
+from cli import start
+
+atexit.register(lambda: print(*sys.modules))
+start()
+"""
+SERVICE = {"fastapi", "uvicorn", "PIL", "numpy", "alembic"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("command", "unused"),
+    [
+        ("failed list --data .", SERVICE),
+        ("sign 00000000-0000-0000-0000-000000000000 resize:10 --data .", SERVICE | {"sqlalchemy", "httpx"}),
+    ],
+)
+def test_a_command_imports_only_what_it_uses(command, unused, tmp_path):
+    migrate(load(mode="embedded", data_dir=tmp_path))
+    arguments = [sys.executable, "-c", COMMAND, *command.split()]
+
+    ended = subprocess.run(arguments, cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False)
+
+    assert ended.returncode == 0, ended.stderr
+    assert "cli.main" in ended.stdout.split()
+    assert unused & set(ended.stdout.split()) == set()

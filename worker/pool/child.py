@@ -116,11 +116,13 @@ def serve_forks(module: str) -> None:
     before. The exit code is the last of its answers."""
     os.closerange(3, 1 << 16)  # uvloop leaves a second copy of the socket open
     keep_freed_memory()
+    gc.disable()  # nearly all that the imports make stays
     _load_decoders()
     import_module(module)
     _rehearse()
     sandbox = Sandbox()
     gc.freeze()  # otherwise each render process would copy every page that its garbage collector looks at
+    gc.enable()
     worker, server = socket.socket(fileno=0), os.getpid()
     while received := socket.recv_fds(worker, 1, 1)[1]:
         # Nothing is written here. It becomes readable when the render process ends.

@@ -1,0 +1,68 @@
+"""The embedded mode's settings, and the lock on its folder. Commands use them without importing the gateway and the worker."""
+
+import fcntl
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from common.config.settings import Settings, load
+from common.errors import WrongConfiguration
+
+LOCK = "lock"
+
+
+def embedded_settings(port: int | None = None, data: Path | None = None) -> Settings:
+    """Returns settings for the embedded mode. Raises WrongConfiguration with ENVIRONMENT=production."""
+    configured = load(mode="embedded")
+    port, data = port or configured.gateway_port, data or configured.data_dir
+    url = f"http://localhost:{port}"
+    return load(
+        mode="embedded",
+        gateway_host="127.0.0.1",
+        gateway_port=port,
+        storage_type="local",
+        storage_path=data / "blobs",
+        data_dir=data,
+        public_url=url,
+        oidc_issuer=None,
+        oidc_roles_claim="realm_access.roles",
+        keycloak_url=url,
+        keycloak_public_url=url,
+        keycloak_realm="ImageProcessor",
+        keycloak_client_id="api-gateway-client",
+        log_level=configured.log_level if "log_level" in configured.model_fields_set else "warning",
+    )
+
+
+@contextmanager
+def only_user_of(data: Path, address: str) -> Iterator[None]:
+    """Raises WrongConfiguration if another process uses the folder. Each would think that nobody else works on its images."""
+    try:
+        data.mkdir(parents=True, exist_ok=True)
+        lock = (data / LOCK).open("a")
+    except OSError as error:
+        raise WrongConfiguration("--data", f"cannot use {data}: {error.strerror}") from None
+    with lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError:
+            other = service_using(data)
+            user = f"the service at {other}. Use that one" if other else "another process. Wait until it has ended"
+            raise WrongConfiguration("--data", f"{data} is in use by {user}, or choose another folder") from None
+        lock.truncate(0)
+        lock.write(address)
+        lock.flush()
+        yield
+
+
+def service_using(data: Path) -> str | None:
+    """Returns the address of the embedded service that uses the folder, or None. The address is empty if the service isn't for
+    others."""
+    try:
+        with (data / LOCK).open() as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return (data / LOCK).read_text()
+    except OSError:
+        pass
+    return None
