@@ -15,6 +15,7 @@ import pytest
 import structlog
 
 from common.config.settings import Settings, load
+from tests.support.programs import missing
 
 
 def pytest_configure() -> None:
@@ -54,9 +55,7 @@ def require(name: str, host: str, port: int) -> None:
         socket.create_connection((host, port), timeout=2).close()
     except OSError as error:
         message = f"{name} does not answer on {host}:{port} ({error}); start it with scripts/services up"
-        if os.environ.get("CI"):
-            pytest.fail(message)
-        pytest.skip(message)
+        missing(message)
 
 
 def require_url(name: str, url: str, default_port: int) -> None:

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 import pytest
 from playwright.sync_api import Browser, ConsoleMessage, Error, Page, ViewportSize, expect, sync_playwright
 
+from tests.support.programs import missing
 from tests.support.stack import Stack
 
 WINDOW = ViewportSize(width=1280, height=900)
@@ -32,9 +33,7 @@ def started_browser() -> Iterator[Browser]:
             )
         except Error as error:
             message = f"there is no Chromium or Chrome; install one, as with: sudo apt install chromium ({error.message})"
-            if os.environ.get("CI"):
-                pytest.fail(message)
-            pytest.skip(message)
+            missing(message)
         yield browser
         browser.close()
 

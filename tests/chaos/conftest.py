@@ -1,6 +1,5 @@
 """The services that chaos tests break, once for the session; and a system on them, for each test."""
 
-import os
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -9,18 +8,16 @@ import pytest
 
 from tests.support.chaos.servers import Servers, running_servers
 from tests.support.chaos.system import System, running_system
+from tests.support.programs import missing
 
 
 @pytest.fixture(scope="session")
 def servers() -> Iterator[Servers]:
-    """As with the usual services: where they cannot be started, tests skip locally and fail in CI."""
     with ExitStack() as stack:
         try:
             running = stack.enter_context(running_servers())
         except AssertionError as error:
-            if os.environ.get("CI"):
-                raise
-            pytest.skip(str(error))
+            missing(str(error))
         yield running
 
 

@@ -158,7 +158,7 @@ def small_disk(place: Path) -> Iterator[None]:
         ["mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "tmpfs", str(place)], capture_output=True, text=True
     )
     if mounted.returncode:
-        if os.environ.get("CI") and os.geteuid() == 0:
+        if os.environ.get("TEST_ALL") and os.geteuid() == 0:
             pytest.fail(f"no small disk to be had: {mounted.stderr}")
         pytest.skip("only root can mount a small disk")
     try:

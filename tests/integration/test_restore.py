@@ -3,8 +3,6 @@ heals what came apart. The services are real; the objects are in a folder of the
 
 import asyncio
 import hashlib
-import os
-import shutil
 import subprocess
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -32,6 +30,7 @@ from tests.support.builders import image as built
 from tests.support.databases import execute, postgres_database
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
+from tests.support.programs import service_program
 from tests.support.redis_servers import own_database
 from tests.support.world import ADMIN, ALICE, Upload, submitted
 from worker.app import open_renderer, run_worker
@@ -96,7 +95,7 @@ class Installation:
 
     def back_up(self) -> Path:
         backup = self.folder / "images.dump"
-        _run("pg_dump", "--format=custom", f"--file={backup}", self.database)
+        _run(service_program("pg_dump"), "--format=custom", f"--file={backup}", self.database)
         return backup
 
     async def restore(self, backup: Path) -> None:
@@ -105,7 +104,7 @@ class Installation:
         server = urlsplit(self.database)._replace(path="/postgres").geturl()
         await execute(server, f'DROP DATABASE "{name}"')
         await execute(server, f'CREATE DATABASE "{name}"')
-        await asyncio.to_thread(_run, "pg_restore", "--exit-on-error", f"--dbname={self.database}", str(backup))
+        await asyncio.to_thread(_run, service_program("pg_restore"), "--exit-on-error", f"--dbname={self.database}", str(backup))
         await self.broker.ask("DELETE", "vhosts/{}")
         await self.broker.ask("PUT", "vhosts/{}")
         await self.flush()
@@ -117,8 +116,6 @@ class Installation:
 
 def _run(*command: str) -> None:
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    if "server version mismatch" in done.stderr and not os.environ.get("CI"):
-        pytest.skip(done.stderr)
     assert done.returncode == 0, done.stderr
 
 
@@ -126,9 +123,6 @@ def _run(*command: str) -> None:
 async def installation(
     tmp_path: Path, settings: Settings, postgres_url: str, rabbitmq_url: str, redis_url: str
 ) -> AsyncIterator[Installation]:
-    if shutil.which("pg_dump") is None:
-        message = "pg_dump is not there; install postgresql-client"
-        pytest.fail(message) if os.environ.get("CI") else pytest.skip(message)
     async with postgres_database(postgres_url) as database, open_broker(rabbitmq_url) as broker:
         own = load(
             postgres_url=database,

@@ -40,7 +40,7 @@ Document = dict[str, Any]
 
 def shown(folder: Path) -> subprocess.CompletedProcess[str]:
     ran = subprocess.run([RENDER, "--show", folder], capture_output=True, text=True, timeout=170)
-    if ran.returncode and "needs kubectl or kustomize" in ran.stderr and not os.environ.get("CI"):
+    if ran.returncode and "needs kubectl or kustomize" in ran.stderr and not os.environ.get("TEST_ALL"):
         pytest.skip(ran.stderr.strip())
     return ran
 

@@ -6,9 +6,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-import pytest
-
 from tests.support.polling import wait_until
+from tests.support.programs import missing
 from tests.support.sockets import free_port
 from tests.support.stack import Process
 
@@ -31,10 +30,9 @@ class Nginx:
 
 
 def require_program(*command):
-    """Skips if the command fails; in CI fails."""
     found = subprocess.run(command, capture_output=True, text=True, check=False)
     if found.returncode:
-        (pytest.fail if os.environ.get("CI") else pytest.skip)(found.stderr)
+        missing(found.stderr)
 
 
 @contextmanager

@@ -1,7 +1,6 @@
 """The files in `observability/`, read, and Prometheus' own programs to judge them."""
 
 import json
-import os
 import re
 import subprocess
 from dataclasses import dataclass
@@ -9,8 +8,9 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-import pytest
 import yaml
+
+from tests.support.programs import missing
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "observability"
@@ -74,12 +74,10 @@ def filled_in(expression: str) -> str:
 
 
 def run_promtool(*arguments: str | Path, cwd: Path = ROOT) -> tuple[int, str]:
-    """→ its exit code, and all that it said. Where it cannot be had the test skips, and in CI fails."""
+    """→ its exit code, and all that it said."""
     ended = subprocess.run(
         [ROOT / "scripts" / "promtool", *arguments], capture_output=True, text=True, timeout=120, check=False, cwd=cwd
     )
     if ended.returncode == 127:
-        if os.environ.get("CI"):
-            pytest.fail(ended.stderr)
-        pytest.skip(ended.stderr)
+        missing(ended.stderr)
     return ended.returncode, ended.stdout + ended.stderr

@@ -6,10 +6,8 @@ import subprocess
 from contextlib import contextmanager
 from urllib.parse import unquote, urlsplit
 
-import pytest
-
 from tests.support.polling import wait_until
-from tests.support.programs import SCRIPTS
+from tests.support.programs import SCRIPTS, missing
 from tests.support.sockets import free_port
 from tests.support.stack import Process
 
@@ -34,7 +32,7 @@ def through_pgbouncer(url, folder):
     """Yields the URL of the same database behind it."""
     found = subprocess.run([SCRIPTS / "pgbouncer", "--version"], capture_output=True, text=True)
     if found.returncode:
-        (pytest.fail if os.environ.get("CI") else pytest.skip)(found.stderr)
+        missing(found.stderr)
     server, port = urlsplit(url), free_port()
     folder.chmod(0o755)
     (folder / "users.txt").write_text(f'"{unquote(server.username)}" "{unquote(server.password)}"\n')

@@ -13,11 +13,10 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-import pytest
 import trustme
 
 from tests.support.polling import wait_until
-from tests.support.programs import services_path
+from tests.support.programs import service_program, services_path
 from tests.support.stack import Process, free_port
 
 ROOT = os.geteuid() == 0
@@ -66,17 +65,17 @@ class TlsServers:
         stack.callback(process.kill)
 
     def _postgres(self, stack: ExitStack) -> None:
-        programs = _postgres_programs()
+        programs = Path(service_program("initdb")).parent
         home = self.folder / "postgres"
         home.mkdir()
         password, key = home / "password", home / "server.key"
         password.write_text("password")
         shutil.copy(self.key, key)
         key.chmod(0o600)
-        as_postgres = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"] if ROOT else []
+        as_postgres = ["setpriv", "--reuid=nobody", "--keep-groups"] if ROOT else []
         if ROOT:
             for path in (home, password, key):
-                shutil.chown(path, "postgres", "postgres")
+                shutil.chown(path, "nobody")
         data = str(home / "data")
         made = Process(
             [*as_postgres, str(programs / "initdb"), "-D", data, "-U", "postgres", f"--pwfile={password}", "--auth=scram-sha-256"],
@@ -111,7 +110,11 @@ class TlsServers:
             "save": "",
             "dir": str(self.folder),
         }
-        self._spawn(stack, "redis", ["redis-server", *(part for name, value in options.items() for part in (f"--{name}", value))])
+        self._spawn(
+            stack,
+            "redis",
+            [service_program("redis-server"), *(part for name, value in options.items() for part in (f"--{name}", value))],
+        )
 
     def _rabbitmq(self, stack: ExitStack) -> None:
         home, epmd = self.folder / "rabbitmq", free_port()
@@ -128,7 +131,7 @@ class TlsServers:
             *(f"management.ssl.{name} = {path}" for name, path in files.items()),
         ]
         (home / "rabbitmq.conf").write_text("\n".join(lines))
-        self._spawn(stack, "epmd", [_program("epmd"), "-address", "127.0.0.1", "-port", str(epmd)])
+        self._spawn(stack, "epmd", [service_program("epmd"), "-address", "127.0.0.1", "-port", str(epmd)])
         environment = {
             "HOME": str(home),
             "PATH": services_path(),
@@ -146,7 +149,7 @@ class TlsServers:
             "RABBITMQ_LOGS": "-",
             "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-kernel inet_dist_use_interface {127,0,0,1} +sbwt none",
         }
-        self._spawn(stack, "rabbitmq", [_program("rabbitmq-server")], environment)
+        self._spawn(stack, "rabbitmq", [service_program("rabbitmq-server")], environment)
 
     def _minio(self, stack: ExitStack) -> None:
         certificates = self.folder / "certificates"
@@ -157,45 +160,28 @@ class TlsServers:
         self._spawn(
             stack,
             "minio",
-            [_program("minio"), "server", "--certs-dir", str(certificates), "--address", address, str(self.folder / "minio")],
+            [
+                service_program("minio"),
+                "server",
+                "--certs-dir",
+                str(certificates),
+                "--address",
+                address,
+                str(self.folder / "minio"),
+            ],
             {"MINIO_ROOT_USER": "minioadmin", "MINIO_ROOT_PASSWORD": "minioadmin", "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"},
         )
 
 
 @contextmanager
 def running_tls_servers() -> Iterator[TlsServers]:
-    """All of them; ended and forgotten on exit. Where a program is missing, skips; in CI fails."""
-    missing = [name for name, found in _programs().items() if not found]
-    if missing:
-        message = f"{', '.join(missing)}: not installed; scripts/services up installs it"
-        if os.environ.get("CI"):
-            pytest.fail(message)
-        pytest.skip(message)
+    """All of them; ended and forgotten on exit."""
     # Not in pytest's own folder, which is root's alone.
     with tempfile.TemporaryDirectory(prefix="tls-servers-", ignore_cleanup_errors=True) as folder, ExitStack() as stack:
         Path(folder).chmod(0o755)
         servers = TlsServers(Path(folder))
         servers.start(stack)
         yield servers
-
-
-def _programs() -> dict[str, bool]:
-    return {
-        "PostgreSQL": (_postgres_programs() / "initdb").exists(),
-        "Redis": shutil.which("redis-server") is not None,
-        "RabbitMQ": _program("rabbitmq-server") is not None and _program("epmd") is not None,
-        "MinIO": _program("minio") is not None,
-    }
-
-
-def _postgres_programs() -> Path:
-    """Debian keeps them off PATH."""
-    found = sorted(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: int(path.parent.name))
-    return found[-1] if found else Path(shutil.which("postgres") or "/usr/bin/postgres").parent
-
-
-def _program(name):
-    return shutil.which(name, path=services_path())
 
 
 def _takes_connections(port: int) -> bool:

@@ -1,6 +1,6 @@
 """Records what a release offers and the data that it writes: `python -m tests.support.released.record COMMIT`.
 
-It runs that commit's code with today's libraries, and needs the services of `scripts/services up` and `pg_dump`. Put libraries
+It runs that commit's code with today's libraries, and needs the services of `scripts/services up`. Put libraries
 that only the release needs on PYTHONPATH: uuid6 for 0aa06b8, pi-heif for 0d4b020.
 """
 
@@ -21,6 +21,7 @@ from minio import Minio
 from common.config.settings import load
 from tests.e2e.conftest import own_services
 from tests.support.pictures import photo_jpeg
+from tests.support.programs import service_program
 from tests.support.stack import Process, Stack
 
 RECORDS = Path(__file__).parents[2] / "data/released"
@@ -101,7 +102,9 @@ def record_distributed(folder, program, has_links):
         with closing(Stack(folder, services | ENVIRONMENT | LINK_KEYS, settings.issuer, program)) as stack:
             stack.start()
             use(stack, has_links)
-        dump = subprocess.check_output(["pg_dump", "--inserts", "--no-owner", "--no-acl", services["POSTGRES_URL"]], text=True)
+        dump = subprocess.check_output(
+            [service_program("pg_dump"), "--inserts", "--no-owner", "--no-acl", services["POSTGRES_URL"]], text=True
+        )
     # Without psql's own commands, and a setting that older servers lack.
     lines = [line for line in dump.splitlines() if not line.startswith(("\\", "SET transaction_timeout"))]
     (folder / "database.sql").write_text("\n".join(lines))
