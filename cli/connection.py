@@ -1,6 +1,7 @@
 """The client with which the commands call the service."""
 
 import re
+import ssl
 from contextlib import suppress
 from dataclasses import replace
 
@@ -101,7 +102,7 @@ def _embedded_issuer(settings: Settings) -> str | None:
     address = f"http://localhost:{settings.gateway_port}"
     if not is_service(address):
         address = service_using(settings.data_dir) or ""
-    with httpx.Client(mounts=DIRECT, timeout=5) as client, suppress(httpx.TransportError):
+    with _local_client(5) as client, suppress(httpx.TransportError):
         if address and client.get(f"{address}/realms/{settings.keycloak_realm}/protocol/openid-connect/certs").is_success:
             return address
     return None
@@ -109,10 +110,15 @@ def _embedded_issuer(settings: Settings) -> str | None:
 
 def is_service(address: str) -> bool:
     """Returns whether a service listens there, and not another program. One that is too busy to answer counts."""
-    with httpx.Client(mounts=DIRECT, timeout=2) as client:
+    with _local_client(2) as client:
         try:
             return client.get(f"{address}/health").text == '{"status":"ok"}'
         except httpx.TimeoutException:
             return True
         except httpx.TransportError:
             return False
+
+
+def _local_client(timeout_seconds: float) -> httpx.Client:
+    """For plain HTTP to this machine. It trusts no CA, because loading them takes longer than the request."""
+    return httpx.Client(mounts=DIRECT, timeout=timeout_seconds, verify=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))

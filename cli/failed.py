@@ -7,21 +7,19 @@ from collections import Counter
 from contextlib import aclosing
 from dataclasses import asdict
 from datetime import datetime, timedelta
-from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 from uuid import UUID
 
 import typer
 
 from cli.errors import RequestFailed, WrongUsage
-from cli.installation import DATA, run_with_ports, settings_for
+from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.text import counted, printable
-from common.config.settings import Settings
 from common.domain.job import Job, image_of
 from common.domain.rendition import FailureCode
-from common.observability.telemetry import configure_logging
-from common.ports import Ports
-from common.usecases.retry_failed import FailedFilter, find_failed, find_jobs, retry_failed
+
+if TYPE_CHECKING:
+    from common.ports import Ports
 
 _AGE = re.compile(r"([0-9]{1,6})([smhdw])")
 _UNITS = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
@@ -56,10 +54,12 @@ def list_(
     """List failed images, the newest upload first.
 
     Prints a table on a terminal, and otherwise one JSON object a line with every field of the image."""
+    from common.usecases.retry_failed import FailedFilter, find_failed
+
     wanted = FailedFilter(codes=frozenset(code or ()), owner=owner, newer_than=newer_than)
     write = to_json if as_json or not sys.stdout.isatty() else to_row
 
-    async def read(ports: Ports) -> None:
+    async def read(ports: "Ports") -> None:
         async with aclosing(find_failed(ports, wanted)) as images:
             count = 0
             async for image in images:
@@ -77,6 +77,7 @@ def show(
     data: DATA = None,
 ) -> None:
     """Show everything that the database knows about an image of any status, such as its errors and attempts, as JSON."""
+    from common.usecases.retry_failed import find_jobs
 
     jobs = run_with_ports(quiet_settings(data), lambda ports: find_jobs(ports, image_id))
     if not jobs:
@@ -98,6 +99,8 @@ def retry(
     """Process failed images again, with all their attempts.
 
     Safe to repeat, and for several people at once: an image that isn't failed any more is left alone."""
+    from common.usecases.retry_failed import FailedFilter, find_failed, retry_failed
+
     wanted = FailedFilter(ids=frozenset(image_ids or ()), codes=frozenset(code or ()), owner=owner, newer_than=newer_than)
     if wanted == FailedFilter() and not every:
         raise WrongUsage("Say which images to retry: by their ids, by --code, --owner or --newer-than, or --all.")
@@ -105,7 +108,7 @@ def retry(
         raise WrongUsage("There is no terminal to ask on: add --yes, or --dry-run to see which images would be retried.")
     settings = quiet_settings(data)
 
-    async def find(ports: Ports) -> dict[UUID, str]:
+    async def find(ports: "Ports") -> dict[UUID, str]:
         async with aclosing(find_failed(ports, wanted)) as images:
             return {image.id: image.failure.code async for image in images if image.failure is not None}
 
@@ -116,7 +119,7 @@ def retry(
         return
     retried = 0
 
-    async def retry_all(ports: Ports) -> None:
+    async def retry_all(ports: "Ports") -> None:
         nonlocal retried
         for image_id in found:
             retried += await retry_failed(ports, image_id)
@@ -155,9 +158,3 @@ def to_row(image: Job) -> str:
     """Returns the image as a row of a table: its id, when and why it failed, and after how many attempts."""
     code, detail = (image.failure.code, image.failure.detail) if image.failure else ("", "")
     return printable(f"{image.id}  {image.updated_at:%Y-%m-%d %H:%M:%SZ}  {code:<18}  {image.attempts:>3}  {detail}")
-
-
-def quiet_settings(data: Path | None) -> Settings:
-    settings = settings_for(data)
-    configure_logging("error", settings.log_format)
-    return settings

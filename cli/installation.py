@@ -3,24 +3,27 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated, Literal, TypeVar
 from urllib.parse import urlsplit
 
 import typer
 
-from cli.embedded import embedded_settings, service_using
-from common.config.settings import Settings, load
 from common.errors import WrongConfiguration
-from common.ports import Ports
-from common.wiring import open_ports
+
+if TYPE_CHECKING:
+    from common.config.settings import Settings
+    from common.ports import Ports
 
 T = TypeVar("T")
 
 DATA = Annotated[Path | None, typer.Option(metavar="DIR", help="an embedded mode's folder; default: the services of the settings")]
 
 
-def settings_for(data: Path | None) -> Settings:
+def settings_for(data: Path | None) -> "Settings":
     """Raises WrongConfiguration if the embedded mode has never used the folder."""
+    from cli.embedded import embedded_settings, service_using
+    from common.config.settings import load
+
     if data is None:
         return load()
     if not (data / "images.db").exists():
@@ -29,8 +32,23 @@ def settings_for(data: Path | None) -> Settings:
     return embedded_settings(urlsplit(service_using(data) or "").port, data)
 
 
-def run_with_ports(settings: Settings, work: Callable[[Ports], Awaitable[T]]) -> T:
+def configure_logging(level: str, form: Literal["auto", "json", "text"]) -> None:
+    """Imports the libraries for logging and metrics, which the help doesn't need, and sets up logging."""
+    from common.observability import telemetry
+
+    telemetry.configure_logging(level, form)
+
+
+def quiet_settings(data: Path | None) -> "Settings":
+    """Like `settings_for`, and logs only errors from now on."""
+    settings = settings_for(data)
+    configure_logging("error", settings.log_format)
+    return settings
+
+
+def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]]) -> T:
     """Raises NotMigrated if the database isn't at this program's revision."""
+    from common.wiring import open_ports
 
     async def session() -> T:
         async with open_ports(settings) as ports:

@@ -1,4 +1,7 @@
-"""The command line. Expected errors are printed as one line; the exit code is 2 for wrong settings and options, else 1."""
+"""The command line. Expected errors are printed as one line; the exit code is 2 for wrong settings and options, else 1.
+
+Each command imports what it needs when it runs, so that it doesn't pay for the others, and the help pays for none.
+"""
 
 import asyncio
 import gc
@@ -8,7 +11,7 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
 from importlib.metadata import version
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 from uuid import UUID
 
 import typer
@@ -16,13 +19,14 @@ import uvloop
 
 from cli import failed, released, renditions, webhooks
 from cli.errors import FORESEEN, last_words
-from cli.installation import DATA, settings_for
+from cli.installation import DATA, configure_logging, quiet_settings, settings_for
 from cli.scratch import scratch_folder
-from common.config.settings import Settings, load
 from common.domain.link import canonical_linked
 from common.domain.processing import DEFAULT
-from common.observability.telemetry import configure_logging
 from common.observability.tracing import exporting, propagate_w3c_alone
+
+if TYPE_CHECKING:
+    from common.config.settings import Settings
 
 OUT = Annotated[Path, typer.Option(metavar="DIR", help="where to write results; replaces nothing but earlier results")]
 PROCESSING = Annotated[
@@ -83,7 +87,7 @@ def main() -> None:
         sys.exit(code)
 
 
-def run(name: str, settings: Settings, program: Callable[[asyncio.Event], Awaitable[None]]) -> None:
+def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awaitable[None]]) -> None:
     """Runs a program to its end. SIGTERM and SIGINT set the event that it gets. `name` is the service's name in traces."""
     configure_logging(settings.log_level, settings.log_format)
     gc.freeze()  # what the imports made stays anyway, and searching it for garbage stops everything else
@@ -107,6 +111,8 @@ def run(name: str, settings: Settings, program: Callable[[asyncio.Event], Awaita
 @app.command()
 def gateway() -> None:
     """Run the HTTP gateway."""
+    from common.config.settings import load
+
     settings = load()
     from cli.gateway import run_gateway
 
@@ -116,6 +122,8 @@ def gateway() -> None:
 @app.command()
 def worker() -> None:
     """Run a worker, which renders pictures. Run as many workers as you need."""
+    from common.config.settings import load
+
     settings = load()
     from common.wiring import open_ports
     from worker.app import open_renderer, run_worker
@@ -150,6 +158,7 @@ def standalone(
 @app.command()
 def migrate() -> None:
     """Bring the database to this version's revision. Safe to run again, and by several at once."""
+    from common.config.settings import load
     from common.wiring import migrate as upgrade
 
     settings = load()
@@ -167,8 +176,7 @@ def doctor(
     failed."""
     from cli.doctor import run_doctor
 
-    settings = settings_for(data)
-    configure_logging("error", settings.log_format)
+    settings = quiet_settings(data)
     if not asyncio.run(run_doctor(settings, as_json=as_json)):
         raise typer.Exit(1)
 
@@ -229,6 +237,7 @@ def token(
 ) -> None:
     """Print an access token for a user, or with --client-id and --client-secret for a backend."""
     from cli.connection import login_of, token_from_issuer
+    from common.config.settings import load
 
     settings = load()
     typer.echo(asyncio.run(token_from_issuer(settings, url, login_of(settings, user, password, client_id, client_secret))))
@@ -264,6 +273,7 @@ def push(
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."""
     from cli.connection import login_of
     from cli.push.command import run_push, wanted_renditions, wanted_tags
+    from common.config.settings import load
 
     settings = load()
     login = login_of(settings, user, password, client_id, client_secret)
@@ -306,6 +316,7 @@ def import_(
     from cli.importing.sources import open_source
     from cli.importing.storing import Wanted
     from cli.push.command import wanted_renditions, wanted_tags
+    from common.config.settings import load
 
     settings = load()
     login = login_of(settings, user, password, client_id, client_secret)

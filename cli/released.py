@@ -11,21 +11,22 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 from uuid import UUID
 
 import typer
 
 from cli.errors import RequestFailed, WrongUsage
-from cli.failed import NEWER, parse_age, quiet_settings, to_json, to_row
-from cli.installation import DATA, run_with_ports
+from cli.failed import NEWER, parse_age, to_json, to_row
+from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.text import counted, printable
 from common.domain.job import Job
 from common.domain.message import JobMessage, dead_letter_headers, encode
 from common.domain.rendition import FailureCode
 from common.errors import Unavailable
-from common.ports import Ports
-from common.usecases.retry_failed import FailedFilter, find_failed, retry_failed
+
+if TYPE_CHECKING:
+    from common.ports import Ports
 
 # The last ones are RabbitMQ's, for messages that belong to no failed image.
 CODES = (*FailureCode, "rejected", "delivery_limit", "expired", "maxlen", "unknown")
@@ -68,7 +69,9 @@ class Wanted:
             and (self.newer_than is None or (age is not None and age < self.newer_than))
         )
 
-    async def find(self, ports: Ports, *, newest_first: bool) -> list[Job]:
+    async def find(self, ports: "Ports", *, newest_first: bool) -> list[Job]:
+        from common.usecases.retry_failed import FailedFilter, find_failed
+
         now, failed = await ports.upkeep.now(), find_failed(ports, FailedFilter(ids=frozenset(self.images or ())))
         found = [row async for row in failed if self.includes(row.image_id, _reason(row), now - row.updated_at)]
         return found if newest_first else sorted(found, key=lambda row: row.updated_at)
@@ -95,7 +98,7 @@ def list_(
 def show(image: Annotated[UUID, typer.Argument(metavar="ID")], as_json: AS_JSON = False, data: DATA = None) -> None:
     """Show an image's row, and why it failed."""
 
-    async def read(ports: Ports) -> tuple[Job | None, list[Job]]:
+    async def read(ports: "Ports") -> tuple[Job | None, list[Job]]:
         return await ports.images.job(image), await Wanted(None, None, None, [image]).find(ports, newest_first=False)
 
     row, failed = run_with_ports(quiet_settings(data), read)
@@ -122,10 +125,12 @@ def redrive(
     data: DATA = None,
 ) -> None:
     """Process failed images again, with all their attempts."""
+    from common.usecases.retry_failed import retry_failed
+
     wanted, settings = Wanted(reason, older_than, newer_than, image), quiet_settings(data)
     wanted.check_for_change(everything=everything)
 
-    async def retry(ports: Ports, is_dry: bool) -> list[str]:
+    async def retry(ports: "Ports", is_dry: bool) -> list[str]:
         found = await wanted.find(ports, newest_first=rows or bool(data))
         return [_reason(row) for row in found[:limit] if is_dry or await retry_failed(ports, row.id)]
 

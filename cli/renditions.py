@@ -2,16 +2,16 @@
 
 from contextlib import aclosing
 from datetime import UTC, datetime
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from cli.installation import DATA, run_with_ports, settings_for
+from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.text import counted
 from common.errors import InvalidParameter, InvalidProcessing
-from common.observability.telemetry import configure_logging
-from common.ports import Ports
-from common.usecases.add_to_all import Progress, add_to_all
+
+if TYPE_CHECKING:
+    from common.ports import Ports
 
 app = typer.Typer(help="Make further pictures from images that are stored already.", no_args_is_help=True)
 
@@ -30,11 +30,11 @@ def add(
 
     Stop it at any time, and run it again to go on: images that have the rendition are left alone."""
     # Here, because every other command would import the gateway, too.
+    from common.usecases.add_to_all import Progress, add_to_all
     from gateway.inputs.renditions import check_name, resolved
     from gateway.state import rendition_policy
 
-    settings = settings_for(data)
-    configure_logging("error", settings.log_format)
+    settings = quiet_settings(data)
     try:
         check_name(name)
         steps = resolved(processing, settings)
@@ -43,7 +43,7 @@ def add(
     began = since.replace(tzinfo=UTC) if since else None
     done: Progress | None = None
 
-    async def run(ports: Ports) -> None:
+    async def run(ports: "Ports") -> None:
         nonlocal done
         started, first = datetime.now(UTC), began
         with typer.progressbar(length=1000, label=f"Adding {name}") as bar:

@@ -1,18 +1,17 @@
 """`image-processor webhooks`: shows where events are sent and how that goes, sends them again, and disables webhooks."""
 
-from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 from uuid import UUID
 
 import typer
 
 from cli.errors import RequestFailed
-from cli.installation import DATA, run_with_ports, settings_for
+from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.text import counted, printable
-from common.config.settings import Settings
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
-from common.observability.telemetry import configure_logging
-from common.ports import Ports
+
+if TYPE_CHECKING:
+    from common.ports import Ports
 
 PAGE = 500
 
@@ -28,12 +27,12 @@ def list_(
 ) -> None:
     """List webhooks, the oldest first."""
 
-    async def read(ports: Ports) -> None:
+    async def read(ports: "Ports") -> None:
         for webhook in await ports.webhooks.webhooks_of(None if owner is None else [owner]):
             state = "enabled" if webhook.enabled else f"disabled  {webhook.disabled_reason or ''}"
             typer.echo(printable(f"{webhook.id}  {webhook.owner}  {webhook.url}  {state}").rstrip())
 
-    run_with_ports(_settings(data), read)
+    run_with_ports(quiet_settings(data), read)
 
 
 @app.command()
@@ -44,14 +43,14 @@ def deliveries(
 ) -> None:
     """List what was sent to a webhook or will be, the newest event first."""
 
-    async def read(ports: Ports) -> None:
+    async def read(ports: "Ports") -> None:
         await _find(ports, webhook_id)
         for each in await ports.webhooks.deliveries(webhook_id, None, limit):
             when = f"{each.event.created_at:%Y-%m-%d %H:%M:%SZ}"
             result = f"{each.status:<9}  {each.attempts:>2}  {each.last_error or ''}"
             typer.echo(printable(f"{each.event.id}  {when}  {each.event.type:<20}  {result}").rstrip())
 
-    run_with_ports(_settings(data), read)
+    run_with_ports(quiet_settings(data), read)
 
 
 @app.command()
@@ -62,45 +61,39 @@ def retry(
 ) -> None:
     """Send events to a webhook again, and enable it if it is disabled."""
 
-    async def send(ports: Ports) -> int:
+    async def send(ports: "Ports") -> int:
         await _find(ports, webhook_id)
         wanted = event_ids or [each.event.id for each in await _failed(ports, webhook_id)]
         found = [await ports.webhooks.retry_delivery(webhook_id, event_id) for event_id in wanted]
         await ports.webhooks.change_webhook(webhook_id, enabled=True)
         return len([delivery for delivery in found if delivery])
 
-    typer.echo(f"{counted(run_with_ports(_settings(data), send), 'event')} will be sent again.")
+    typer.echo(f"{counted(run_with_ports(quiet_settings(data), send), 'event')} will be sent again.")
 
 
 @app.command()
 def disable(webhook_id: WEBHOOK, data: DATA = None) -> None:
     """Stop sending to a webhook. Its owner sees that an operator has disabled it, and can enable it again."""
 
-    async def stop(ports: Ports) -> None:
+    async def stop(ports: "Ports") -> None:
         await _find(ports, webhook_id)
         await ports.webhooks.disable_webhook(webhook_id, "An operator has disabled it.")
 
-    run_with_ports(_settings(data), stop)
+    run_with_ports(quiet_settings(data), stop)
     typer.echo("The webhook is disabled.")
 
 
-async def _find(ports: Ports, webhook_id: UUID) -> Webhook:
+async def _find(ports: "Ports", webhook_id: UUID) -> Webhook:
     webhook = await ports.webhooks.webhook(webhook_id)
     if webhook is None:
         raise RequestFailed(f"There is no webhook {webhook_id}. `image-processor webhooks list` shows all.")
     return webhook
 
 
-async def _failed(ports: Ports, webhook_id: UUID) -> list[Delivery]:
+async def _failed(ports: "Ports", webhook_id: UUID) -> list[Delivery]:
     failed: list[Delivery] = []
     before: UUID | None = None
     while page := await ports.webhooks.deliveries(webhook_id, before, PAGE):
         failed += [each for each in page if each.status is DeliveryStatus.FAILED]
         before = page[-1].event.id
     return failed
-
-
-def _settings(data: Path | None) -> Settings:
-    settings = settings_for(data)
-    configure_logging("error", settings.log_format)
-    return settings

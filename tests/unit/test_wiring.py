@@ -53,6 +53,7 @@ SERVICE = {"fastapi", "uvicorn", "PIL", "numpy", "alembic"}
 @pytest.mark.parametrize(
     ("command", "unused"),
     [
+        ("--version", SERVICE | {"sqlalchemy", "httpx", "pydantic", "structlog", "prometheus_client", "rich"}),
         ("failed list --data .", SERVICE),
         ("sign 00000000-0000-0000-0000-000000000000 resize:10 --data .", SERVICE | {"sqlalchemy", "httpx"}),
     ],
