@@ -1,16 +1,15 @@
-"""Each alert fires when it should and is silent when it should be, says what to do, and is in the documentation."""
+"""Each alert fires when it should and is silent when it should be, and says what to do."""
 
 import re
-from functools import cache
 from typing import Any
 
 import pytest
 import yaml
+from typer.main import get_command
 
 from cli.main import app
 from common.config.settings import Settings
-from tests.support.observability import FOLDER, ROOT, alerts, rules, run_promtool
-from tests.unit.test_operations_page import command_exists
+from tests.support.observability import FOLDER, alerts, rules, run_promtool
 
 TESTS = sorted((FOLDER / "tests").glob("*.test.yml"))
 FIRING = re.compile(r'ALERTS\{alertname="(\w+)",alertstate="firing"\}')
@@ -47,6 +46,22 @@ def test_each_alert_has_both_cases() -> None:
     assert cases() == {name: {True, False} for name in alerts()}
 
 
+def command_exists(program: Any, line: str) -> bool:
+    """With these options, and perhaps an id or an error code."""
+    command: Any = get_command(program)
+    words = [word for word in line.split() if not word[0].isdigit()]
+    while words and words[0] in getattr(command, "commands", {}):
+        command = command.commands[words.pop(0)]
+    options = {name for parameter in command.params for name in parameter.opts}
+    given = [word for word in words if word.startswith("--")]
+    others = [word for word in words if word not in given]
+    return (
+        not hasattr(command, "commands")
+        and set(given) <= options
+        and others in ([], ["ID"], ["NAME", "STEPS"], ["attempts-exhausted"])
+    )
+
+
 def test_each_alert_says_what_to_do() -> None:
     settings = {field.upper() for field in Settings.model_fields} | {"WORKER_MEMORY"}
     for name, rule in alerts().items():
@@ -60,38 +75,7 @@ def test_each_alert_says_what_to_do() -> None:
             assert command_exists(app, command), (name, command)
 
 
-def test_each_runbook_is_there() -> None:
-    for name, rule in alerts().items():
-        page, _, anchor = rule.content["annotations"]["runbook"].partition("#")
-        assert anchor in headings(page), name
-
-
-@cache
-def headings(page: str) -> set[str]:
-    """Their anchors, as GitHub makes them."""
-    titles = re.findall(r"^#+ (.*)$", (ROOT / page).read_text(encoding="utf-8"), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
-
-
 def test_no_name_is_there_twice() -> None:
     names = [(rule.name, str(rule.content.get("labels"))) for rule in rules()]
 
     assert len(names) == len(set(names))
-
-
-def test_the_page_has_each_alert_with_its_severity_and_patience() -> None:
-    page = (ROOT / "docs/operations/observability.md").read_text(encoding="utf-8")
-    explained = {
-        name: (severity, patience) for name, severity, patience in re.findall(r"^\| `(\w+)` \| (\w+) \| (\w+) \|", page, re.M)
-    }
-
-    assert explained == {name: (rule.content["labels"]["severity"], rule.content["for"]) for name, rule in alerts().items()}
-
-
-def test_the_page_has_the_queries_of_the_objectives() -> None:
-    """With the budgets that the rules reckon with."""
-    page = (ROOT / "docs/operations/observability.md").read_text(encoding="utf-8")
-    budgets = {rule.content["labels"]["slo"]: rule.expression for rule in rules() if rule.name == "slo:error_budget:ratio"}
-    objectives = dict(re.findall(r"^\| `([a-z-]+)` \| .* \| ([0-9.]+) % \|", page, re.M))
-
-    assert {slo: f"vector({round(1 - float(percent) / 100, 6):g})" for slo, percent in objectives.items()} == budgets

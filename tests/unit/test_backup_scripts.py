@@ -8,6 +8,8 @@ import pytest
 from tests.support.docker_engine import ROOT
 from tests.support.programs import from_conda_forge
 
+pytestmark = pytest.mark.slow
+
 DOCKER = """#!/bin/sh
 case "$*" in
     *" config") shift; exec "$REAL_COMPOSE" "$@" ;;

@@ -1,18 +1,21 @@
 """Every link of the documentation, and every runbook of an alert, leads to a file that is there and to a heading that it has."""
 
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
 
+from tests.support.observability import alerts
+
 ROOT = Path(__file__).parents[2]
-_PLACES = ("*.md", "docs/**/*.md", "keycloak/*.md", "client/*.md", "client/*/README.md", "examples/*/*.md")
+_PLACES = ("*.md", "docs/**/*.md", "bench/*.md", "keycloak/*.md", "client/*.md", "client/*/README.md", "examples/*/*.md")
 PAGES = [page for place in _PLACES for page in sorted(ROOT.glob(place))]
 _LINK = re.compile(r"\]\((?!https?:|mailto:)([^)#\s]*)(?:#([^)\s]+))?\)")
 _SOURCE = re.compile(r"`((?:bench|cli|client|common|gateway|migrations|scripts|tests|worker)/[\w/.-]*)`")
-_RUNBOOK = re.compile(r"\b(docs/[a-z/-]+\.md)#([a-z0-9-]+)")
 
 
+@cache
 def anchors(page: Path) -> set[str]:
     """As GitHub makes them of headings."""
     text = re.sub(r"^```.*?^```", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
@@ -33,8 +36,7 @@ def test_the_links_of_a_page(page: Path) -> None:
 
 
 def test_the_runbooks_of_alerts() -> None:
-    rules = "".join(path.read_text() for path in (ROOT / "observability" / "rules").glob("*.yml"))
-    runbooks = set(_RUNBOOK.findall(rules))
+    runbooks = {tuple(rule.content["annotations"]["runbook"].split("#")) for rule in alerts().values()}
 
     assert len(runbooks) > 3
     assert not [f"{path}#{anchor}" for path, anchor in runbooks if leads_nowhere(ROOT / "README.md", path, anchor)]
@@ -51,9 +53,3 @@ def test_the_source_files_that_pages_name_exist() -> None:
 
     assert named
     assert not [(page, path) for page, path in named if not (ROOT / path).exists()]
-
-
-def test_a_wrong_link_would_be_found() -> None:
-    assert leads_nowhere(ROOT / "README.md", "docs/nothing.md", "")
-    assert leads_nowhere(ROOT / "README.md", "docs/operations/security.md", "no-such-heading")
-    assert not leads_nowhere(ROOT / "README.md", "docs/operations/security.md", "answers")

@@ -26,7 +26,9 @@ def test_the_page_shows_the_link() -> None:
     assert f"\n{LINK}\n" in PAGE
 
 
-@pytest.mark.parametrize("language", COMMANDS)
+@pytest.mark.parametrize(
+    "language", [name if name == "python" else pytest.param(name, marks=pytest.mark.slow) for name in COMMANDS]
+)
 def test_a_program_signs_the_same_link(language: str, tmp_path: Path) -> None:
     program = re.search(rf"^```{language}\n(.+?)^```", PAGE, re.MULTILINE | re.DOTALL)
     assert program is not None
