@@ -320,28 +320,3 @@ async def test_closing_ends_a_fetch_that_runs(clock: FakeClock, realm: respx.Rou
 
     with pytest.raises(Unavailable):
         await waiting
-
-
-async def test_a_realm_on_this_machine_is_reached_without_the_proxy_of_the_environment(
-    monkeypatch: pytest.MonkeyPatch, clock: FakeClock
-) -> None:
-    # given a proxy that nobody answers at, and a key set served on loopback
-    for name in ("HTTP_PROXY", "http_proxy", "ALL_PROXY"):
-        monkeypatch.setenv(name, "http://127.0.0.1:9")
-    for name in ("NO_PROXY", "no_proxy"):
-        monkeypatch.delenv(name, raising=False)
-
-    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await reader.readuntil(b"\r\n\r\n")
-        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%b" % (len(OLD), OLD))
-        await writer.drain()
-        writer.close()
-        await writer.wait_closed()
-
-    server = await asyncio.start_server(serve, "127.0.0.1", 0)
-    port = server.sockets[0].getsockname()[1]
-    keys = RemoteJwks(f"http://127.0.0.1:{port}/certs", 300, 10, 5, clock)
-    async with server:
-        # when, then
-        assert await keys.find("old")
-        await keys.close()

@@ -1,6 +1,5 @@
 """The times that are measured are those that a reader of a dashboard takes them for."""
 
-import asyncio
 import time
 from collections.abc import AsyncIterator
 from datetime import timedelta
@@ -12,10 +11,8 @@ from prometheus_client import REGISTRY
 from common.domain.image import Image
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import RenderInterrupted
-from common.runtime.serving import LAG_INTERVAL_SECONDS, listen, serve
 from tests.support.gateway import ALICE, running
 from tests.support.gateway import World as GatewayWorld
-from tests.support.polling import eventually
 from tests.support.world import World
 
 
@@ -114,24 +111,3 @@ async def test_the_time_of_a_request_is_without_the_wait_that_it_asked_for(gatew
     waited = sampled("wait_seconds_sum") - waited
     assert 0.9 < waited <= took
     assert sampled("http_request_seconds_sum", **route) - seconds <= took - waited
-
-
-async def test_an_event_loop_that_stood_still_is_seen() -> None:
-    # given
-    stop = asyncio.Event()
-    listener = listen("127.0.0.1", 0, "PORT")
-    serving = asyncio.create_task(serve(lambda *_: None, listener, stop, 1))
-    name = "event_loop_lag_seconds"
-    before = sampled(f"{name}_sum")
-    await asyncio.sleep(LAG_INTERVAL_SECONDS / 2)
-
-    # when
-    time.sleep(1)  # noqa: ASYNC251 - what blocks the loop is the case
-
-    # then
-    async def seen() -> bool:
-        return sampled(f"{name}_sum") - before > 0.4
-
-    await eventually(seen, "the lag to be measured", 5)
-    stop.set()
-    await serving

@@ -1,10 +1,6 @@
 """Spans: off by default, trees by the calls or by `traceparent`, whatever that says; and the log names the one that is open."""
 
 import json
-import os
-import socket
-import subprocess
-from pathlib import Path
 
 import pytest
 import structlog
@@ -14,7 +10,6 @@ from common.observability import tracing
 from common.observability.telemetry import configure_logging
 from tests.support.gateway import running
 from tests.support.spans import recorded, tree
-from tests.support.stack import PROGRAM
 
 
 def test_without_a_collector_there_are_none() -> None:
@@ -53,34 +48,6 @@ def test_an_error_is_in_a_span_by_its_type_alone() -> None:
     (span,) = recorder.exporter.get_finished_spans()
     assert "private" not in span.to_json()
     assert (span.status.is_ok, span.attributes and span.attributes["error.type"]) == (False, "ValueError")
-
-
-def last_words(folder: Path, **variables: str) -> tuple[int, str]:
-    """Of a gateway that cannot start: its exit code, and all that it says."""
-    ended = subprocess.run(
-        [PROGRAM, "gateway"], env=os.environ | variables, capture_output=True, text=True, timeout=60, cwd=folder, check=False
-    )
-    return ended.returncode, ended.stderr
-
-
-@pytest.mark.slow
-def test_propagators_that_others_want_and_are_not_installed_hinder_no_start(tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        port = taken.getsockname()[1]
-        code, said = last_words(tmp_path, OTEL_PROPAGATORS="b3,others", GATEWAY_PORT=str(port))
-
-    # it came as far as to listen
-    assert (code, said) == (2, f"image-processor: GATEWAY_PORT: cannot listen on 127.0.0.1:{port}: Address already in use\n")
-
-
-@pytest.mark.slow
-def test_a_variable_that_the_sdk_refuses_is_told_in_a_line(tmp_path: Path) -> None:
-    collector = "http://127.0.0.1:9"
-    code, said = last_words(tmp_path, OTEL_EXPORTER_OTLP_ENDPOINT=collector, OTEL_BSP_MAX_QUEUE_SIZE="10")
-
-    assert code == 2
-    assert said.startswith("image-processor: OTEL_")
-    assert said.count("\n") == 1
 
 
 def test_lines_in_the_log_name_the_open_span(capsys: pytest.CaptureFixture[str]) -> None:

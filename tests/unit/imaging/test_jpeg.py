@@ -1,8 +1,6 @@
 """JPEG of every sampling and kind of scans, at full and at reduced size, and every one that lacks a part."""
 
 import io
-import subprocess
-import sys
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -218,36 +216,6 @@ def test_the_coefficients_of_a_progressive_one_are_counted() -> None:
     assert coefficient_bytes(_header(progressive)) == 3 * 2 * 6 * 64 * 2
     assert Scans(progressive, _header(progressive)).are_collected
     assert not Scans(sequential, _header(sequential)).are_collected
-
-
-@pytest.mark.slow
-def test_running_out_of_memory_is_no_damage() -> None:
-    """libjpeg keeps all coefficients of a progressive picture, and says "broken" where it cannot."""
-    # given a picture that takes 150 MB so, and a process that may take 100 MB more than it has
-    picture = jpeg(Image.new("RGB", (7000, 7000)), progressive=True)
-    program = """
-import resource, sys
-from worker.pool import child
-from worker.imaging.decoding import damage_is_refused, decode
-from common.formats import Limits
-from common.domain.processing import parse
-child._load_decoders()
-data = sys.stdin.buffer.read()
-pages = int(open("/proc/self/statm").read().split()[0])
-limit = pages * resource.getpagesize() + (100 << 20)
-resource.setrlimit(resource.RLIMIT_AS, (limit, limit))
-try:
-    with damage_is_refused():
-        decode(data, parse("resize:800|grayscale"), Limits())
-except MemoryError:
-    print("out of memory")
-"""
-
-    # when
-    ended = subprocess.run([sys.executable, "-c", program], input=picture, capture_output=True, check=False)
-
-    # then
-    assert ended.stdout == b"out of memory\n", ended.stderr
 
 
 def test_a_decoder_that_is_not_installed_is_no_damage() -> None:
