@@ -1,8 +1,6 @@
 """Readiness: what is asked of whom, how often, and what is said of it. Probes come from many sides and must never be the load."""
 
 import asyncio
-import threading
-import time
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from pathlib import Path
@@ -16,6 +14,7 @@ from common.usecases import check_dependencies
 from common.usecases.check_dependencies import Dependencies, Readiness
 from tests.support.polling import eventually
 from tests.support.world import World
+from tests.unit.virtual_time import in_virtual_time, now
 from worker.health import create_health_app
 
 LIMIT = 0.1
@@ -41,8 +40,8 @@ def raising(error: Exception) -> Callable[[], Awaitable[None]]:
 
 async def looked(dependencies: Dependencies) -> tuple[Readiness, float]:
     """→ the answer, and the seconds that it took."""
-    started = time.monotonic()
-    return await dependencies.readiness(LIMIT), time.monotonic() - started
+    started = now()
+    return await dependencies.readiness(LIMIT), now() - started
 
 
 @pytest.mark.parametrize(
@@ -55,6 +54,7 @@ async def looked(dependencies: Dependencies) -> tuple[Readiness, float]:
         (PermissionError("permission denied for table images"), "failing"),
     ],
 )
+@in_virtual_time
 async def test_a_word_for_everything_that_can_be_wrong(
     world: World, error: Exception, word: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -66,6 +66,7 @@ async def test_a_word_for_everything_that_can_be_wrong(
     assert readiness.status == "unavailable"
 
 
+@in_virtual_time
 async def test_a_queue_that_is_full_or_misconfigured_keeps_nobody_from_uploading(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -74,6 +75,7 @@ async def test_a_queue_that_is_full_or_misconfigured_keeps_nobody_from_uploading
         assert (await Dependencies(world.ports).readiness(LIMIT)).status == "degraded"
 
 
+@in_virtual_time
 async def test_many_probes_at_once_ask_once(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     asked = 0
 
@@ -92,18 +94,20 @@ async def test_many_probes_at_once_ask_once(world: World, monkeypatch: pytest.Mo
 
 
 @pytest.mark.usefixtures("no_memory")
+@in_virtual_time
 async def test_a_service_that_hangs_costs_one_thread_however_many_ask_and_nobody_waits_longer_than_the_limit(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # given: a thread, which no cancellation ends
-    answers, asked = threading.Event(), 0
+    answers, asked = asyncio.get_running_loop().create_future(), 0
 
-    def hang() -> None:
+    def hang(*_) -> asyncio.Future[None]:
         nonlocal asked
         asked += 1
-        answers.wait(30)
+        return answers
 
-    monkeypatch.setattr(world.blobs, "check", lambda: run_to_end(None, hang))
+    monkeypatch.setattr(asyncio.get_running_loop(), "run_in_executor", hang)
+    monkeypatch.setattr(world.blobs, "check", lambda: run_to_end(None, print))
     dependencies = Dependencies(world.ports)
     # when
     found = await asyncio.gather(*(looked(dependencies) for _ in range(5)))
@@ -112,17 +116,18 @@ async def test_a_service_that_hangs_costs_one_thread_however_many_ask_and_nobody
     assert asked == 1
     assert {readiness.checks["object_store"] for readiness, _ in found + later} == {"unavailable"}
     assert {readiness.checks["database"] for readiness, _ in found + later} == {"ok"}
-    assert max(seconds for _, seconds in found + later) < LIMIT + 1
+    assert max(seconds for _, seconds in found + later) == pytest.approx(LIMIT)
 
     # and once it answers again, so does this
-    answers.set()
+    answers.set_result(None)
 
     async def is_ok() -> bool:
         return (await dependencies.readiness(LIMIT)).status == "ok"
 
-    await eventually(is_ok, "the service to be well again", 10)
+    await eventually(is_ok, "the service to be well again")
 
 
+@in_virtual_time
 async def test_an_answer_is_old_after_a_second(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(check_dependencies, "FRESH_SECONDS", 0.05)
     dependencies = Dependencies(world.ports)
@@ -132,10 +137,11 @@ async def test_an_answer_is_old_after_a_second(world: World, monkeypatch: pytest
     async def is_degraded() -> bool:
         return (await dependencies.readiness(LIMIT)).status == "degraded"
 
-    await eventually(is_degraded, "the cache to be asked again", 10)
+    await eventually(is_degraded, "the cache to be asked again")
 
 
 @pytest.mark.usefixtures("no_memory")
+@in_virtual_time
 async def test_a_worker_says_whether_messages_reach_it(world: World) -> None:
     transport = httpx.ASGITransport(create_health_app(world.ports))
     async with httpx.AsyncClient(transport=transport, base_url="http://worker") as http:

@@ -13,6 +13,7 @@ from common.domain.image import Priority
 from common.domain.message import JobMessage, decode, encode
 from common.errors import ImageNotFound, Unavailable
 from common.ports.broker import Delivery
+from tests.unit.virtual_time import in_virtual_time
 from worker import consume as consume_module
 from worker.consume import consume
 
@@ -72,6 +73,7 @@ async def run_until(
         await running
 
 
+@in_virtual_time
 async def test_a_job_that_was_done_is_acked() -> None:
     source, done = FakeSource([job(), job(), job()]), asyncio.Event()
     seen: list[JobMessage] = []
@@ -87,6 +89,7 @@ async def test_a_job_that_was_done_is_acked() -> None:
     assert source.closed
 
 
+@in_virtual_time
 async def test_one_that_is_to_be_alone_waits_for_the_others_and_they_for_it() -> None:
     jobs = [JobMessage(image_id=uuid7(), request_id="request-1", alone=number == 1) for number in range(4)]
     source, done = FakeSource([FakeDelivery(encode(each)) for each in jobs]), asyncio.Event()
@@ -113,6 +116,7 @@ async def test_one_that_is_to_be_alone_waits_for_the_others_and_they_for_it() ->
     ("error", "settled"),
     [(Unavailable("database", "gone"), "requeue"), (ZeroDivisionError(), "ack"), (ImageNotFound("x"), "ack")],
 )
+@in_virtual_time
 async def test_the_error_decides_how_a_message_is_answered(error: Exception, settled: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(consume_module, "PAUSE_SECONDS", 0)
     source, done = FakeSource([job()]), asyncio.Event()
@@ -126,6 +130,7 @@ async def test_the_error_decides_how_a_message_is_answered(error: Exception, set
     assert source._deliveries[0].settled == [settled]
 
 
+@in_virtual_time
 async def test_a_message_that_cannot_be_read_is_rejected_and_the_next_is_done() -> None:
     source, done = FakeSource([FakeDelivery(b"nonsense"), job()]), asyncio.Event()
 
@@ -137,6 +142,7 @@ async def test_a_message_that_cannot_be_read_is_rejected_and_the_next_is_done() 
     assert [delivery.settled for delivery in source._deliveries] == [["reject"], ["ack"]]
 
 
+@in_virtual_time
 async def test_no_more_run_at_once_than_there_is_room_for() -> None:
     source, full, release, last = FakeSource([job() for _ in range(5)]), asyncio.Event(), asyncio.Event(), asyncio.Event()
     running = most = 0
@@ -168,6 +174,7 @@ async def test_no_more_run_at_once_than_there_is_room_for() -> None:
     assert all(delivery.settled == ["ack"] for delivery in source._deliveries)
 
 
+@in_virtual_time
 async def test_stopping_lets_what_runs_finish() -> None:
     source, started = FakeSource([job()]), asyncio.Event()
 
@@ -180,6 +187,7 @@ async def test_stopping_lets_what_runs_finish() -> None:
     assert source._deliveries[0].settled == ["ack"]
 
 
+@in_virtual_time
 async def test_stopping_requeues_what_does_not_finish_in_time() -> None:
     source, started = FakeSource([job()]), asyncio.Event()
 
@@ -198,6 +206,7 @@ async def test_stopping_requeues_what_does_not_finish_in_time() -> None:
     assert source.closed
 
 
+@in_virtual_time
 async def test_a_broken_source_ends_the_loop_with_its_error() -> None:
     class Broken(FakeSource):
         async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:

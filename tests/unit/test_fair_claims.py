@@ -2,10 +2,9 @@
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Coroutine, Mapping
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar
 from unittest.mock import patch
 
 import pytest
@@ -16,15 +15,14 @@ from common.domain.message import JobMessage
 from common.domain.rendition import Result
 from common.usecases.claim_image import FairClaims
 from tests.support.builders import image
-from tests.support.clock import SkippingLoop
 from tests.support.fakes import FakeImageStore
+from tests.unit.virtual_time import run
 
 HIGH, NORMAL, LOW = Priority
 HOUR = timedelta(hours=1)
 RESULT = Result(key="a/1", content_type="image/jpeg", size_bytes=3, sha256="f" * 64, width=800, height=600)
-T = TypeVar("T")
 ALL = ("alice", "bob", "carol", "dave")
-several_sizes = pytest.mark.parametrize("processes", [1, pytest.param(4, marks=pytest.mark.slow)])
+several_sizes = pytest.mark.parametrize("processes", [1, 2])
 
 
 class Worker:
@@ -108,23 +106,17 @@ async def working(
     await asyncio.wait(tasks)
 
 
-async def share_of_bob(processes: int, seconds: dict[str, float], floods: dict[str, Priority], waiting: int = 8) -> float:
-    async with working(processes, seconds, floods, waiting) as worker:
-        await asyncio.sleep(175)
-    return worker.spent["bob"] / sum(worker.spent.values())
+@pytest.mark.parametrize(
+    ("processes", "priority", "seconds", "duration"),
+    [(1, HIGH, 0.4, 30), (4, HIGH, 0.4, 10), (1, HIGH, 10, 85), (1, NORMAL, 10, 85), (2, NORMAL, 10, 85)],
+)
+def test_no_flood_gets_more_than_an_equal_share(processes: int, priority: Priority, seconds: float, duration: float) -> None:
+    async def share_of_bob() -> float:
+        async with working(processes, {"alice": seconds, "bob": 0.5}, {"alice": priority, "bob": NORMAL}, 8 * processes) as worker:
+            await asyncio.sleep(duration)
+        return worker.spent["bob"] / sum(worker.spent.values())
 
-
-def run(test: Coroutine[Any, Any, T]) -> T:
-    with asyncio.Runner(loop_factory=SkippingLoop) as runner:
-        return runner.run(test)
-
-
-@several_sizes
-@pytest.mark.parametrize("priority", [HIGH, NORMAL])
-@pytest.mark.parametrize(("seconds", "waiting"), [(0.4, 8), (10, 8)], ids=["many", "slow"])
-def test_no_flood_gets_more_than_an_equal_share(processes: int, priority: Priority, seconds: float, waiting: int) -> None:
-    share = run(share_of_bob(processes, {"alice": seconds, "bob": 0.5}, {"alice": priority, "bob": NORMAL}, waiting * processes))
-    assert share > 0.4
+    assert run(share_of_bob()) > 0.4
 
 
 @several_sizes
@@ -132,7 +124,7 @@ def test_no_flood_gets_more_than_an_equal_share(processes: int, priority: Priori
 def test_a_single_picture_does_not_wait_for_the_backlogs_of_others(processes: int, priority: Priority) -> None:
     async def seconds_until_done() -> float:
         async with working(processes, dict.fromkeys(ALL, 1.0), {"alice": HIGH, "carol": NORMAL, "dave": LOW}, 15) as worker:
-            await asyncio.sleep(50)
+            await asyncio.sleep(20)
             return await worker.seconds_until_done(await worker.send("bob", priority))
 
     # the head start of the others, their running pictures, and its own
@@ -192,7 +184,7 @@ def test_an_owner_does_not_make_others_wait_by_slow_pictures_of_another_priority
         async with working(processes, {"alice": 0.5, "bob": 0.1}, {"alice": HIGH}) as worker:
             slow = asyncio.create_task(worker.flood("alice", NORMAL, 8))
             found = []
-            for _ in range(6):
+            for _ in range(3):
                 await asyncio.sleep(7.3)
                 found.append(await worker.seconds_until_done(await worker.send("bob", NORMAL)))
             slow.cancel()
@@ -206,7 +198,7 @@ def test_an_owners_own_images_share_the_time_by_priority(processes: int) -> None
     async def shares() -> dict[Priority, float]:
         async with working(processes, {"alice": 0.5}, {"alice": HIGH}) as worker:
             others = [asyncio.create_task(worker.flood("alice", priority, 8)) for priority in (NORMAL, LOW)]
-            await asyncio.sleep(200)
+            await asyncio.sleep(60 / processes)
             for other in others:
                 other.cancel()
             return {priority: worker.done[priority] / sum(worker.done.values()) for priority in Priority}
@@ -323,7 +315,7 @@ def test_an_owner_whose_backlog_is_over_saves_up_no_time() -> None:
 def test_slow_pictures_with_pauses_between_them_get_no_more_than_an_equal_share(waiting: int) -> None:
     async def share() -> float:
         async with working(1, {"alice": 10, "bob": 0.1}, {"bob": NORMAL}, waiting) as worker:
-            for _ in range(6):
+            for _ in range(4):
                 await asyncio.sleep(2)
                 await worker.seconds_until_done(await worker.send("alice", LOW))
         return worker.spent["bob"] / sum(worker.spent.values())

@@ -8,6 +8,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
+from unittest.mock import Mock, patch
 from uuid import UUID
 
 import pytest
@@ -16,9 +17,11 @@ from prometheus_client import REGISTRY
 from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
 from common.usecases.read_events import PAGE_EVENTS
+from gateway.answers.events import SHORTEST_PAUSE_SECONDS
 from gateway.limits import Limit
 from tests.support.gateway import ADMIN, ALICE, BOB, World, away, running, slug
 from tests.support.polling import eventually
+from tests.unit.virtual_time import in_virtual_time, now
 
 EVENTS = "/api/v1/events"
 JSON = {"Accept": "application/json"}
@@ -49,6 +52,9 @@ class Stream:
         self.headers: dict[str, str] = {}
         self.gone = asyncio.Event()
         self.parts: asyncio.Queue[str | None] = asyncio.Queue()
+        # Parts that were sent before another task could run.
+        self.most_in_a_turn = 0
+        self._in_this_turn: list[Any] = []
 
     async def receive(self) -> dict[str, Any]:
         await self.gone.wait()
@@ -59,6 +65,9 @@ class Stream:
             self.status = message["status"]
             self.headers = {name.decode().lower(): value.decode() for name, value in message["headers"]}
         else:
+            self._in_this_turn.append(message)
+            self.most_in_a_turn = max(self.most_in_a_turn, len(self._in_this_turn))
+            asyncio.get_running_loop().call_soon(self._in_this_turn.clear)
             self.parts.put_nowait(bytes(message["body"]).decode() if message.get("more_body") else None)
 
     async def part(self) -> str | None:
@@ -98,7 +107,7 @@ async def stream(world: World, headers: Mapping[str, str] = ALICE, query: str = 
         return client.status > 0
 
     try:
-        await eventually(has_begun, "the answer to begin", 5)
+        await eventually(has_begun, "the answer to begin")
         if client.status == 200:
             client.first = await client.part()
         yield client
@@ -115,6 +124,7 @@ async def page(world: World, headers: Mapping[str, str] = ALICE, **query: str) -
     return [item["id"] for item in answer.json()["items"]], answer.json()["next"]
 
 
+@in_virtual_time
 async def test_a_stream_tells_what_happens_from_now_on(world: World) -> None:
     await tell(world)
     async with stream(world) as client:
@@ -134,12 +144,14 @@ async def test_a_stream_tells_what_happens_from_now_on(world: World) -> None:
     }
 
 
+@in_virtual_time
 async def test_events_arrive_without_notifications(world: World) -> None:
     async with stream(world) as client:
         event = await tell(world, notifies=False)
         assert await client.ids(1) == [str(event.id)]
 
 
+@in_virtual_time
 async def test_an_event_that_comes_while_a_stream_reads_is_not_missed(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     events_after = world.events.events_after
     read, go_on = asyncio.Event(), asyncio.Event()
@@ -161,6 +173,7 @@ async def test_an_event_that_comes_while_a_stream_reads_is_not_missed(world: Wor
         assert await client.ids(1) == [str(event.id)]
 
 
+@in_virtual_time
 async def test_a_reader_goes_on_from_any_position(world: World) -> None:
     told = [str((await tell(world)).id) for _ in range(250)]
 
@@ -175,6 +188,7 @@ async def test_a_reader_goes_on_from_any_position(world: World) -> None:
         assert await client.ids(1) == [str(new.id)]
 
 
+@in_virtual_time
 async def test_pages_for_those_who_poll(world: World) -> None:
     assert await page(world) == ([], str(UUID(int=0)))
     told = [str((await tell(world)).id) for _ in range(150)]
@@ -185,6 +199,7 @@ async def test_pages_for_those_who_poll(world: World) -> None:
     assert await page(world, after=told[-1]) == ([], told[-1])
 
 
+@in_virtual_time
 async def test_nobody_gets_events_of_others_but_an_admin(world: World) -> None:
     async with stream(world) as alice, stream(world, BOB) as bob, stream(world, ADMIN) as admin:
         told = [str((await tell(world, owner)).id) for owner in ("alice", "bob", "alice")]
@@ -209,11 +224,13 @@ async def test_nobody_gets_events_of_others_but_an_admin(world: World) -> None:
         ("text/event-stream;q=0.5, application/json", "application/json"),
     ],
 )
+@in_virtual_time
 async def test_the_client_chooses_between_stream_and_page(world: World, accept: str, expected: str) -> None:
     answer = await world.http.head(EVENTS, headers=ALICE | {"Accept": accept})
     assert answer.headers["Content-Type"].partition(";")[0] == expected
 
 
+@in_virtual_time
 async def test_refusals(world: World) -> None:
     old = await tell(world, age=timedelta(days=8))
     await tell(world, age=timedelta(days=7, minutes=1))
@@ -227,26 +244,32 @@ async def test_refusals(world: World) -> None:
         assert slug(await world.http.get(EVENTS, headers=ALICE | headers, params=query)) == expected
 
 
+@in_virtual_time
 async def test_a_quiet_stream_has_heartbeats(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gateway.answers.events.HEARTBEAT_SECONDS", 0.01)
     async with stream(world) as client:
         assert [await client.part() for _ in range(3)] == [":\n\n"] * 3
 
 
+@in_virtual_time
 async def test_a_stop_of_the_gateway_ends_streams(world: World) -> None:
     async with stream(world) as client:
         world.app.state.gateway.stopping.set()
         assert await client.part() is None
 
 
-async def test_a_stream_ends_when_its_token_expires(world: World) -> None:
+@in_virtual_time
+async def test_a_stream_ends_when_its_token_expires(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("gateway.answers.events.time", Mock(wraps=time, time=now))
     token = world.tokens.principals["alice-token"]
-    world.tokens.principals["alice-token"] = replace(token, expires_at=time.time() + 0.1)
+    world.tokens.principals["alice-token"] = replace(token, expires_at=2)
     async with stream(world) as client:
         parts = [await client.part(), await client.part()]
     assert parts[-1] is None
+    assert now() == pytest.approx(2)
 
 
+@in_virtual_time
 async def test_an_outage_of_the_database_delays_events(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gateway.answers.events.LONGEST_PAUSE_SECONDS", 0.01)
     async with stream(world) as client:
@@ -257,6 +280,7 @@ async def test_an_outage_of_the_database_delays_events(world: World, monkeypatch
         assert await client.ids(1) == [str(event.id)]
 
 
+@in_virtual_time
 async def test_one_caller_leaves_streams_for_others(world: World) -> None:
     world.app.state.gateway.limits.streams = Limit("event streams", 2, 0)
     async with stream(world), stream(world, BOB):
@@ -268,22 +292,20 @@ async def test_one_caller_leaves_streams_for_others(world: World) -> None:
     assert REGISTRY.get_sample_value("image_processor_event_streams") == 0
 
 
-@pytest.mark.slow
+@in_virtual_time
 async def test_many_streams_with_many_events_leave_time_for_others(world: World) -> None:
+    """The streams share each page that is read, and let other tasks run after each one that they send."""
     async with AsyncExitStack() as opening:
-        clients = [await opening.enter_async_context(stream(world)) for _ in range(400)]
-        told = [str((await tell(world, notifies=False)).id) for _ in range(300)]
-        longest = 0.0
-        async with asyncio.timeout(60):
-            while sum(client.parts.qsize() for client in clients) < 3 * len(clients):
-                # CPU time, because other programs may keep this one waiting.
-                began = time.thread_time()
-                await asyncio.sleep(0)
-                longest = max(longest, time.thread_time() - began)
-        assert [await client.ids(300) for client in clients] == [told] * len(clients)
-    assert longest < 0.03
+        clients = [await opening.enter_async_context(stream(world)) for _ in range(20)]
+        with patch.object(world.events, "events_after", wraps=world.events.events_after) as reads:
+            told = [str((await tell(world)).id) for _ in range(3 * PAGE_EVENTS)]
+
+            assert [await client.ids(len(told)) for client in clients] == [told] * len(clients)
+        assert reads.call_count < len(clients)
+        assert {client.most_in_a_turn for client in clients} == {1}
 
 
+@in_virtual_time
 async def test_a_query_is_not_cancelled_when_the_last_stream_ends(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """That would cost a connection to the database."""
     began, going_on, ended = asyncio.Event(), asyncio.Event(), asyncio.Event()
@@ -305,20 +327,22 @@ async def test_a_query_is_not_cancelled_when_the_last_stream_ends(world: World, 
     await asyncio.wait_for(ended.wait(), 5)
 
 
+@in_virtual_time
 async def test_an_event_does_not_wait_while_those_of_another_owner_are_read_with_pauses(world: World) -> None:
     async with stream(world) as client:
         await tell(world)
         await client.ids(1)
 
-        # With a pause after each page, these would take longer than the client waits.
-        for _ in range(100 * PAGE_EVENTS):
+        for _ in range(10 * PAGE_EVENTS):
             await tell(world, "bob", notifies=False)
-        event = await tell(world)
+        event, told_at = await tell(world), now()
 
         assert await client.ids(1) == [str(event.id)]
+        assert now() - told_at < 3 * SHORTEST_PAUSE_SECONDS
 
 
 @pytest.mark.parametrize("earlier", [0, 1])
+@in_virtual_time
 async def test_a_reader_that_reconnects_before_its_first_event_misses_nothing(world, earlier):
     for _ in range(earlier):
         await tell(world)

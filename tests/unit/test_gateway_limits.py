@@ -17,6 +17,7 @@ from gateway.limits import Limit
 from gateway.routes import images
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, RESULT, World, running, slug
 from tests.support.polling import eventually
+from tests.unit.virtual_time import in_virtual_time
 
 FORM = {"Content-Type": "multipart/form-data; boundary=x"}
 FILES = {"image": ("a.jpg", PICTURE)}
@@ -56,6 +57,7 @@ async def test_stalled_uploads_fill_only_their_own_share():
     assert REGISTRY.get_sample_value("image_processor_uploads_shed_total") == shed + 1
 
 
+@in_virtual_time
 async def test_upload_seconds_ends_a_body():
     async with running(upload_seconds=0.05) as world:
         answer = await world.http.post("/upload", headers=ALICE | FORM, content=stalled(asyncio.Event()))

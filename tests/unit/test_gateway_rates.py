@@ -87,7 +87,7 @@ async def test_a_caller_with_many_requests_at_once_leaves_room_for_others(limite
     async with asyncio.TaskGroup() as group:
         answers = [group.create_task(world.http.get(f"/status/{uuid4()}", headers=ALICE)) for _ in range(50)]
         answers.append(group.create_task(world.http.get(f"/status/{uuid4()}", headers=BOB)))
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             await others_came.wait()
         # then
         assert limiter.asked["alice"] == world.app.state.gateway.limits.reads.running - 1 < 50

@@ -2,7 +2,6 @@
 
 import asyncio
 import itertools
-import time
 from collections.abc import AsyncIterator
 from contextlib import ExitStack
 from uuid import UUID
@@ -16,6 +15,7 @@ from common.domain.ids import uuid7
 from gateway.answers.waiting import wait_seconds
 from tests.support.gateway import ALICE, BOB, RESULT, World, running, slug
 from tests.support.polling import eventually
+from tests.unit.virtual_time import in_virtual_time, now
 
 
 @pytest.fixture
@@ -63,10 +63,11 @@ async def _somebody_waits(world: World) -> None:
     async def waits() -> bool:
         return bool(world.notifier)
 
-    await eventually(waits, "somebody to wait", 5)
+    await eventually(waits, "somebody to wait")
 
 
 @pytest.mark.parametrize("path", ["", "/status"])
+@in_virtual_time
 async def test_a_final_state_ends_the_wait(world: World, path: str) -> None:
     image_id = await world.uploaded()
     waiting = _waiting(world, image_id, path)
@@ -80,6 +81,7 @@ async def test_a_final_state_ends_the_wait(world: World, path: str) -> None:
     assert answer.headers["Preference-Applied"] == "wait=20"
 
 
+@in_virtual_time
 async def test_a_deletion_ends_the_wait(world: World) -> None:
     image_id = await world.uploaded()
     waiting = _waiting(world, image_id)
@@ -90,6 +92,7 @@ async def test_a_deletion_ends_the_wait(world: World) -> None:
     assert slug(await asyncio.wait_for(waiting, 5)) == (404, "not-found")
 
 
+@in_virtual_time
 async def test_a_stopping_gateway_ends_the_wait(world: World) -> None:
     image_id = await world.uploaded()
     waiting = _waiting(world, image_id)
@@ -102,27 +105,30 @@ async def test_a_stopping_gateway_ends_the_wait(world: World) -> None:
     assert not world.notifier
 
 
+@in_virtual_time
 async def test_when_the_time_is_over_it_says_what_is(world: World) -> None:
     image_id = await world.uploaded()
-    started = time.monotonic()
+    started = now()
 
     answer = await _waiting(world, image_id, seconds=1)
 
-    assert time.monotonic() - started >= 1
+    assert now() - started >= 1
     assert (answer.status_code, answer.json()["status"], answer.headers["Retry-After"]) == (200, "queued", "1")
 
 
+@in_virtual_time
 async def test_what_is_final_or_anothers_is_answered_at_once(world: World) -> None:
     image_id = await world.completed()
-    started = time.monotonic()
+    started = now()
 
     done = await _waiting(world, image_id)
     foreign = await world.http.get(f"/api/v1/images/{image_id}", headers=BOB | {"Prefer": "wait=20"})
 
     assert (done.status_code, foreign.status_code) == (200, 404)
-    assert time.monotonic() - started < 5
+    assert now() - started < 5
 
 
+@in_virtual_time
 async def test_head_waits_as_get_does(world: World) -> None:
     image_id = await world.uploaded()
     waiting = asyncio.create_task(world.get("/status/{}", image_id, "HEAD", Prefer="wait=20"))
@@ -136,6 +142,7 @@ async def test_head_waits_as_get_does(world: World) -> None:
     assert "Retry-After" not in answer.headers
 
 
+@in_virtual_time
 async def test_whoever_knows_the_state_waits_for_the_next_one(world: World) -> None:
     # given two who have what there is
     image_id = await world.uploaded()
@@ -155,6 +162,7 @@ async def test_whoever_knows_the_state_waits_for_the_next_one(world: World) -> N
     assert (changed.status_code, changed.json()["status"]) == (200, "completed")
 
 
+@in_virtual_time
 async def test_a_picture_can_be_waited_for(world: World) -> None:
     image_id = await world.uploaded()
     waiting = asyncio.create_task(world.get("/api/v1/images/{}", image_id, Prefer="wait=20", Accept="image/*"))
@@ -168,17 +176,19 @@ async def test_a_picture_can_be_waited_for(world: World) -> None:
     assert answer.headers["Preference-Applied"] == "wait=20"
 
 
+@in_virtual_time
 async def test_what_cannot_be_had_is_not_waited_for(world: World) -> None:
     image_id = await world.uploaded()
-    started = time.monotonic()
+    started = now()
 
     for path in ("/api/v1/images/{}", "/status/{}"):
         assert slug(await world.get(path, image_id, Prefer="wait=20", Accept="text/html")) == (406, "not-acceptable")
     assert slug(await world.get("/api/v1/images/{}/content", image_id, Prefer="wait=20")) == (409, "not-ready")
 
-    assert time.monotonic() - started < 5
+    assert now() - started < 5
 
 
+@in_virtual_time
 async def test_one_too_many_is_not_kept_waiting() -> None:
     async with running(max_concurrent_waits=1) as world:
         # given one who waits
@@ -187,9 +197,9 @@ async def test_one_too_many_is_not_kept_waiting() -> None:
         await _somebody_waits(world)
 
         # then the next one is answered at once, and is not told that it had been waited for
-        started = time.monotonic()
+        started = now()
         declined = await _waiting(world, image_id)
-        assert time.monotonic() - started < 5
+        assert now() - started < 5
         assert (declined.status_code, declined.json()["status"], declined.headers["Retry-After"]) == (200, "queued", "1")
         assert "Preference-Applied" not in declined.headers
 
@@ -204,17 +214,19 @@ async def test_one_too_many_is_not_kept_waiting() -> None:
         assert "Preference-Applied" in (await asyncio.wait_for(waiting, 5)).headers
 
 
+@in_virtual_time
 async def test_nobody_waits_any_more_when_the_gateway_stops(world: World) -> None:
     image_id = await world.uploaded()
     world.app.state.gateway.stopping.set()
-    started = time.monotonic()
+    started = now()
 
     answer = await _waiting(world, image_id)
 
     assert answer.status_code == 200
-    assert time.monotonic() - started < 5
+    assert now() - started < 5
 
 
+@in_virtual_time
 async def test_others_are_answered_while_many_waits_end() -> None:
     notifier, image_id, woken = MemoryStatusNotifier(), uuid7(), 0
 
@@ -239,6 +251,7 @@ async def test_others_are_answered_while_many_waits_end() -> None:
     assert max(after - before for before, after in itertools.pairwise(seen)) <= 10
 
 
+@in_virtual_time
 async def test_many_readers_of_one_image_do_not_delay_the_notification_of_another() -> None:
     notifier, crowded, quiet = MemoryStatusNotifier(), uuid7(), uuid7()
     with ExitStack() as readers:

@@ -8,6 +8,7 @@ import pytest
 
 from common.errors import Unavailable
 from gateway.limits import Limit
+from tests.unit.virtual_time import in_virtual_time
 
 
 async def use(limit, account, order):
@@ -23,6 +24,7 @@ async def queued(limit, accounts, order):
 
 
 @pytest.mark.parametrize(("size", "expected"), [(200, [180, 10, 5]), (4, [3, 1, 0]), (2, [1, 1, 0]), (1, [1, 0, 0])])
+@in_virtual_time
 async def test_one_account_gets_nearly_all_and_others_share_the_reserve(size, expected):
     limit, got = Limit("jobs", size, 0), dict.fromkeys("abc", 0)
     async with AsyncExitStack() as held:
@@ -34,6 +36,7 @@ async def test_one_account_gets_nearly_all_and_others_share_the_reserve(size, ex
     assert list(got.values()) == expected
 
 
+@in_virtual_time
 async def test_waiting_accounts_alternate():
     limit, order = Limit("jobs", 1, 100), []
     async with limit.slot("a"):
@@ -43,6 +46,7 @@ async def test_waiting_accounts_alternate():
     assert "".join(order) == "abcabaa"
 
 
+@in_virtual_time
 async def test_a_full_queue_refuses_its_account_and_has_room_for_another():
     limit, order = Limit("jobs", 1, 10), []
     async with limit.slot("alice"):
@@ -55,6 +59,7 @@ async def test_a_full_queue_refuses_its_account_and_has_room_for_another():
     assert "alice" not in refusal.reason
 
 
+@in_virtual_time
 async def test_a_wait_ends_at_the_deadline_and_names_nobody_else_to_the_client():
     limit = Limit("jobs", 1, 10, deadline_seconds=0.01)
     async with limit.slot("alice"):
@@ -66,6 +71,7 @@ async def test_a_wait_ends_at_the_deadline_and_names_nobody_else_to_the_client()
 
 
 @pytest.mark.parametrize("seed", range(10))
+@in_virtual_time
 async def test_cancellations_at_any_moment_lose_no_slot(seed):
     dice, limit = random.Random(seed), Limit("jobs", 3, 1000, deadline_seconds=5)
     tasks = await queued(limit, dice.choices("abc", k=100), [])

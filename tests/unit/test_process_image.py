@@ -35,6 +35,7 @@ from tests.support.caches import known
 from tests.support.fakes import FakeRenderer
 from tests.support.spans import recorded
 from tests.support.world import ALICE, BOB, DISPATCH, LEASE, RETRY, STALE
+from tests.unit.virtual_time import in_virtual_time
 
 POLICY = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
 
@@ -359,6 +360,7 @@ async def test_an_owners_renditions_are_made_before_those_for_links(world: World
     assert done[-1] == [False, True, True]
 
 
+@in_virtual_time
 async def test_a_picture_that_was_slow_to_decode_is_not_decoded_again_for_its_other_renditions(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:

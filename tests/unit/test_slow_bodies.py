@@ -8,7 +8,7 @@ import pytest
 from common.errors import BadRequest
 from gateway.http.multipart import receive_form
 from gateway.inputs.uploads import FIELDS
-from tests.support.clock import SkippingLoop
+from tests.unit.virtual_time import VirtualLoop
 
 HEAD = b'--x\r\nContent-Disposition: form-data; name="image"\r\n\r\n'
 END = b"\r\n--x--\r\n"
@@ -33,7 +33,7 @@ def received(pauses: list[float], piece: bytes) -> tuple[int, float]:
         except BadRequest:
             return 0, asyncio.get_running_loop().time() - began
 
-    with asyncio.Runner(loop_factory=SkippingLoop) as runner:
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(receive())
 
 

@@ -15,6 +15,7 @@ from common.errors import IdempotencyMismatch, ImageNotFound, QuotaExceeded, Una
 from common.usecases.delete_image import delete_image, finish_due_deletions
 from common.usecases.get_image import get_image
 from tests.support.world import ADMIN, ALICE, BOB, STALE, World, submitted
+from tests.unit.virtual_time import in_virtual_time
 
 
 @pytest.fixture
@@ -190,6 +191,7 @@ async def test_the_same_upload_again_is_answered_with_the_first_ones_image_as_it
     assert list(keyed.images.rows) == [first.id]
 
 
+@in_virtual_time
 async def test_one_message_is_sent_for_uploads_with_one_key(keyed: World) -> None:
     answers = await asyncio.gather(*(keyed.submit() for _ in range(5)))
 

@@ -13,9 +13,11 @@ from common.domain.rendition import ImageStatus
 from common.usecases import claim_image
 from tests.support.polling import eventually
 from tests.support.world import World
+from tests.unit.virtual_time import in_virtual_time
 from worker.app import run_worker
 
 
+@in_virtual_time
 async def test_a_busy_worker_drops_them_and_leaves_enough_for_the_images_that_wait(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -36,9 +38,9 @@ async def test_a_busy_worker_drops_them_and_leaves_enough_for_the_images_that_wa
     settings = load(worker_processes=1, measure_interval_seconds=0.1, dispatch_interval_seconds=3600)
     working = asyncio.create_task(run_worker(settings, world.ports, world.renderer, stop, with_health=False))
     try:
-        await eventually(are_few_left, "few messages", 5)
+        await eventually(are_few_left, "few messages")
         going_on.set()
-        await eventually(are_all_completed, "all images, without further messages", 5)
+        await eventually(are_all_completed, "all images, without further messages")
     finally:
         going_on.set()
         stop.set()

@@ -1,7 +1,6 @@
 """Waiting for a final state: woken at once without polling, and polling only where nobody can wake."""
 
 import asyncio
-import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
@@ -25,6 +24,7 @@ from common.usecases.wait_until_final import wait_until_final
 from tests.support.disturbed import Disturbed, Watched
 from tests.support.polling import eventually
 from tests.support.world import ADMIN, ALICE, BOB, World
+from tests.unit.virtual_time import in_virtual_time, now
 
 LONG = 60.0
 # A wait that was to last LONG and is over within this was woken.
@@ -79,6 +79,7 @@ async def away(*_: Any, **__: Any) -> Any:
     raise Unavailable("something", "away")
 
 
+@in_virtual_time
 async def test_what_is_final_is_answered_at_once_with_one_read(world: World) -> None:
     for status in (ImageStatus.COMPLETED, ImageStatus.FAILED):
         image, watched = await world.image_in(status), Watched(world.ports)
@@ -87,6 +88,7 @@ async def test_what_is_final_is_answered_at_once_with_one_read(world: World) -> 
 
 
 @pytest.mark.parametrize("seconds", [0, -1])
+@in_virtual_time
 async def test_no_time_is_one_read(world: World, seconds: float) -> None:
     image = await world.image_in(ImageStatus.PROCESSING)
     watched = Watched(world.ports)
@@ -95,6 +97,7 @@ async def test_no_time_is_one_read(world: World, seconds: float) -> None:
 
 
 @pytest.mark.parametrize("status", [ImageStatus.COMPLETED, ImageStatus.FAILED])
+@in_virtual_time
 async def test_a_final_state_wakes_at_once_and_nobody_polled(world: World, status: ImageStatus) -> None:
     image = await world.submit()
     if status is ImageStatus.FAILED:
@@ -109,6 +112,7 @@ async def test_a_final_state_wakes_at_once_and_nobody_polled(world: World, statu
     assert not world.notifier
 
 
+@in_virtual_time
 async def test_a_deletion_wakes_at_once(world: World) -> None:
     image = await world.submit()
     async with waiting(world, image) as waiter:
@@ -118,6 +122,7 @@ async def test_a_deletion_wakes_at_once(world: World) -> None:
     assert not world.notifier
 
 
+@in_virtual_time
 async def test_a_deletion_in_the_middle_of_the_render_wakes_at_once(world: World) -> None:
     image = await world.submit()
     async with waiting(world, image) as waiter:
@@ -127,6 +132,7 @@ async def test_a_deletion_in_the_middle_of_the_render_wakes_at_once(world: World
             await waiter
 
 
+@in_virtual_time
 async def test_many_wait_for_one_image_and_all_are_woken(world: World) -> None:
     image, other = await world.submit(), await world.submit()
     watched = Watched(world.ports)
@@ -148,6 +154,7 @@ BEFORE_IT_SLEEPS = ["cache.get", "images.get", "cache.put"]
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize("call", range(1, len(BEFORE_IT_SLEEPS) + 1), ids=lambda call: f"{call}-{BEFORE_IT_SLEEPS[call - 1]}")
 @pytest.mark.parametrize("is_deleted", [False, True], ids=["completed", "deleted"])
+@in_virtual_time
 async def test_a_change_at_any_moment_is_not_missed(world: World, call: int, *, is_deleted: bool, after: bool) -> None:
     image = await world.submit()
 
@@ -167,14 +174,16 @@ async def test_a_change_at_any_moment_is_not_missed(world: World, call: int, *, 
     assert not world.notifier
 
 
+@in_virtual_time
 async def test_after_that_time_it_is_answered_as_it_is_then(world: World) -> None:
     image = await world.image_in(ImageStatus.PROCESSING)
-    begin = time.monotonic()
+    begin = now()
     assert await wait(world, image, 0.05) == image_of([image])
-    assert 0.04 < time.monotonic() - begin < AT_ONCE
+    assert 0.04 < now() - begin < AT_ONCE
     assert not world.notifier
 
 
+@in_virtual_time
 async def test_being_woken_for_nothing_is_no_reason_to_answer(world: World) -> None:
     image = await world.submit()
     async with waiting(world, image) as waiter:
@@ -185,6 +194,7 @@ async def test_being_woken_for_nothing_is_no_reason_to_answer(world: World) -> N
         assert (await waiter).status is ImageStatus.COMPLETED
 
 
+@in_virtual_time
 async def test_nobody_waits_for_anothers_or_unknown_image(world: World) -> None:
     image = await world.submit()
     watched = Watched(world.ports)
@@ -194,6 +204,7 @@ async def test_nobody_waits_for_anothers_or_unknown_image(world: World) -> None:
     assert (await wait(world, image, 0, who=ADMIN)).id == image.id
 
 
+@in_virtual_time
 async def test_a_wait_that_is_cancelled_leaves_no_subscription(world: World) -> None:
     image = await world.submit()
     async with waiting(world, image) as waiter:
@@ -203,6 +214,7 @@ async def test_a_wait_that_is_cancelled_leaves_no_subscription(world: World) -> 
     assert not world.notifier
 
 
+@in_virtual_time
 async def test_without_the_cache_it_is_woken_all_the_same(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     image = await world.submit()
     monkeypatch.setattr(world.cache, "get", away)
@@ -214,6 +226,7 @@ async def test_without_the_cache_it_is_woken_all_the_same(world: World, monkeypa
     assert reads(watched)[1] == 2
 
 
+@in_virtual_time
 async def test_a_final_state_that_nobody_told_of_is_found_soon(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     before = REGISTRY.get_sample_value("image_processor_waits_total", {"result": "polled"})
     monkeypatch.setattr(module, "LOOK_AGAIN_SECONDS", 0.01)
@@ -227,6 +240,7 @@ async def test_a_final_state_that_nobody_told_of_is_found_soon(world: World, mon
     assert REGISTRY.get_sample_value("image_processor_waits_total", {"result": "polled"}) == before + 1
 
 
+@in_virtual_time
 async def test_waiting_readers_leave_the_database_alone(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     # given a cache that has forgotten the image
     monkeypatch.setattr(module, "LOOK_AGAIN_SECONDS", 0.001)
@@ -242,6 +256,7 @@ async def test_waiting_readers_leave_the_database_alone(world: World, monkeypatc
     assert reads(watched)[1] == 1
 
 
+@in_virtual_time
 async def test_without_the_database_it_is_unavailable(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     image = await world.submit()
     async with waiting(world, image) as waiter:

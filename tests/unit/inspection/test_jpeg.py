@@ -1,13 +1,13 @@
 """The header check of JPEGs."""
 
 import io
-import threading
-import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from common.errors import TooLarge, UnsupportedMedia
+from common.formats import jpeg as jpeg_format
 from common.formats.jpeg import find_marker
 from tests.support.hostile_files import jpeg_with_frame
 from tests.support.pictures import exif_block, jpeg, jpeg_segment, photo, photo_jpeg, with_exif, with_segments
@@ -142,20 +142,10 @@ def test_a_picture_that_is_cut_before_its_pixels_is_refused(inspected: Inspect) 
         inspected(content[: content.index(b"\xff\xda")])
 
 
-@pytest.mark.slow
-def test_a_long_search_for_a_marker_leaves_others_room() -> None:
-    """The longest pause of another thread is a small part of the search. One search of the whole file would be one long pause."""
+def test_a_long_search_for_a_marker_leaves_others_room(monkeypatch) -> None:
+    """No other thread runs during a regular expression's search, so each one covers only a part of the file."""
+    marker, content = Mock(wraps=jpeg_format._MARKER), b"\xff" * 3_000_000
+    monkeypatch.setattr(jpeg_format, "_MARKER", marker)
 
-    def longest_pause() -> float:
-        """As a part of the search."""
-        searching = threading.Thread(target=find_marker, args=(b"\xff" * 30_000_000, 0))
-        started = before = time.monotonic()
-        searching.start()
-        longest = 0.0
-        while searching.is_alive():
-            time.sleep(0)
-            now = time.monotonic()
-            longest, before = max(longest, now - before), now
-        return longest / (time.monotonic() - started)
-
-    assert min(longest_pause() for _ in range(3)) < 0.5
+    assert find_marker(content, 0) is None
+    assert max(end - start for (_, start, end), _ in marker.search.call_args_list) < len(content) / 2
