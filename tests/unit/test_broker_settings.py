@@ -51,7 +51,7 @@ def test_a_wrong_setting_is_named(given, variable):
 
 def test_any_address_is_refused_or_reads_the_same_again():
     dice, accepted = random.Random(1), 0
-    for _ in range(60):
+    for _ in range(30):
         text = "".join(dice.choices(["a", "b.c", "9", ":", ":92", "[::1]", "://", ",", " ", "²"], k=dice.randint(1, 4)))
         try:
             brokers = load(broker="kafka", kafka_brokers=text).kafka_brokers

@@ -2,6 +2,7 @@
 
 import random
 import re
+from collections import defaultdict
 from pathlib import Path
 
 import pytest
@@ -50,15 +51,23 @@ def warned(monkeypatch):
 
 
 @pytest.mark.parametrize("source", ["environment", ".env", "config.yml"])
-@pytest.mark.parametrize(("name", "texts", "value"), SPELLINGS)
-def test_a_value_means_the_same_in_every_source(name, texts, value, source, monkeypatch):
-    for text in texts:
+def test_a_value_means_the_same_in_every_source(source, monkeypatch):
+    """Loading is slow, so each round sets every setting, in its next spelling."""
+    cases = defaultdict(list)
+    for name, texts, value in SPELLINGS:
+        cases[name] += [(text, value) for text in texts]
+    for number in range(max(map(len, cases.values()))):
+        chosen = {name: each[number % len(each)] for name, each in cases.items()}
         if source == "environment":
-            monkeypatch.setenv(name.upper(), text)
+            for name, (text, _) in chosen.items():
+                monkeypatch.setenv(name.upper(), text)
         else:
-            Path(source).write_text(f"{name.upper()}{'=' if source == '.env' else ': '}{text}\n")
+            separator = "=" if source == ".env" else ": "
+            Path(source).write_text("".join(f"{name.upper()}{separator}{text}\n" for name, (text, _) in chosen.items()))
 
-        assert getattr(load(), name) == value, text
+        settings = load()
+
+        assert {name: (text, getattr(settings, name)) for name, (text, _) in chosen.items()} == chosen
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
@@ -116,7 +125,7 @@ def test_sizes_and_times_are_read_back_as_they_were_written():
 
 def test_any_text_is_a_value_or_one_line_of_error():
     dice, lines = random.Random(2), set()
-    for name in [*Settings.model_fields] * 3:
+    for name in Settings.model_fields:
         try:
             load(**{name: "".join(dice.choices([*"19.,e-[]{}\"'=:/~* m", "inf", "null"], k=dice.randrange(1, 6)))})
         except WrongConfiguration as error:

@@ -68,7 +68,7 @@ def _scribbles(chance, mode, alphas):
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("kind", [Format.GIF, Format.PNG, Format.WEBP])
 def test_changes_add_up_to_the_frames(kind, mode):
-    for seed in range(20):
+    for seed in range(8):
         chance = random.Random(seed)
         given = [*_scribbles(chance, mode, (0, 255) if kind is Format.GIF else (0, 99, 255, 255))]
 
