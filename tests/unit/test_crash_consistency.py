@@ -5,7 +5,9 @@ commit whose answer is lost, is there for the calls that tidy up after it.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+import os
+import tempfile
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import count
@@ -41,6 +43,7 @@ from tests.support.builders import rendition_of
 from tests.support.disturbed import Away, Disturbed, Dying, Failing, Killed, Stopped
 from tests.support.promises import Promises
 from tests.support.world import ALICE, LEASE, STALE, World, submitted
+from tests.unit.virtual_time import in_virtual_time
 
 RETRY = RetryPolicy(max_attempts=3, max_outages=5, max_deaths=4, first_delay=timedelta(0))
 DISPATCH = DispatchPolicy(stale_after=STALE, retry=RETRY)
@@ -492,16 +495,31 @@ async def undisturbed(life: Life, deed: Deed) -> tuple[tuple[object, ...], int]:
     return summary(life), len(life.queue.dead_letters)
 
 
+@pytest.fixture
+def folder(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """For all temporary files. It is in memory where possible, because a disk takes much of these tests' time."""
+    with tempfile.TemporaryDirectory(dir="/dev/shm" if os.access("/dev/shm", os.W_OK) else None) as name:
+        monkeypatch.setattr(tempfile, "tempdir", name)
+        yield Path(name)
+
+
+# The outcome of each deed, which is the same for all endings.
+UNDISTURBED: dict[str, tuple[tuple[object, ...], int]] = {}
+
+
 @pytest.mark.parametrize(
     ("ending", "after"), [*ENDINGS, *(pytest.param(*ending, marks=pytest.mark.slow) for ending in RARE_ENDINGS)]
 )
 @pytest.mark.parametrize("name", DEEDS)
-async def test_all_promises_are_kept(tmp_path: Path, name: str, ending: type[Disturbed], *, after: bool) -> None:
+@in_virtual_time
+async def test_all_promises_are_kept(folder: Path, name: str, ending: type[Disturbed], *, after: bool) -> None:
     deed = DEEDS[name]
-    expected, letters = await undisturbed(Life(tmp_path), deed)
+    if name not in UNDISTURBED:
+        UNDISTURBED[name] = await undisturbed(Life(folder), deed)
+    expected, letters = UNDISTURBED[name]
     names: list[str] = []
     for call in count(1):
-        life = Life(tmp_path)
+        life = Life(folder)
         await deed.prepare(life)
         disturbed = ending(life.ports, call, after=after)  # type: ignore[call-arg]  # each ending knows what it does
         error = await end_of(life, deed.do, disturbed.ports)
