@@ -10,7 +10,6 @@ from cli.failed import to_json, to_row
 from cli.main import main
 from common.domain.rendition import Failure, FailureCode
 from tests.support.builders import failed_image, rendition_of
-from tests.support.sockets import free_port
 
 
 def failed(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> int:
@@ -43,18 +42,6 @@ def test_wrong_usage_exits_with_2_and_says_what_is_right(
     output = capsys.readouterr()
     assert message in " ".join(output.err.replace("│", " ").split())
     assert output.out == ""
-
-
-def test_a_database_that_is_away_exits_with_1_and_one_line(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    monkeypatch.setenv("POSTGRES_URL", f"postgresql://a:b@127.0.0.1:{free_port()}/c")
-
-    assert failed(monkeypatch, "list") == 1
-
-    output = capsys.readouterr()
-    assert (output.out, output.err.count("\n")) == ("", 1)
-    assert "The database is unavailable" in output.err
 
 
 def test_the_json_has_the_released_names_for_an_image_and_each_of_its_jobs():

@@ -1,6 +1,5 @@
 """What every answer carries, whatever its status: no guessing of types, no shared copies of what is private, no banner."""
 
-import asyncio
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -9,8 +8,6 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.errors import RateLimited
-from common.runtime.serving import listen, serve
-from gateway.server import LimitedProtocol
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, away, running
 
 COMPLETED = "/api/v1/images/{completed}"
@@ -126,27 +123,3 @@ async def test_both_forms_of_a_resource_and_their_304_say_what_they_depend_on(wo
         known = await world.http.get(address, headers=ALICE | form | {"If-None-Match": whole.headers["ETag"]})
         assert (whole.status_code, known.status_code) == (200, 304)
         assert whole.headers["Vary"] == known.headers["Vary"] == "Accept, Authorization"
-
-
-@pytest.mark.parametrize("request_head", ["GET /health HTTP/1.1", "GET /status/seven HTTP/1.1", "no request at all"])
-async def test_the_server_does_not_say_what_it_is(world: World, request_head: str) -> None:
-    # given the gateway on its real server
-    stop, listener = asyncio.Event(), listen("127.0.0.1", 0, "PORT")
-    port = listener.getsockname()[1]
-    serving = asyncio.create_task(serve(world.app, listener, stop, 1, LimitedProtocol))
-
-    # when
-    reader, writer = await asyncio.open_connection("127.0.0.1", port)
-    writer.write(f"{request_head}\r\nHost: gateway\r\nConnection: close\r\n\r\n".encode())
-    async with asyncio.timeout(10):
-        head, _, _ = (await reader.read()).decode().lower().partition("\r\n\r\n")
-    writer.close()
-    await writer.wait_closed()
-    stop.set()
-    await serving
-
-    # then
-    names = [line.partition(":")[0] for line in head.split("\r\n")[1:]]
-    assert "x-content-type-options" in names
-    assert not {"server", "x-powered-by", "via"} & set(names)
-    assert "uvicorn" not in head

@@ -1,0 +1,18 @@
+"""`image-processor failed` without its database."""
+
+import pytest
+
+from tests.support.sockets import free_port
+from tests.unit.test_failed_command import failed
+
+
+def test_a_database_that_is_away_exits_with_1_and_one_line(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("POSTGRES_URL", f"postgresql://a:b@127.0.0.1:{free_port()}/c")
+
+    assert failed(monkeypatch, "list") == 1
+
+    output = capsys.readouterr()
+    assert (output.out, output.err.count("\n")) == ("", 1)
+    assert "The database is unavailable" in output.err
