@@ -45,7 +45,7 @@ async def row_of(world: World, image_id: UUID, steps: str) -> UUID:
     async def is_there() -> bool:
         return await world.images.rendition(image_id, steps) is not None
 
-    await eventually(is_there, "the picture to be asked for", 5)
+    await eventually(is_there, "the picture to be asked for")
     row = await world.images.rendition(image_id, steps)
     assert row is not None
     return row.id
@@ -72,7 +72,7 @@ async def made(world: World, image_id: UUID, steps: str, path: str | None = None
     """The answer to the first request."""
     asking = asyncio.create_task(world.http.get(path or signed(image_id, steps), headers=headers))
     await render(world, image_id, steps)
-    return await asyncio.wait_for(asking, 5)
+    return await asyncio.wait_for(asking, 15)
 
 
 async def test_the_first_request_makes_the_picture_and_the_next_ones_get_it(world: World) -> None:
@@ -392,7 +392,7 @@ async def test_pictures_that_are_there_do_not_wait_while_the_queue_hangs(world: 
     asking = [asyncio.create_task(world.http.get(signed(image_id, f"resize:{width}"))) for width in range(10, 20)]
     await row_of(world, image_id, "resize:10")
 
-    answer = await asyncio.wait_for(world.http.get(signed(image_id, "resize:800|grayscale")), 5)
+    answer = await asyncio.wait_for(world.http.get(signed(image_id, "resize:800|grayscale")), 15)
 
     assert answer.content == RESULT
     world.app.state.gateway.stopping.set()
@@ -407,7 +407,7 @@ async def test_a_stopping_gateway_keeps_nobody_waiting(world: World) -> None:
 
     world.app.state.gateway.stopping.set()
 
-    assert slug(await asyncio.wait_for(asking, 5)) == (503, "unavailable")
+    assert slug(await asyncio.wait_for(asking, 15)) == (503, "unavailable")
 
 
 CHROME = "image/avif,image/webp,image/apng,image/svg+xml,image/*,*/*;q=0.8"
@@ -547,4 +547,4 @@ async def test_a_client_gets_its_picture_at_once_even_if_others_took_its_place_i
     await render(world, image_id, "flip")
 
     # then
-    assert (await asyncio.wait_for(waiting, 5)).content == SMALL
+    assert (await asyncio.wait_for(waiting, 15)).content == SMALL

@@ -14,6 +14,7 @@ from common.adapters.keycloak import RemoteJwks
 from common.errors import Unavailable
 from common.observability.telemetry import JWKS_FETCHES
 from tests.support.minting import ISSUER, OTHER_RSA_KEY, RSA_KEY, jwks, rsa_jwk
+from tests.unit.virtual_time import in_virtual_time
 
 URL = f"{ISSUER}/protocol/openid-connect/certs"
 
@@ -235,6 +236,7 @@ async def hasty(clock: FakeClock, realm: respx.Route, ca_file: Path) -> AsyncIte
 
 
 @pytest.mark.parametrize("bad", BAD_ANSWERS.values(), ids=BAD_ANSWERS.keys())
+@in_virtual_time
 async def test_a_bad_answer_keeps_the_old_keys_and_is_asked_again_after_the_cooldown(
     hasty: RemoteJwks, realm: respx.Route, clock: FakeClock, bad: dict[str, Any]
 ) -> None:
