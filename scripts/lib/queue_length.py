@@ -71,11 +71,11 @@ class Management:
         except HTTPError as error:
             refused = f" (user, password, or no permission in the virtual host {self._vhost})"
             hint = {401: refused, 404: " (no such virtual host)"}.get(error.code, "")
-            raise NotRead(f"RabbitMQ's management at {self._host} answered {error.code}{hint}") from None
+            raise NotRead(f"RabbitMQ's management at {self._host} responded with {error.code}{hint}") from None
         except (URLError, HTTPException, OSError) as error:
-            raise NotRead(f"RabbitMQ's management at {self._host} does not answer: {getattr(error, 'reason', error)}") from None
+            raise NotRead(f"RabbitMQ's management at {self._host} is unavailable: {getattr(error, 'reason', error)}") from None
         except (ValueError, KeyError, TypeError):
-            raise NotRead(f"what answers at {self._host} is not RabbitMQ's management") from None
+            raise NotRead(f"the server at {self._host} is not RabbitMQ's management") from None
 
 
 _FIELDS = ("messages", "messages_ready", "messages_unacknowledged")
@@ -128,7 +128,7 @@ def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="scripts/queue_length",
         description="Say how long the queues are, as KEDA's RabbitMQ scaler reads it, and how many workers that asks for.",
-        epilog=f"{VARIABLE}: where RabbitMQ's management answers, as the scaler's host: "
+        epilog=f"{VARIABLE}: where RabbitMQ's management listens, as the scaler's host: "
         "http://USER:PASSWORD@HOST:15672/VHOST; default: http://guest:guest@localhost:15672/",
     )
     parser.add_argument("--watch", action="store_true", help="go on, with a line whenever it has changed, until Ctrl-C")

@@ -19,16 +19,18 @@ ports_of() {
 }
 KEYCLOAK_MANAGEMENT_PORT=9990   # its default is MinIO's port
 
-# Loopback is never behind a proxy, whatever the environment says.
-get() { curl --noproxy '*' -fsS -o /dev/null --max-time 5 "$@" 2> /dev/null; }
+# get PORT PATH [HEADER]: whether the response is a 200. Not every machine has curl.
+get() {
+  (
+    exec 3<> "/dev/tcp/127.0.0.1/$1" &&
+      printf 'GET %s HTTP/1.1\r\nHost: 127.0.0.1:%s\r\n%s\r\nConnection: close\r\n\r\n' "$2" "$1" "${3:-Accept: */*}" >&3 &&
+      read -r -t 5 _ status _ <&3 && [ "$status" = 200 ]
+  ) 2> /dev/null
+}
 
 # ---------------------------------------------------------------- PostgreSQL
-# It refuses to run as root, and the user it then runs as may not be let into root's folders.
-if [ "$(id -u)" = 0 ]; then AS_POSTGRES=(setpriv --reuid=postgres --regid=postgres --init-groups); else AS_POSTGRES=(env); fi
 pg_home() {
-  local home=$STATE/postgres
-  if [ "$(id -u)" = 0 ] && ! "${AS_POSTGRES[@]}" test -x "$home"; then home=/var/lib/image-processor/$(cksum <<< "$STATE" | cut -d ' ' -f 1); fi
-  say "$home"
+  if [ "$POSTGRES_CACHE" = "$CACHE" ]; then say "$STATE/postgres"; else say "$POSTGRES_CACHE/$(cksum <<< "$STATE" | cut -d ' ' -f 1)"; fi
 }
 
 # dead PID: a crashed server that its parent has not looked after yet still has its number, and PostgreSQL takes the number
@@ -40,14 +42,13 @@ dead() {
 
 launch_postgres() {
   local home bin made file
-  if [ "$(id -u)" = 0 ] && ! id postgres > /dev/null 2>&1; then die 'postgres: as root it needs a user "postgres" to run as'; fi
   home=$(pg_home)
   mkdir -p "$home"
   made=$(cat "$home/data/PG_VERSION" 2> /dev/null || true)
-  bin=$(pg_bin ${made:+"$made"}) || bin=$(pg_bin)
+  bin=$(pg_bin "$made")
   if [ "$(id -u)" = 0 ]; then
     chmod 755 "$home"
-    install -d -o postgres -g postgres -m 755 "$home/run" "$home/new"
+    install -d -o "$POSTGRES_USER" -m 755 "$home/run" "$home/new"
   else
     mkdir -p "$home/run" "$home/new"
   fi
@@ -80,10 +81,10 @@ ready_postgres() {
 # ---------------------------------------------------------------- Redis
 launch_redis() {
   # Without persistence, as it only holds copies.
-  spawn redis "$STATE/redis/data" redis-server --bind 127.0.0.1 --port "$REDIS_PORT" --dir "$STATE/redis/data" \
+  spawn redis "$STATE/redis/data" "$(program redis-server)" --bind 127.0.0.1 --port "$REDIS_PORT" --dir "$STATE/redis/data" \
     --save "" --appendonly no --daemonize no
 }
-ready_redis() { [ "$(timeout 3 redis-cli -h 127.0.0.1 -p "$REDIS_PORT" ping 2> /dev/null)" = PONG ]; }
+ready_redis() { [ "$(timeout 3 "$(program redis-cli)" -h 127.0.0.1 -p "$REDIS_PORT" ping 2> /dev/null)" = PONG ]; }
 
 # ---------------------------------------------------------------- RabbitMQ
 launch_rabbitmq() {
@@ -114,18 +115,18 @@ CONF
     PATH="$PROGRAMS" rabbitmq-server
 }
 ready_rabbitmq() {
-  get -u guest:guest "http://127.0.0.1:$RABBITMQ_CONSOLE_PORT/api/health/checks/port-listener/$AMQP_PORT" && get "http://127.0.0.1:$RABBITMQ_METRICS_PORT/metrics"
+  get "$RABBITMQ_CONSOLE_PORT" "/api/health/checks/port-listener/$AMQP_PORT" "Authorization: Basic $(printf guest:guest | base64)" &&
+    get "$RABBITMQ_METRICS_PORT" /metrics
 }
 
 # ---------------------------------------------------------------- MinIO
-prepare_minio() { build_minio; }
 # The send buffer is as small as most Linux machines make it (net.core.wmem_max), so that the tests see the same everywhere.
 launch_minio() {
   spawn minio "$STATE/minio/data" MINIO_ROOT_USER=minioadmin MINIO_ROOT_PASSWORD=minioadmin MINIO_UPDATE=off \
     MINIO_API_DELETE_CLEANUP_INTERVAL=2s MINIO_SEND_BUF_SIZE=212992 \
     "$(program minio)" server --address "127.0.0.1:$MINIO_PORT" --console-address "127.0.0.1:$MINIO_CONSOLE_PORT" "$STATE/minio/data"
 }
-ready_minio() { get "http://127.0.0.1:$MINIO_PORT/minio/health/ready" && get "http://127.0.0.1:$MINIO_CONSOLE_PORT/"; }
+ready_minio() { get "$MINIO_PORT" /minio/health/ready && get "$MINIO_CONSOLE_PORT" /; }
 
 # ---------------------------------------------------------------- Keycloak
 REALM=$ROOT/keycloak/ImageProcessor-realm.json
@@ -144,7 +145,7 @@ launch_keycloak() {
     --http-management-port=$KEYCLOAK_MANAGEMENT_PORT --hostname=http://localhost:8080
 }
 ready_keycloak() {
-  get "http://127.0.0.1:$KEYCLOAK_MANAGEMENT_PORT/health/ready" && get http://127.0.0.1:8080/realms/master
+  get $KEYCLOAK_MANAGEMENT_PORT /health/ready && get 8080 /realms/master
 }
 # Keycloak imports a realm only once. When the file has changed since, what is new in it is put into the realm.
 settled_keycloak() {
@@ -184,7 +185,7 @@ start_one() {   # NAME
   if ! await 240 crashed_or_ready "$name" || gone "$name"; then
     log_end "$log" >&2
     if gone "$name"; then die "$name ended while it started: see $log"; fi
-    die "$name runs but does not answer after $((SECONDS - began)) s: see $log"
+    die "$name runs but does not respond after $((SECONDS - began)) s: see $log"
   fi
   if has "settled_$name"; then "settled_$name" || die "$name: see above"; fi
   if [ "$word" = up ]; then word="up in $((SECONDS - began)) s"; fi
@@ -194,7 +195,7 @@ start_one() {   # NAME
 native_up() {
   local name jobs=() failed=0
   lock_state
-  install_packages "$@"
+  install_java_for "$@"
   for name in "$@"; do
     start_one "$name" &
     jobs+=($!)
@@ -204,18 +205,14 @@ native_up() {
 }
 
 stop_one() {   # NAME
-  local name=$1 signal=TERM was=true home
+  local name=$1 signal=TERM was=true
   pid_of "$name" > /dev/null || was=false
   # To PostgreSQL, TERM means to wait until every client has gone.
   if [ "$name" = postgres ]; then signal=INT; fi
   stop "$name" $signal 30
   if [ "$name" = rabbitmq ]; then stop epmd TERM 5; fi
   if $PURGE; then
-    if [ "$name" = postgres ]; then
-      home=$(if id postgres > /dev/null 2>&1; then pg_home; else say "$STATE/postgres"; fi)
-      rm -rf "$home"
-      rmdir /var/lib/image-processor 2> /dev/null || true
-    fi
+    if [ "$name" = postgres ]; then rm -rf "$(pg_home)"; fi
     rm -rf "${STATE:?}/$name"
     if [ "$name" = rabbitmq ]; then rm -rf "$STATE/epmd"; fi
   fi
@@ -254,7 +251,7 @@ native_status() {
         line "$name" up "$(describe "$name")   pid $pid"
         continue
       fi
-      line "$name" busy "pid $pid runs but does not answer: see $STATE/$name/log"
+      line "$name" busy "pid $pid runs but does not respond: see $STATE/$name/log"
     else
       taken=''
       for port in $(ports_of "$name"); do if port_taken "$port"; then taken="; port $port is taken $(holder "$port")"; fi; done
