@@ -1,4 +1,4 @@
-"""Where the real services are, for tests that need them. A missing service skips locally and fails in CI.
+"""Where the real services are, for tests that need them. A missing service skips them, but fails `scripts/test --all`.
 
 The addresses are the settings' own defaults, so the same environment variables point the tests elsewhere.
 """
@@ -16,6 +16,7 @@ import structlog
 
 from common.config.settings import Settings, load
 from tests.support.programs import missing
+from tests.support.stand_in_issuer import running_stand_in
 
 
 def pytest_configure() -> None:
@@ -50,34 +51,51 @@ def logging_stays_as_it_is(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     structlog.reset_defaults()
 
 
-def require(name: str, host: str, port: int) -> None:
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """What needs the real Keycloak is left to `scripts/test --all`."""
+    for item in items:
+        if "keycloak_url" in getattr(item, "fixturenames", ()):
+            item.add_marker(pytest.mark.slow)
+
+
+def responds(name: str, url: str, default_port: int) -> bool:
+    """TEST_WITHOUT names the services that scripts/test has not started."""
+    if name.lower().removesuffix("ql") in os.environ.get("TEST_WITHOUT", "").split():
+        return False
+    parts = urlsplit(url if "://" in url else f"//{url}")
     try:
-        socket.create_connection((host, port), timeout=2).close()
-    except OSError as error:
-        message = f"{name} does not answer on {host}:{port} ({error}); start it with scripts/services up"
-        missing(message)
+        socket.create_connection((parts.hostname or "localhost", parts.port or default_port), timeout=10).close()
+    except OSError:
+        return False
+    return True
 
 
 def require_url(name: str, url: str, default_port: int) -> None:
-    parts = urlsplit(url if "://" in url else f"//{url}")
-    require(name, parts.hostname or "localhost", parts.port or default_port)
+    if not responds(name, url, default_port):
+        missing(f"{name} is unavailable; start it with scripts/services up {name.lower().removesuffix('ql')}")
 
 
 def require_services(settings: Settings) -> None:
-    """All of them."""
+    """All that the pipeline needs. Tokens come from `settings.issuer`."""
     for name, url, port in (
         ("PostgreSQL", settings.postgres_url.get_secret_value(), 5432),
         ("RabbitMQ", settings.rabbitmq_url.get_secret_value(), 5672),
         ("Redis", settings.redis_url.get_secret_value(), 6379),
         ("MinIO", settings.minio_endpoint, 9000),
-        ("Keycloak", settings.keycloak_url, 8080),
     ):
         require_url(name, url, port)
 
 
 @pytest.fixture(scope="session")
-def settings() -> Settings:
-    return load()
+def settings(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Settings]:
+    """Without Keycloak, they lead to an issuer that stands in for it."""
+    usual = load()
+    if os.environ.get("TEST_ALL") or responds("Keycloak", usual.keycloak_url, 8080):
+        yield usual
+        return
+    with running_stand_in(usual, tmp_path_factory.mktemp("issuer")) as url:
+        yield load(keycloak_url=url)
 
 
 @pytest.fixture
@@ -108,6 +126,8 @@ def minio_endpoint(settings: Settings) -> str:
 
 
 @pytest.fixture(scope="session")
-def keycloak_url(settings: Settings) -> str:
-    require_url("Keycloak", settings.keycloak_url, 8080)
-    return settings.keycloak_url
+def keycloak_url() -> str:
+    """Of the real one."""
+    url = load().keycloak_url
+    require_url("Keycloak", url, 8080)
+    return url

@@ -62,6 +62,7 @@ def own_services(settings: Settings) -> Iterator[dict[str, str]]:
         "POSTGRES_URL": urlunsplit(urlsplit(postgres)._replace(path=f"/{name}")),
         "RABBITMQ_URL": urlunsplit(urlsplit(rabbitmq)._replace(path=f"/{name}")),
         "REDIS_URL": own_database(redis),
+        "KEYCLOAK_URL": settings.keycloak_url,
     }
     _sql(postgres, f"CREATE DATABASE {name}")
     management(settings, "PUT", f"vhosts/{name}")

@@ -17,7 +17,7 @@ from jose import jwt
 from prometheus_client.parser import text_string_to_metric_families
 
 from common.config.settings import Settings
-from tests.conftest import require
+from tests.conftest import require_url
 from tests.e2e.conftest import migrate, own_services
 from tests.support.observability import FOLDER, ROOT, dashboards, expressions, filled_in, rules, run_promtool
 from tests.support.pictures import photo_jpeg
@@ -73,7 +73,7 @@ def observed(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> It
     folder = tmp_path_factory.mktemp("observed")
     run_promtool("--version")  # fetches Prometheus as well, or skips
     rabbitmq = urlsplit(settings.rabbitmq_url.get_secret_value()).hostname or "localhost"
-    require("RabbitMQ's plugin rabbitmq_prometheus", rabbitmq, RABBITMQ_METRICS_PORT)
+    require_url("RabbitMQ's plugin rabbitmq_prometheus", rabbitmq, RABBITMQ_METRICS_PORT)
     configured = {"MEASURE_INTERVAL_SECONDS": "1", "RATE_LIMIT": "off"}
     with own_services(settings) as environment:
         migrate(environment)

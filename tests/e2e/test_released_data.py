@@ -14,8 +14,6 @@ from tests.support.databases import execute
 from tests.support.released.record import ENVIRONMENT, LINK_KEYS, PHOTO, RECORDS, answer_of, object_store
 from tests.support.stack import Stack
 
-pytestmark = pytest.mark.slow
-
 
 def restored(folder, settings, cleanup):
     """Puts the dump and the objects on the services, and returns the programs' environment."""
@@ -35,9 +33,20 @@ def restored(folder, settings, cleanup):
 
 def cut_to(today, released):
     """Returns today's answer without the fields that were added since."""
+    if isinstance(today, list) and isinstance(released, list) and len(today) == len(released):
+        return [cut_to(*pair) for pair in zip(today, released, strict=True)]
     if isinstance(today, dict) and isinstance(released, dict):
         return {name: cut_to(today[name], value) for name, value in released.items() if name in today}
     return today
+
+
+def renew_tickets(folder, services):
+    statement = "UPDATE tickets SET expires_at = '2999-01-01 00:00:00.000000'"
+    if services:
+        asyncio.run(execute(services["POSTGRES_URL"], statement))
+    else:
+        with closing(sqlite3.connect(folder / "data/images.db")) as database, database:
+            database.execute(statement)
 
 
 def push_again(stack, notes):
@@ -48,12 +57,15 @@ def push_again(stack, notes):
 
 
 @pytest.mark.parametrize("archive", sorted(RECORDS.glob("*/*.tar.xz")), ids=lambda path: f"{path.parent.name}-{path.name}")
-def test_the_data_of_a_release_opens_whole(archive, settings, tmp_path):
+def test_the_data_of_a_release_opens_whole(archive, settings, keycloak_url, tmp_path):
+    """The owners are Keycloak's demo users."""
     with tarfile.open(archive) as packed:
         packed.extractall(tmp_path, filter="data")
     seen, is_embedded = json.loads((tmp_path / "seen.json").read_text()), (tmp_path / "data").exists()
     with ExitStack() as cleanup:
         services = {} if is_embedded else restored(tmp_path, settings, cleanup)
+        if ticket := seen.get("ticket"):
+            renew_tickets(tmp_path, services)
         stack = cleanup.enter_context(closing(Stack(tmp_path, ENVIRONMENT | services, None if is_embedded else settings.issuer)))
         stack.start()
         user = stack.as_user()
@@ -63,5 +75,7 @@ def test_the_data_of_a_release_opens_whole(archive, settings, tmp_path):
 
         assert stack.final(user, seen["unfinished"])["result"]["width"] == 30
         assert stack.final(user, stack.upload(user, PHOTO).json()["id"])["status"] == "completed"
+        if ticket:
+            assert [stack.http.post(ticket, files={"file": PHOTO}).status_code for _ in range(2)] == [202, 410]
         if (notes := tmp_path / "pushed/.image-processor/notes.db").exists():
             assert push_again(stack, notes) == "done-before"

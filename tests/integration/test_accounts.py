@@ -8,7 +8,6 @@ import io
 import json
 import os
 import re
-import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -33,6 +32,7 @@ from tests.conftest import require_services
 from tests.support.broker import MANAGEMENT_PORT
 from tests.support.databases import execute
 from tests.support.pictures import photo_jpeg
+from tests.support.programs import service_program
 from tests.support.stack import PROGRAM, Stack
 
 pytestmark = pytest.mark.slow
@@ -60,8 +60,6 @@ def text_of(file: str, name: str) -> str:
 @pytest.fixture(scope="module")
 def made(settings: Settings) -> Iterator[Installation]:
     require_services(settings)
-    if shutil.which("psql") is None:
-        pytest.skip("psql, PostgreSQL's client, is not installed")
     name = f"accounts_{uuid4().hex[:12]}"
     with ExitStack() as removed:
         owner_url, app_url = make_roles(settings, name, removed)
@@ -83,7 +81,7 @@ def make_roles(settings: Settings, name: str, removed: ExitStack) -> tuple[str, 
         removed.callback(asyncio.run, execute(administrator, f"DROP ROLE IF EXISTS {role}"))
     removed.callback(asyncio.run, execute(administrator, f"DROP DATABASE IF EXISTS {name} WITH (FORCE)"))
     for _ in range(2):  # Running it again is safe.
-        command = ["psql", "--quiet", "--no-psqlrc", "--set=ON_ERROR_STOP=1", administrator]
+        command = [service_program("psql"), "--quiet", "--no-psqlrc", "--set=ON_ERROR_STOP=1", administrator]
         subprocess.run(command, input=text_of("postgres.sql", name), text=True, check=True, timeout=60)
     parts = urlsplit(administrator)
     place = f"{parts.hostname}:{parts.port or 5432}/{name}"

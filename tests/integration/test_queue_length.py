@@ -131,11 +131,11 @@ async def test_it_asks_for_one_worker_a_so_many_messages(broker: Broker) -> None
 
 async def test_it_says_in_a_line_why_there_is_no_number(broker: Broker) -> None:
     where = address(broker.url)
-    refused = f"answered 401 (user, password, or no permission in the virtual host {urlsplit(where).path[1:]})\n"
+    refused = f"responded with 401 (user, password, or no permission in the virtual host {urlsplit(where).path[1:]})\n"
     for given, reason in (
         (where.replace("guest:guest", "guest:wrong"), refused),
-        (f"{where}-other", "answered 404 (no such virtual host)"),
-        (f"http://guest:guest@127.0.0.1:{free_port()}/", "does not answer: "),
+        (f"{where}-other", "responded with 404 (no such virtual host)"),
+        (f"http://guest:guest@127.0.0.1:{free_port()}/", "is unavailable: "),
         ("amqp://guest:guest@localhost/", "RABBITMQ_MANAGEMENT_URL is no address like"),
     ):
         code, out, err = await said(given)
@@ -176,7 +176,7 @@ async def test_who_watches_waits_for_the_broker_to_come_back() -> None:
         assert watching.stdout
         assert watching.stderr
         async with asyncio.timeout(30):
-            assert b"does not answer" in await watching.stderr.readline()
+            assert b"is unavailable" in await watching.stderr.readline()
 
             # when it is back, with queues that have no numbers yet
             async with await answering(port, {"page_count": 1, "items": [{"name": "images.low"}, {"messages": 21}]}):

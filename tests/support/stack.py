@@ -68,6 +68,8 @@ class Stack:
         self.embedded = issuer is None
         self.issuer = issuer or f"{self.url}/realms/ImageProcessor"
         self.environment = environment | {"LOG_FORMAT": "json", "LOG_LEVEL": "info", "WEBHOOK_HOSTS": "localhost"}
+        if issuer and "/realms/" in issuer:
+            self.environment.setdefault("KEYCLOAK_URL", issuer.partition("/realms/")[0])
         self.gateway: Process | None = None
         self.workers: list[Process] = []
         self._tokens: dict[tuple[str, float], str] = {}

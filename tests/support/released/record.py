@@ -6,6 +6,7 @@ that only the release needs on PYTHONPATH: uuid6 for 0aa06b8, pi-heif for 0d4b02
 
 import hashlib
 import json
+import sqlite3
 import subprocess
 import sys
 import sysconfig
@@ -70,38 +71,60 @@ def use_links_and_webhooks(stack, user, image_id):
     return [*links, f"{image}/renditions/thumb", f"/api/v1/webhooks/{hook}"]
 
 
-def use(stack, has_links):
+def use_labels_and_tickets(stack, user):
+    """Returns the paths that show what was stored, and that of a ticket which has one upload left."""
+    labels = {"tag": ["Käse", "Sommer 猫"], "metadata": '{"alt": "Käse"}', "key": "shop/käse.jpg"}
+    mark = stack.upload(user, PHOTO, processing="none", **labels).json()["id"]
+    terms = {"max_uploads": 2, "processing": "resize:20", "tags": ["visitor"]}
+    ticket = urlsplit(stack.http.post("/api/v1/tickets", headers=user, json=terms).json()["url"]).path
+    sent = stack.http.post(ticket, files={"file": PHOTO}, headers={"Prefer": "wait=30"}).json()["id"]
+    steps = f"resize:40x40:fill:auto|watermark:{mark}|format:auto"
+    link = urlsplit(stack.http.post(f"/api/v1/images/{sent}/links", headers=user, json={"processing": steps}).json()["url"]).path
+    lists = ["/api/v1/tags", "/api/v1/images?tag=käse", "/api/v1/images?tag=visitor", "/api/v1/images?key=shop/käse.jpg"]
+    return [link, *lists, f"/api/v1/images/{mark}/original"], ticket
+
+
+def use(stack, offer):
     """Leaves a completed, a failed, a deleted and an unfinished image, and `kill -9`s the service."""
     user = stack.as_user()
     ids = [stack.upload(user, content, "Käse 猫.jpg", processing="resize:48").json()["id"] for content in (PHOTO, DAMAGED, PHOTO)]
     assert [stack.final(user, each)["status"] for each in ids] == ["completed", "failed", "completed"]
     stack.http.delete(f"/api/v1/images/{ids[2]}", headers=user).raise_for_status()
-    paths = use_links_and_webhooks(stack, user, ids[0]) if has_links else []
+    paths = use_links_and_webhooks(stack, user, ids[0]) if "/links" in offer else []
+    more, ticket = use_labels_and_tickets(stack, user) if "/tickets" in offer else ([], None)
+    paths += more
     paths += [f"/api/v1/images/{each}{part}" for each in ids for part in ("", "/status", "/content", "/original")]
     answers = {path: answer_of(stack, user, path) for path in paths}
     for worker in stack.workers:
         worker.stop()
     unfinished = stack.upload(user, PHOTO, processing="resize:3000|blur:5|resize:30").json()["id"]
     stack.kill()
-    (stack.folder / "seen.json").write_text(json.dumps({"answers": answers, "failed": ids[1], "unfinished": unfinished}, indent=1))
+    seen = {"answers": answers, "failed": ids[1], "unfinished": unfinished, "ticket": ticket}
+    (stack.folder / "seen.json").write_text(json.dumps(seen, indent=1))
 
 
-def record_embedded(folder, program, has_links):
+def record_embedded(folder, program, offer):
     with closing(Stack(folder, ENVIRONMENT, None, program)) as stack:
         stack.start()
         (folder / "cat.jpg").write_bytes(PHOTO)
         subprocess.run(["touch", "-t", "202601010000", folder / "cat.jpg"], check=True)  # archives lose nanoseconds
         subprocess.run([*program, "push", "cat.jpg", "--url", stack.url, "--out", "pushed"], cwd=folder, check=True)
-        use(stack, has_links)
+        use(stack, offer)
+    if (notes := folder / "pushed/.image-processor/notes.db").exists():
+        with closing(sqlite3.connect(notes)) as database:
+            script = "\n".join(database.iterdump()).replace(str(folder.parent), "/example/release")
+        notes.unlink()
+        with closing(sqlite3.connect(notes)) as database:
+            database.executescript(script)
 
 
-def record_distributed(folder, program, has_links):
+def record_distributed(folder, program, offer):
     settings = load()
     with own_services(settings) as services:
         assert Process(["migrate"], services, folder / "migrate.log", program).wait() == 0
         with closing(Stack(folder, services | ENVIRONMENT | LINK_KEYS, settings.issuer, program)) as stack:
             stack.start()
-            use(stack, has_links)
+            use(stack, offer)
         dump = subprocess.check_output(
             [service_program("pg_dump"), "--inserts", "--no-owner", "--no-acl", services["POSTGRES_URL"]], text=True
         )
@@ -126,10 +149,10 @@ def record(commit, folder):
     (target / "offer.json").write_bytes(subprocess.check_output([python, OFFER], cwd=folder))
     for example in ("config.example.yaml", ".env.example"):
         (target / example).write_bytes((folder / example).read_bytes())
-    has_links = "/links" in (target / "offer.json").read_text()
+    offer = (target / "offer.json").read_text()
     for name, write in (("embedded", record_embedded), ("distributed", record_distributed)):
         (folder / name).mkdir()
-        write(folder / name, (python, "-c", "from cli.main import main; main()"), has_links)
+        write(folder / name, (python, "-c", "from cli.main import main; main()"), offer)
         with tarfile.open(target / f"{name}.tar.xz", "w:xz") as archive:
             archive.add(folder / name, ".", filter=packed)
 
