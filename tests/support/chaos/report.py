@@ -13,6 +13,7 @@ from rich.table import Table
 from tests.support.chaos.ledger import Judgement
 
 SHOWN = 20
+OBJECTS = "objects without a row"
 # A page's place for a report.
 BEGIN, END = "<!-- chaos: the table of a run, by scripts/chaos --report -->", "<!-- chaos: end -->"
 
@@ -80,27 +81,39 @@ class Report:
         return int(bool(found.lost or found.stuck or found.wrong))
 
     def rows(self) -> list[tuple[str, str]]:
+        """The table of docs/operations/reliability.md."""
         found = self.judgement
+        refused: Counter[str] = Counter()
+        for reason, count in self.refused.items():
+            refused[reason if reason.isdigit() else "no response"] += count
+        statuses_first = sorted(refused.items(), key=lambda each: (not each[0].isdigit(), -each[1]))
         return [
-            ("uploads sent", f"{self.uploads:,}"),
-            ("accepted (202)", f"{self.accepted:,}, and {self.repeats} answers that repeated one"),
-            ("refused", _counted(self.refused)),
+            ("uploads, each of one or more requests", f"{self.uploads:,}"),
+            ("images accepted (202)", f"{self.accepted:,}, and {self.repeats} responses that repeated one"),
+            ("requests refused or without a response", _counted(statuses_first)),
             ("completed", f"{found.completed:,}"),
-            ("failed", _counted(found.failed)),
+            ("failed", _counted(found.failed.most_common())),
             ("deleted by their clients", str(found.deleted)),
-            ("finished though their upload had no answer", str(found.unpromised)),
             ("lost", str(len(found.lost))),
             ("stuck", str(len(found.stuck))),
             ("wrong", str(len(found.wrong))),
-            ("duplicates visible", str(len(found.duplicates))),
-            ("reads", f"{self.reads:,}; not answered: {_counted(self.unanswered_reads)}"),
-            ("told by webhook", self.webhooks),
-            ("told by the stream", f"{self.followed:,} events"),
-            ("longest from accepted to final", f"{self.longest_seconds:.1f} s"),
             ("accepted to completed, no fault near", str(self.undisturbed)),
             ("accepted to completed, with faults", str(self.disturbed)),
             ("faults", f"{self.faults.total()} of {len(self.faults)} kinds"),
-            *((f"left over: {name}", text) for name, text in self.leftovers.items()),
+            (f"left over: {OBJECTS}", self.leftovers[OBJECTS]),
+        ]
+
+    def details(self) -> list[tuple[str, str]]:
+        """Further rows, for the terminal only."""
+        found = self.judgement
+        return [
+            ("finished though their upload had no response", str(found.unpromised)),
+            ("duplicates visible", str(len(found.duplicates))),
+            ("reads", f"{self.reads:,}; refused or without a response: {_counted(self.unanswered_reads.most_common())}"),
+            ("told by webhook", self.webhooks),
+            ("told by the stream", f"{self.followed:,} events"),
+            ("longest from accepted to final", f"{self.longest_seconds:.1f} s"),
+            *((f"left over: {name}", text) for name, text in self.leftovers.items() if name != OBJECTS),
         ]
 
     def problems(self) -> list[str]:
@@ -117,7 +130,7 @@ class Report:
     def print_to(self, console: Console) -> None:
         ended = "" if self.is_complete else ", interrupted"
         table = Table(title=f"{self.minutes:g} minutes, seed {self.seed}{ended}", show_header=False)
-        for name, text in self.rows():
+        for name, text in self.rows() + self.details():
             table.add_row(name, text, style="bold red" if name in ("lost", "stuck", "wrong") and text != "0" else None)
         console.print(table)
         injected = Table("fault", "times")
@@ -140,10 +153,6 @@ class Report:
             "| | |",
             "|---|---|",
             *(f"| {name} | {f'**{text}**' if name in ('lost', 'stuck', 'wrong') else text} |" for name, text in self.rows()),
-            "",
-            "| fault | times |",
-            "|---|---|",
-            *(f"| {name} | {count} |" for name, count in sorted(self.faults.items())),
         ]
         problems = self.problems()
         return "\n".join([*lines, *(["", *(f"- {line}" for line in problems)] if problems else [])]) + "\n"
@@ -164,7 +173,7 @@ def _plain(value: Any) -> Any:
     return {entry.name: getattr(value, entry.name) for entry in fields(value)} if is_dataclass(value) else str(value)
 
 
-def _counted(counts: Counter[str]) -> str:
+def _counted(counts: Sequence[tuple[str, int]]) -> str:
     if not counts:
         return "0"
-    return f"{counts.total():,} (" + ", ".join(f"{name}: {count}" for name, count in counts.most_common()) + ")"
+    return f"{sum(count for _, count in counts):,} (" + ", ".join(f"{name}: {count}" for name, count in counts) + ")"
