@@ -15,9 +15,11 @@ from common.adapters.web import HttpWebClient
 from tests.support.databases import opened
 from tests.support.gateway import ADMIN, ALICE, BOB, World, running, slug
 from tests.support.image_stores import completed
+from tests.support.sockets import Server, silence
 
 WEBHOOKS = "/api/v1/webhooks"
-URL = "https://example.com/hook"
+# Nothing sends deliveries here. Only the name localhost is allowed to be private.
+URL = "https://localhost/hook"
 
 
 class Hooks:
@@ -46,6 +48,12 @@ async def hooks(tmp_path: Path) -> AsyncIterator[Hooks]:
         await web.close()
 
 
+@pytest.fixture
+async def own_address() -> AsyncIterator[str]:
+    async with Server(silence) as server:
+        yield server.address
+
+
 async def test_the_secret_is_shown_once(hooks: Hooks) -> None:
     created = await hooks.created(types=["image.completed", "image.completed"])
 
@@ -56,10 +64,10 @@ async def test_the_secret_is_shown_once(hooks: Hooks) -> None:
     assert (await hooks.ask("GET", f"/{created['id']}")).json() == created
 
 
-async def test_what_is_wrong_with_a_webhook_is_said(hooks: Hooks) -> None:
+async def test_what_is_wrong_with_a_webhook_is_said(hooks: Hooks, own_address: str) -> None:
     for body, field in (
-        ({"url": "http://example.com/"}, "url"),
-        ({"url": "https://169.254.169.254/"}, "url"),
+        ({"url": f"http://{own_address}/"}, "url"),
+        ({"url": f"https://{own_address}/"}, "url"),
         ({"url": URL, "types": ["test"]}, "body.types"),
         ({"url": URL, "types": []}, "body.types"),
         ({"url": URL, "type": "image.completed"}, "body.type"),
@@ -71,14 +79,14 @@ async def test_what_is_wrong_with_a_webhook_is_said(hooks: Hooks) -> None:
     assert (await hooks.ask("GET")).json() == {"items": []}
 
 
-async def test_changing_disabling_and_deleting(hooks: Hooks) -> None:
+async def test_changing_disabling_and_deleting(hooks: Hooks, own_address: str) -> None:
     created = await hooks.created()
     path = f"/{created['id']}"
 
     changed = await hooks.ask("PATCH", path, {"url": "http://localhost:1/", "enabled": False})
 
     assert changed.json() == {**changed.json(), "url": "http://localhost:1/", "enabled": False, "types": created["types"]}
-    assert slug(await hooks.ask("PATCH", path, {"url": "https://127.0.0.1/"})) == (422, "validation")
+    assert slug(await hooks.ask("PATCH", path, {"url": f"https://{own_address}/"})) == (422, "validation")
     refused = await hooks.ask("POST", f"{path}/test")
     assert slug(refused) == (422, "validation")
     assert "enable it" in refused.json()["detail"]

@@ -203,10 +203,10 @@ async def test_an_address_in_this_network_is_not_called(store: SqlImageStore) ->
 async def test_a_sender_pauses_after_a_call_without_an_answer(store: SqlImageStore, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("common.usecases.deliver_webhooks.OF_ONE_WEBHOOK", 1)
     monkeypatch.setattr("common.usecases.deliver_webhooks.NO_ANSWER_PAUSE_SECONDS", 60)
-    dead = webhook(url="https://127.0.0.1/hook")
-    await store.add_webhook(dead, 10)
 
     async with Server(Receiver()) as server, working(store):
+        dead = webhook(url=f"https://{server.address}/hook")
+        await store.add_webhook(dead, 10)
         alive = await added(store, server)
         for _ in range(10):
             await completed(store)

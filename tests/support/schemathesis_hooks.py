@@ -1,4 +1,4 @@
-"""Real pictures for schemathesis, which knows what a form looks like and not what a picture is."""
+"""Gives schemathesis real pictures, and keeps the addresses that it makes up from the service, which would call them."""
 
 import io
 
@@ -20,3 +20,11 @@ for _kind in ("JPEG", "PNG", "WEBP", "GIF", "TIFF", "BMP", "AVIF"):
         f"image/{_kind.lower()}", st.sampled_from([_saved(photo(*size), _kind) for size in ((1, 1), (17, 9), (64, 48))])
     )
 schemathesis.openapi.media_type("image/heic", st.just(stored("quarters.heic")))
+
+
+@schemathesis.hook
+def before_call(context, case, kwargs):
+    """An address in a body leads back to the service under test. Text without a scheme is no address, and stays."""
+    url = case.body.get("url") if isinstance(case.body, dict) else None
+    if isinstance(url, str) and "://" in url:
+        case.body["url"] = f"{case.operation.schema.get_base_url().rstrip('/')}/hook"

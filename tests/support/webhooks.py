@@ -18,7 +18,7 @@ def webhook(**changes: Any) -> Webhook:
     values: dict[str, Any] = {
         "id": uuid7(),
         "owner": "alice",
-        "url": "https://example.com/hook",
+        "url": "https://localhost/hook",
         "types": FINAL,
         "secret": SECRET,
         "created_at": datetime.now(UTC),
