@@ -14,8 +14,13 @@ const links = new Links(SERVICE_URL, "646576656c6f706d656e74206b657921, 00")
 const photo = await readFile("samples/sample.jpg")
 const small = { processing: "resize:30" }
 
-async function serving(t, answer) {
-  const server = createServer(async (request, response) => answer(request, response, Buffer.concat(await request.toArray())))
+async function serving(t, answer, onHead) {
+  const server = createServer((request, response) => {
+    // A request that the client aborts has no end, and gets no response.
+    const chunks = []
+    request.on("data", (chunk) => chunks.push(chunk)).on("end", () => answer(request, response, Buffer.concat(chunks)))
+    onHead?.()
+  })
   await once(server.listen(0, "127.0.0.1"), "listening")
   t.after(() => server.close().closeAllConnections())
   return `http://localhost:${server.address().port}`
@@ -126,4 +131,13 @@ test("waiting and repeating end at their limits", async (t) => {
   await assert.rejects(stuck.wait("a", { seconds: 0 }), NotFinished)
   await assert.rejects(stuck.upload(photo), Unreachable)
   await assert.rejects(stuck.upload(photo, { maxAttempts: 9, signal: AbortSignal.timeout(50) }), { name: "TimeoutError" })
+})
+
+test("an upload can be aborted while it is being sent", async (t) => {
+  for (const options of [{}, { onProgress() {} }]) {
+    const stopping = new AbortController()
+    const url = await serving(t, (_, response) => response.end("{}"), () => stopping.abort())
+    const upload = new Client(url, "token").upload(Buffer.alloc(10e6), { ...options, signal: stopping.signal })
+    await assert.rejects(upload, { name: "AbortError" })
+  }
 })

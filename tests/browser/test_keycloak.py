@@ -3,7 +3,7 @@
 import os
 import subprocess
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from uuid import uuid4
 
@@ -12,43 +12,43 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from common.config.settings import Settings
+from tests.browser.services import migrated_services
 from tests.browser.test_interruptions import UPLOADS, refuse_once
 from tests.browser.test_page import file, row, send
-from tests.conftest import require_services
-from tests.e2e.conftest import migrate, own_services
 from tests.support.keycloak_realm import KeycloakRealm
 from tests.support.stack import Stack
 
 ROOT = Path(__file__).parents[2]
 
+# The first test's time includes making a realm, which takes a busy Keycloak more than a minute.
+pytestmark = pytest.mark.timeout(400)
+
+
+def set_up_keycloak(realm: KeycloakRealm, keycloak_url: str, gateway_url: str = "") -> None:
+    environment = {"KEYCLOAK_URL": keycloak_url, "KEYCLOAK_REALM": realm.name, "GATEWAY_PUBLIC_URL": gateway_url}
+    ended = subprocess.run([ROOT / "scripts/setup_keycloak.sh"], env=os.environ | environment, capture_output=True, text=True)
+    assert ended.returncode == 0, ended.stderr
+
 
 @pytest.fixture(scope="module")
-def realm(settings: Settings) -> Iterator[KeycloakRealm]:
-    """The name of one that the stack makes, and that is deleted at the end."""
-    require_services(settings)
-    with httpx.Client(base_url=settings.keycloak_url, timeout=60) as keycloak:
+def realm(keycloak_url: str) -> Iterator[KeycloakRealm]:
+    with httpx.Client(base_url=keycloak_url, timeout=120) as keycloak:
         realm = KeycloakRealm(keycloak, f"page-{uuid4().hex[:12]}")
+        set_up_keycloak(realm, keycloak_url)
         yield realm
         realm.admin("DELETE", "")
 
 
 @pytest.fixture(scope="module")
-def services_stack(settings: Settings, realm: KeycloakRealm, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    folder = tmp_path_factory.mktemp("page-services")
-    with ThreadPoolExecutor(1) as thread:
-        # Playwright's event loop runs in this thread, and these need one of their own.
-        services = own_services(settings)
-        environment = thread.submit(services.__enter__).result()
-        thread.submit(migrate, environment).result()
-        stack = Stack(folder, environment | {"KEYCLOAK_REALM": realm.name}, f"{settings.keycloak_url}/realms/{realm.name}")
-        address = {"KEYCLOAK_REALM": realm.name, "GATEWAY_PUBLIC_URL": stack.url}
-        subprocess.run([ROOT / "scripts/setup_keycloak.sh"], env=os.environ | address, check=True, capture_output=True)
-        try:
-            stack.start()
-            yield stack
-        finally:
-            stack.close()
-            thread.submit(services.__exit__, None, None, None).result()
+def services_stack(
+    settings: Settings, keycloak_url: str, realm: KeycloakRealm, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Stack]:
+    folder, issuer = tmp_path_factory.mktemp("page-services"), f"{keycloak_url}/realms/{realm.name}"
+    login = {"KEYCLOAK_URL": keycloak_url, "KEYCLOAK_REALM": realm.name}
+    with migrated_services(settings) as environment, closing(Stack(folder, environment | login, issuer)) as stack:
+        set_up_keycloak(realm, keycloak_url, stack.url)
+        stack.start()
+        yield stack
 
 
 def log_in(window: Page, user: str = "user", password: str = "password") -> None:  # noqa: S107 - the demo user's

@@ -1,14 +1,13 @@
 """The page, /docs and the commands at a gateway with OIDC_ISSUER."""
 
 import subprocess
-from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import pytest
 from playwright.sync_api import expect
 
+from tests.browser.services import migrated_services
 from tests.browser.test_page import file, send
-from tests.conftest import require_services
-from tests.e2e.conftest import migrate, own_services
 from tests.support.oidc_issuer import API, running_issuer
 from tests.support.stack import PROGRAM, Stack
 
@@ -21,20 +20,11 @@ def issuer():
 
 @pytest.fixture(scope="module")
 def gateway(settings, issuer, tmp_path_factory):
-    require_services(settings)
     login = {"OIDC_ISSUER": issuer.url, "OIDC_AUDIENCE": API, "OIDC_CLIENT_ID": "page", "OIDC_BACKEND_SCOPES": "images/use"}
-    with ThreadPoolExecutor(1) as thread:
-        # Playwright's event loop runs in this thread, and these need one of their own.
-        services = own_services(settings)
-        environment = thread.submit(services.__enter__).result()
-        stack = Stack(tmp_path_factory.mktemp("other-issuer"), environment | login, issuer.url)
-        try:
-            thread.submit(migrate, environment).result()
-            stack.start_gateway()
-            yield stack
-        finally:
-            stack.close()
-            thread.submit(services.__exit__, None, None, None).result()
+    folder = tmp_path_factory.mktemp("other-issuer")
+    with migrated_services(settings) as environment, closing(Stack(folder, environment | login, issuer.url)) as stack:
+        stack.start_gateway()
+        yield stack
 
 
 def test_the_page_shows_a_refusal_then_logs_in_uploads_and_logs_out(page, gateway, issuer):
