@@ -14,7 +14,7 @@ from tests.support.stack import Stack
 WINDOW = ViewportSize(width=1280, height=900)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="package")
 def browser() -> Iterator[Browser]:
     """Not for the whole session, because Playwright's event loop runs meanwhile, and asynchronous tests couldn't run theirs."""
     with started_browser() as browser:
@@ -27,9 +27,12 @@ def started_browser() -> Iterator[Browser]:
     program = shutil.which("chromium")
     with sync_playwright() as playwright:
         try:
-            # Root can't have the sandbox.
+            # Root can't have the sandbox. Emulating a GPU costs more than drawing without one.
             browser = playwright.chromium.launch(
-                executable_path=program, channel=None if program else "chrome", chromium_sandbox=os.getuid() != 0
+                executable_path=program,
+                channel=None if program else "chrome",
+                chromium_sandbox=os.getuid() != 0,
+                args=["--disable-gpu"],
             )
         except Error as error:
             message = f"there is no Chromium or Chrome; install one, as with: sudo apt install chromium ({error.message})"

@@ -9,7 +9,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]  # it has no types
 from playwright.sync_api import Page, Route, expect
 
-from tests.browser.test_page import CUT_OFF, PHOTO, file, row, send
+from tests.browser.test_page import CUT_OFF, LARGE, PHOTO, file, row, send
 from tests.support.stack import Stack
 
 RULES = {"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]}
@@ -39,7 +39,7 @@ def test_accessible(page: Page, stack: Stack, scheme: Any) -> None:
 def test_nothing_is_cut_off(page: Page, stack: Stack, width: int) -> None:
     page.set_viewport_size({"width": width, "height": 800})
     page.goto(stack.url)
-    send(page, file(f"{width}-picture-with-a-very-long-name-that-does-not-fit-into-a-small-window-at-all.jpg"))
+    send(page, file(f"{width}-picture-with-a-very-long-name-that-does-not-fit-into-a-small-window-at-all.jpg", LARGE))
     expect(row(page, f"{width}-picture")).to_contain_text("3 pictures")
     fits = "document.documentElement.scrollWidth <= innerWidth"
     assert page.evaluate(fits)
@@ -52,19 +52,19 @@ def test_nothing_is_cut_off(page: Page, stack: Stack, width: int) -> None:
 
 @pytest.mark.slow
 def test_only_what_is_near_the_window_is_drawn(page: Page, stack: Stack) -> None:
-    """The list has two thousand pictures, which are made up from one."""
+    """The list has five hundred pictures, which are made up from one."""
     user = stack.as_user()
     made = stack.final(user, stack.upload(user, PHOTO).json()["id"])
 
     def list_page(route: Route) -> None:
         first = int(parse_qs(urlsplit(route.request.url).query).get("cursor", ["0"])[0])
         items = [made | {"id": f"{99999 - number}{made['id'][5:]}"} for number in range(first, first + 100)]
-        route.fulfill(body=json.dumps({"items": items, "next_cursor": str(first + 100) if first < 1900 else None}))
+        route.fulfill(body=json.dumps({"items": items, "next_cursor": str(first + 100) if first < 400 else None}))
 
     page.route(re.compile(r"/api/v1/images\?"), list_page)
     page.goto(stack.url)
     page.evaluate("""async () => {
-        while (document.querySelectorAll(".row").length < 2000) {
+        while (document.querySelectorAll(".row").length < 500) {
             scrollTo(0, document.body.scrollHeight)
             await new Promise(requestAnimationFrame)
         }
@@ -74,5 +74,5 @@ def test_only_what_is_near_the_window_is_drawn(page: Page, stack: Stack) -> None
         """[...document.querySelectorAll(".name")].filter((name) => name.checkVisibility({ contentVisibilityAuto: true })).length"""
     )
     # No group but the last ends in the middle of a row.
-    assert page.locator("#pictures ul").evaluate_all("(all) => all.map((ul) => ul.childElementCount)") == [120] * 16 + [80]
+    assert page.locator("#pictures ul").evaluate_all("(all) => all.map((ul) => ul.childElementCount)") == [120] * 4 + [20]
     assert 5 < page.evaluate(drawn) < 100

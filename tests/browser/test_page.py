@@ -10,7 +10,8 @@ from playwright.sync_api import FilePayload, Locator, Page, Route, expect
 from tests.support.pictures import photo_jpeg, stored
 from tests.support.stack import Stack
 
-PHOTO = photo_jpeg(1200, 900)
+PHOTO = photo_jpeg(240, 180)
+LARGE = photo_jpeg(1200, 900)
 # Its header is whole, so that the service finds out later.
 CUT_OFF = photo_jpeg(800, 600)[:30_000]
 
@@ -64,7 +65,7 @@ def test_many_pictures_are_dropped_at_once(opened: Page) -> None:
 
 
 def test_an_opened_picture(opened: Page) -> None:
-    send(opened, file("opened & <b>.jpg"))
+    send(opened, file("opened & <b>.jpg", LARGE))
     expect(row(opened, "opened")).to_contain_text("3 pictures")
     opened.get_by_role("link", name="opened").click()
     detail = opened.get_by_role("dialog")

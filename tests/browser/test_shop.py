@@ -8,7 +8,7 @@ import httpx
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.test_page import PHOTO, file
+from tests.browser.test_page import LARGE, PHOTO, file
 from tests.support.node import node_path
 from tests.support.polling import wait_until
 from tests.support.stack import PROGRAM, Process, free_port
@@ -32,7 +32,7 @@ def add_a_photo(page, shop):
     page.goto(shop)
     page.get_by_label("Add your photo").set_input_files(file("notes.txt", b"Buy milk."))
     expect(page.get_by_role("status")).to_contain_text("not an image")
-    page.get_by_label("Add your photo").set_input_files(file("tent &amp; <b>.jpg"))
+    page.get_by_label("Add your photo").set_input_files(file("tent &amp; <b>.jpg", LARGE))
 
     photo = page.get_by_alt_text("tent &amp; <b>.jpg")
     expect(photo).to_have_attribute("srcset", re.compile(r"\S+ 320w, \S+ 640w, \S+ 1200w"), timeout=60_000)
