@@ -53,10 +53,15 @@ def logging_stays_as_it_is(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """What needs the real Keycloak is left to `scripts/test --all`."""
+    """Leaves what needs the real Keycloak to `scripts/test --all`, and gives tests that share programs to one process."""
     for item in items:
-        if "keycloak_url" in getattr(item, "fixturenames", ()):
+        fixtures = set(getattr(item, "fixturenames", ()))
+        if "keycloak_url" in fixtures:
             item.add_marker(pytest.mark.slow)
+        folder = item.path.parent.name
+        shares_programs = folder in ("browser", "k8s") or fixtures & {"stack", "embedded_stack", "services_stack"}
+        if not item.get_closest_marker("xdist_group"):
+            item.add_marker(pytest.mark.xdist_group(folder if shares_programs else f"{folder}.{item.path.stem}"))
 
 
 def responds(name: str, url: str, default_port: int) -> bool:

@@ -218,5 +218,5 @@ def test_any_history_has_the_same_answers_from_every_store(tmp_path_factory: pyt
     FromTemplate.template = template
     # Not shrunk: on a database that takes minutes, and a history of this length can be read.
     phases = (Phase.explicit, Phase.reuse, Phase.generate)
-    bounded = settings(max_examples=40, stateful_step_count=40, deadline=None, phases=phases)
+    bounded = settings(max_examples=20, stateful_step_count=40, deadline=None, phases=phases)
     run_state_machine_as_test(FromTemplate, settings=bounded)

@@ -18,7 +18,7 @@ from tests.support.deliveries import a_job, consuming, job_of, send, take, until
 from worker.consume import consume
 
 TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-REAL = [*BROKERS, "valkey"]
+REAL = [*BROKERS, pytest.param("valkey", marks=pytest.mark.slow)]
 
 
 def on(*brokers):

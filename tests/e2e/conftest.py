@@ -121,7 +121,7 @@ def nginx_stack(services_stack: Stack) -> Iterator[Stack]:
             yield stack
 
 
-@pytest.fixture(scope="session", params=["embedded", "services", "nginx"])
+@pytest.fixture(scope="session", params=["embedded", "services", pytest.param("nginx", marks=pytest.mark.slow)])
 def stack(request: pytest.FixtureRequest) -> Stack:
     """The running service, for each way of running it. All go on until the session ends, because a start takes seconds."""
     running: Stack = request.getfixturevalue(f"{request.param}_stack")
@@ -138,6 +138,6 @@ def own_stack(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path
             environment = services.enter_context(own_services(settings))
             migrate(environment)
             stack = Stack(tmp_path, environment, settings.issuer)
-        stack.environment["TMPDIR"] = str(tmp_path)
+        stack.environment |= {"TMPDIR": str(tmp_path), "LEASE_SECONDS": "5"}
         with _running(stack, workers=1):
             yield stack

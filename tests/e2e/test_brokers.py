@@ -18,6 +18,8 @@ from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import Process, Stack, free_port
 
+pytestmark = pytest.mark.slow
+
 PICTURE = photo_jpeg(1600, 1200)
 # STALE_SECONDS stays at ten minutes, so it rescues no image here.
 QUICK = {"WORKER_PROCESSES": "1", "LEASE_SECONDS": "5", "MEASURE_INTERVAL_SECONDS": "0.5", "RATE_LIMIT": "off"}
@@ -126,7 +128,6 @@ class TestOnEachBroker:
 
         wait_until(lambda: f"{counted} 2.0" in installation.ask_worker("/metrics"), "the image to fail again")
 
-    @pytest.mark.slow
     @pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 0), (signal.SIGKILL, -9)], ids=["stopped", "killed"])
     def test_the_next_worker_finishes_the_backlog(self, installation, number, code):
         ids, worker = installation.backlog(24), installation.workers[0]
@@ -142,7 +143,6 @@ class TestOnEachBroker:
         assert '"level": "error"' not in installation.log()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("broker", ["kafka", "redis"])
 def test_an_installation_with_a_backlog_moves_away_from_rabbitmq(broker, settings, tmp_path):
     """The steps are those of docs/operations/brokers.md."""

@@ -15,6 +15,8 @@ from common.runtime.serving import allow_open_files
 from tests.support.gateway_server import END, FORM, PART
 from tests.support.pictures import photo_jpeg
 
+pytestmark = pytest.mark.slow
+
 SMALL = photo_jpeg(64, 48)
 BURST = 300
 
@@ -40,7 +42,6 @@ def _open_files():
     allow_open_files()
 
 
-@pytest.mark.slow
 async def test_300_uploads_at_once_succeed_and_another_account_passes_them_while_they_stall(stack):
     user, other, together = stack.as_user(), stack.as_user("other"), asyncio.Barrier(BURST + 1)
     body = b'--x\r\nContent-Disposition: form-data; name="processing"\r\n\r\nflip\r\n' + PART + SMALL + END
@@ -66,7 +67,6 @@ async def test_300_searches_at_once_succeed(stack):
     assert {json.loads(content)["items"][0]["id"] for _, content in answers} == {image_id}
 
 
-@pytest.mark.slow
 async def test_a_gallery_gets_60_new_links_at_once(stack):
     user, photo, paths = stack.as_user(), photo_jpeg(1600, 1200), []
     for image_id in [stack.upload(user, photo, processing="resize:16").json()["id"] for _ in range(60)]:

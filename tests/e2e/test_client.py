@@ -21,6 +21,8 @@ from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
 from tests.support.stack import Stack
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 USER = Password("user", "password")
 

@@ -5,7 +5,6 @@ import subprocess
 from pathlib import Path
 
 import httpx
-import pytest
 from PIL import Image
 
 from tests.support.commands import run_command
@@ -61,13 +60,14 @@ def test_a_picture_that_does_not_go_through_is_named_and_the_others_do(tmp_path:
 # What the standard library looks up by the platform's name has to be there before it changes.
 NOT_LINUX = """
 import asyncio, multiprocessing.util, os, socket, subprocess, sys, sysconfig, urllib.request, zoneinfo
+
+pytestmark = pytest.mark.slow
 sysconfig.get_config_vars()
 del os.sched_getaffinity, os.posix_fallocate, socket.TCP_NOTSENT_LOWAT
 sys.platform = "darwin"
 """
 
 
-@pytest.mark.slow
 def test_it_does_without_what_only_linux_has(tmp_path: Path) -> None:
     (tmp_path / "sitecustomize.py").write_text(NOT_LINUX)
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(64, 48))
@@ -79,7 +79,6 @@ def test_it_does_without_what_only_linux_has(tmp_path: Path) -> None:
     assert (tmp_path / "processed/cat.jpg").exists()
 
 
-@pytest.mark.slow
 def test_libraries_that_render_wrongly_end_it_with_a_line_that_says_so(tmp_path: Path) -> None:
     # given a Pillow whose decoders take other arguments
     (tmp_path / "sitecustomize.py").write_text("from PIL import Image\nImage._getdecoder = lambda: None\n")
@@ -91,7 +90,6 @@ def test_libraries_that_render_wrongly_end_it_with_a_line_that_says_so(tmp_path:
     assert "Traceback" not in ended.stderr
 
 
-@pytest.mark.slow
 def test_two_services_on_one_folder_or_one_port_are_refused(embedded_stack: Stack, tmp_path: Path) -> None:
     same_folder = run(
         PROGRAM, "standalone", "--port", str(free_port()), "--data", str(embedded_stack.folder / "data"), cwd=tmp_path
@@ -204,7 +202,7 @@ def _answers(port: int) -> bool:
         return False
 
 
-def test_token_and_push_work_on_the_real_services(services_stack: Stack, tmp_path: Path) -> None:
+def test_token_and_push_work_on_the_real_services(services_stack: Stack, keycloak_url: str, tmp_path: Path) -> None:
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(640, 480))
 
     token = run_command("token", "--user", "admin-user", cwd=tmp_path)

@@ -6,16 +6,21 @@ import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
 
+# Long enough to be interrupted, with a small upload.
+LONG = "resize:2000|blur:3|resize:100"
+
 
 def test_what_was_accepted_is_finished_after_kill_9(own_stack: Stack) -> None:
-    # given uploads that were accepted and are not all done
+    # given uploads that were accepted, and a worker that has begun one
     user = own_stack.as_user()
-    picture = photo_jpeg(3000, 2000)
-    ids = [own_stack.upload(user, picture).json()["id"] for _ in range(12)]
+    ids = [own_stack.upload(user, photo_jpeg(64, 48), processing=LONG).json()["id"] for _ in range(6)]
+    wait_until(lambda: _status(own_stack, user, ids[0]) in ("processing", "completed"), "work to begin", 90)
 
     # when
     own_stack.kill()
@@ -27,12 +32,13 @@ def test_what_was_accepted_is_finished_after_kill_9(own_stack: Stack) -> None:
         assert own_stack.final(user, image_id, seconds=90)["status"] == "completed"
 
 
+@pytest.mark.slow
 def test_sigterm_finishes_what_runs_and_the_next_start_finds_everything_as_it_was(own_stack: Stack) -> None:
     # given a busy service
     user = own_stack.as_user()
     done_id = own_stack.upload(user, photo_jpeg(400, 300)).json()["id"]
     done = own_stack.final(user, done_id)
-    ids = [own_stack.upload(user, photo_jpeg(3000, 2000)).json()["id"] for _ in range(8)]
+    ids = [own_stack.upload(user, photo_jpeg(64, 48), processing=LONG).json()["id"] for _ in range(8)]
     wait_until(lambda: _status(own_stack, user, ids[0]) != "uploaded", "work to begin")
 
     # when
@@ -55,6 +61,7 @@ def _status(stack: Stack, user: dict[str, str], image_id: str) -> str:
     return str(stack.http.get(f"/api/v1/images/{image_id}/status", headers=user).json()["status"])
 
 
+@pytest.mark.slow
 def test_a_gateway_that_is_stopped_answers_the_upload_it_has_begun_to_receive(own_stack: Stack) -> None:
     # given a body of which the gateway has the first half
     assert own_stack.gateway is not None

@@ -18,6 +18,8 @@ from tests.support.commands import run_command
 from tests.support.databases import execute
 from tests.support.stack import Stack, free_port
 
+pytestmark = pytest.mark.slow
+
 
 def doctor(environment: dict[str, str], *arguments: str) -> tuple[int, dict[str, dict[str, Any]], str]:
     """→ the exit status, what was found by what was examined, and everything that was said."""
@@ -105,7 +107,6 @@ def test_a_queue_that_is_not_as_it_must_be(migrated_environment: dict[str, str],
     assert "Delete it" in found["queue"]["detail"]
 
 
-@pytest.mark.slow
 def test_services_that_take_connections_and_say_nothing(migrated_environment: dict[str, str]) -> None:
     with socket.create_server(("127.0.0.1", 0), backlog=64) as silent:
         nowhere = f"127.0.0.1:{silent.getsockname()[1]}"

@@ -4,8 +4,12 @@ import subprocess
 from contextlib import closing
 from pathlib import Path
 
+import pytest
+
 from image_processor_client import Client, ClientCredentials
 from tests.support.stack import PROGRAM, Stack
+
+pytestmark = pytest.mark.slow
 
 SAMPLE = Path(__file__).parents[2] / "samples/sample.jpg"
 

@@ -16,6 +16,8 @@ from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import Process
 
+pytestmark = pytest.mark.slow
+
 CAT, DOG = photo_jpeg(64, 48), photo_jpeg(32, 32)
 
 

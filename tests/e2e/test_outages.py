@@ -11,6 +11,8 @@ from common.config.settings import Settings
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import PROGRAM, Stack, free_port
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def stack_without(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) -> Iterator[Stack]:
@@ -62,7 +64,6 @@ def test_without_database_or_object_store_it_is_503_and_says_when_to_come_again(
 
 
 @pytest.mark.parametrize("program", ["gateway", "worker"])
-@pytest.mark.slow
 def test_an_unmigrated_database_is_refused_with_a_line_that_says_so(
     program: str, service_environment: dict[str, str], settings: Settings, tmp_path: Path
 ) -> None:

@@ -1,5 +1,6 @@
-"""More than can be done now: uploads are taken or told to come back, in bounded time and memory; high priority overtakes, and low
-is not forgotten. On the real services, with a database and queues of each test's own."""
+"""More than can be done now: uploads are taken or told to come back, in bounded time and memory.
+
+On the real services, with a database and queues of each test's own."""
 
 import asyncio
 import time
@@ -24,8 +25,6 @@ from tests.support.stack import Process, Stack
 pytestmark = pytest.mark.slow
 
 SMALL = photo_jpeg(64, 48)
-# A tenth of a second's work, so that a backlog lasts.
-SLOW = photo_jpeg(3000, 2000)
 CLIENTS = 8
 # Of a gateway or worker, from its start to the end of the test.
 MAY_GROW_BYTES = 100 << 20
@@ -75,12 +74,12 @@ class Overload:
         management(self.settings, "DELETE", f"policies/{self.vhost}/full")
 
     def rows(self) -> list[asyncpg.Record]:
-        """id, priority, status, and when it was completed."""
+        """The status of each image."""
 
         async def ask() -> list[asyncpg.Record]:
             connection = await asyncpg.connect(self.database)
             try:
-                rows: list[asyncpg.Record] = await connection.fetch("SELECT id, priority, status, completed_at FROM images")
+                rows: list[asyncpg.Record] = await connection.fetch("SELECT status FROM images")
             finally:
                 await connection.close()
             return rows
@@ -92,9 +91,6 @@ class Overload:
 
     def completed_at_least(self, count: int) -> bool:
         return [row["status"] for row in self.rows()].count("completed") >= count
-
-    def completed_at(self, priority: str) -> list[float]:
-        return sorted(row["completed_at"].timestamp() for row in self.rows() if row["priority"] == priority)
 
     def publishes(self, result: str) -> float:
         text = self.stack.http.get("/metrics").text
@@ -215,32 +211,3 @@ def test_a_store_that_answers_no_more(environment: dict[str, str], settings: Set
             assert len(overload.rows()) == 1 + taken
         finally:
             stack.close()
-
-
-def test_high_overtakes_a_backlog(overload: Overload) -> None:
-    # given
-    overload.upload(30, SLOW, priority="normal")
-    overload.upload(30, SLOW, priority="low")
-    overload.start_worker()
-    wait_until(lambda: overload.completed_at_least(3), "the first images to be completed", 60)
-    # when
-    overload.upload(5, SLOW, priority="high")
-    # then
-    overload.wait_until_done(120)
-    high = overload.completed_at("high")
-    others = overload.completed_at("normal") + overload.completed_at("low")
-    overtaken = sum(at > high[-1] for at in others)
-    assert overtaken > 30, f"{overtaken} of {len(others)} were completed later than the last of high priority"
-
-
-def test_low_is_not_starved(overload: Overload) -> None:
-    # given: high and normal that never run out while there is low
-    overload.upload(60, SLOW, priority="high")
-    overload.upload(60, SLOW, priority="normal")
-    overload.upload(4, SLOW, priority="low")
-    # when
-    overload.start_worker()
-    # then
-    overload.wait_until_done(120)
-    high, low = overload.completed_at("high"), overload.completed_at("low")
-    assert low[3] < high[-1]

@@ -18,6 +18,8 @@ from tests.support.pictures import photo_jpeg, photo_png
 from tests.support.polling import wait_until
 from tests.support.stack import Process, Stack, free_port
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(params=["embedded", "services"])
 def stack(request: pytest.FixtureRequest) -> Stack:
@@ -185,7 +187,6 @@ def test_another_program_on_the_usual_port_is_left_alone(tmp_path: Path) -> None
     assert files(tmp_path / "processed") == ["cat.jpg"]
 
 
-@pytest.mark.slow
 def test_two_that_need_a_service_of_their_own_run_one_after_the_other(tmp_path: Path) -> None:
     # given
     for number in range(40):

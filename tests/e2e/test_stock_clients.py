@@ -16,8 +16,10 @@ SOURCES = Path(__file__).parents[1] / "support/uploaders"
 PACKAGES = {"curl": ("curl", "8"), "java": ("openjdk", "21"), "go": ("go-nocgo", "1"), "node": ("nodejs", "22")}
 
 
-@pytest.mark.parametrize("name", ["curl", "node", *(pytest.param(name, marks=pytest.mark.slow) for name in ("java", "go"))])
-def test_an_upload_arrives_whole(stack, name, tmp_path):
+@pytest.mark.slow
+@pytest.mark.parametrize("name", PACKAGES)
+def test_an_upload_arrives_whole(embedded_stack, name, tmp_path):
+    stack = embedded_stack
     url, token, file = f"http://127.0.0.1:{stack.port}/api/v1/images", stack.as_user()["Authorization"], tmp_path / "cat.jpg"
     file.write_bytes(photo_jpeg(1600, 1200))
     arguments = {

@@ -59,7 +59,7 @@ def nginx(settings, tmp_path_factory):
         yield nginx
 
 
-@pytest.fixture(params=["minio", "nginx", "gateway"])
+@pytest.fixture(params=["minio", pytest.param("nginx", marks=pytest.mark.slow), "gateway"])
 async def client(request, settings, tmp_path):
     if request.param == "gateway":
         blobs = FileBlobStore(tmp_path)
@@ -172,6 +172,7 @@ async def test_the_gateway_checks_a_file_that_the_store_has_not(client, tmp_path
         assert (await client.complete(upload)).status_code == status
 
 
+@pytest.mark.slow
 async def test_nginx_passes_nothing_else_to_the_store(tmp_path):
     heads = []
 

@@ -27,6 +27,8 @@ from tests.support.gateway import PICTURE
 from tests.support.gateway_server import END, FORM, PART, TOKEN, Server, client, serving, uploaded
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.slow
+
 LIMIT = 10_485_760
 
 

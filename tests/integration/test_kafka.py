@@ -17,6 +17,8 @@ from tests.support.chaos.servers import free_set
 from tests.support.deliveries import consuming, job_of, send, take, until, until_depths
 from tests.support.sockets import free_port
 
+pytestmark = pytest.mark.slow
+
 PASSWORD = "secret"
 
 
@@ -118,7 +120,6 @@ def account(mechanism="PLAIN", name="app", password=PASSWORD):
     return {"kafka_username": name, "kafka_password": password, "kafka_sasl_mechanism": mechanism}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("protocol", "given"),
     [("SSL", {}), ("SASL_SSL", account()), ("SASL_SSL", account("SCRAM-SHA-512")), ("SASL_PLAINTEXT", account("SCRAM-SHA-256"))],
@@ -131,7 +132,6 @@ async def test_a_job_arrives_with_tls_and_sasl(connect, protocol, given):
     await until_depths(queue)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("protocol", "given", "words"),
     [
@@ -149,14 +149,12 @@ async def test_a_refused_connection_says_why(connect, protocol, given, words):
     assert "not-to-be-told" not in caught.value.reason
 
 
-@pytest.mark.slow
 async def test_a_certificate_for_another_host_is_refused(connect, secured):
     with pytest.raises(Unavailable) as caught:
         await connect("SSL", kafka_brokers=secured["SSL"]["kafka_brokers"].replace("127.0.0.1", "localhost")).check()
     assert "Hostname mismatch" in caught.value.reason
 
 
-@pytest.mark.slow
 async def test_topics_that_may_not_be_created_are_named(connect):
     queue = connect("SASL_SSL", kafka_topic="thumbs", **account(name="guest"))
     for call in (queue.check, lambda: take(queue.deliveries(1))):

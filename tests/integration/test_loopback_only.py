@@ -8,6 +8,8 @@ import pytest
 
 from tests.support.gateway_server import Server, client, serving
 
+pytestmark = pytest.mark.slow
+
 REALM = "/realms/ImageProcessor"
 FORM = urlencode({"grant_type": "password", "client_id": "api-gateway-client", "username": "admin-user", "password": "password"})
 

@@ -25,6 +25,8 @@ from tests.support.polling import wait_until
 from tests.support.programs import from_conda_forge
 from tests.support.sockets import free_port
 
+pytestmark = pytest.mark.slow
+
 STRANGER = {"X-Forwarded-For": "192.0.2.1"}
 CHROME = "image/avif,image/webp,image/apng,image/svg+xml,image/*,*/*;q=0.8"
 DIRECT_UPLOAD = f"/raw/uploads/{UUID(int=1)}?{'X-Amz-Date=1&' * 5}X-Amz-Signature={'0' * 64}"

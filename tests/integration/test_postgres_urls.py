@@ -71,6 +71,7 @@ async def test_a_direct_connection_keeps_its_statements_and_settings(database):
         assert await ask(store, SESSION) == ("off", True)
 
 
+@pytest.mark.slow
 async def test_pgbouncer_in_transaction_mode_needs_no_setting(postgres_url, tmp_path):
     async def add_and_claim(store):
         image = await store.add(new_image(), timedelta(0), max_stored_bytes=1 << 40)

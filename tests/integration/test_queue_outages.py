@@ -25,6 +25,8 @@ from tests.support.builders import failed_image
 from tests.support.polling import eventually
 from tests.support.sockets import Server, free_port, silence
 
+pytestmark = pytest.mark.slow
+
 LIMIT_SECONDS = 1.0
 
 
@@ -174,7 +176,6 @@ async def test_a_dead_letter_that_no_queue_takes_is_an_outage(broker: Broker, qu
     assert publishes("unroutable") == before + 1
 
 
-@pytest.mark.slow
 async def test_a_full_queue_is_an_outage(broker: Broker, queue: RabbitMqQueue) -> None:
     # given
     await queue.check()

@@ -9,6 +9,8 @@ from common.errors import Full
 from tests.support.brokers import RedisQueues, running_valkey
 from tests.support.deliveries import consuming, job_of, send, take, until, until_depths, until_one_gets_through
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 async def queues(tmp_path):

@@ -123,7 +123,7 @@ def test_accounts_makes_accounts_that_work_and_removes_them(settings):
             migrate({"POSTGRES_URL": admins["POSTGRES_OWNER_URL"]})
             does("accounts", admins | programs(name))
 
-            does("doctor", programs(name))
+            does("doctor", programs(name) | {"KEYCLOAK_URL": settings.keycloak_url})
             with pytest.raises(asyncpg.InsufficientPrivilegeError):
                 asyncio.run(execute(url(postgres, name), "DELETE FROM alembic_version"))
         finally:

@@ -148,6 +148,7 @@ async def test_a_final_image_whose_object_is_gone_is_told_and_stays(installation
     assert [await installation.now(row) for row in (done, whole)] == [done, whole]
 
 
+@pytest.mark.slow
 async def test_sweeping_on_and_on_takes_nothing_from_clients_and_workers(
     installation: Installation, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -28,6 +28,8 @@ from tests.support.receivers import Receiver
 from tests.support.sockets import ScriptedHttp, Server, silence
 from tests.support.webhooks import SECRET, webhook
 
+pytestmark = pytest.mark.slow
+
 HOLD = timedelta(minutes=1)
 QUICKLY = 0.05
 

@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 from uuid import uuid4
 
 import aio_pika
+import pytest
 import redis
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 from aiokafka.admin import AIOKafkaAdminClient
@@ -21,7 +22,7 @@ from tests.support.programs import from_conda_forge
 from tests.support.redis_servers import own_database
 from tests.support.sockets import free_port
 
-BROKERS = ("rabbitmq", "kafka", "redis")
+BROKERS = ("rabbitmq", pytest.param("kafka", marks=pytest.mark.slow), "redis")
 QUEUES = ("high", "normal", "low", "dead")
 
 

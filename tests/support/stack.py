@@ -67,7 +67,9 @@ class Stack:
         self.url = f"http://localhost:{self.port}"
         self.embedded = issuer is None
         self.issuer = issuer or f"{self.url}/realms/ImageProcessor"
-        self.environment = environment | {"LOG_FORMAT": "json", "LOG_LEVEL": "info", "WEBHOOK_HOSTS": "localhost"}
+        # Each render process takes half a second of imports.
+        self.environment = {"WORKER_PROCESSES": "1"} | environment
+        self.environment |= {"LOG_FORMAT": "json", "LOG_LEVEL": "info", "WEBHOOK_HOSTS": "localhost"}
         if issuer and "/realms/" in issuer:
             self.environment.setdefault("KEYCLOAK_URL", issuer.partition("/realms/")[0])
         self.gateway: Process | None = None
