@@ -1146,7 +1146,7 @@ metadata:
   labels:
     app.kubernetes.io/name: migrate
     app.kubernetes.io/part-of: image-processor
-  name: migrate-0-7-0
+  name: migrate-0-8-0
   namespace: image-processor-dev
 spec:
   backoffLimit: 20

@@ -5,12 +5,15 @@ import subprocess
 from pathlib import Path
 
 import httpx
+import pytest
 from PIL import Image
 
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import PROGRAM, Process, Stack, free_port
+
+pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
 
@@ -60,8 +63,6 @@ def test_a_picture_that_does_not_go_through_is_named_and_the_others_do(tmp_path:
 # What the standard library looks up by the platform's name has to be there before it changes.
 NOT_LINUX = """
 import asyncio, multiprocessing.util, os, socket, subprocess, sys, sysconfig, urllib.request, zoneinfo
-
-pytestmark = pytest.mark.slow
 sysconfig.get_config_vars()
 del os.sched_getaffinity, os.posix_fallocate, socket.TCP_NOTSENT_LOWAT
 sys.platform = "darwin"

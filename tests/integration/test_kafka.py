@@ -46,7 +46,7 @@ async def test_a_long_render_neither_ends_the_membership_nor_fetches_the_whole_b
     monkeypatch.setattr(consumer, "LOOK_SECONDS", 600)
     monkeypatch.setitem(consumer.MEMBERSHIP, "max_poll_interval_ms", 1000)
     queue = queues.open()
-    jobs = set(await send(queue, count=3000))
+    jobs = {job for _ in range(30) for job in await send(queue, count=100)}
 
     async def members():
         async with queues.admin() as admin:

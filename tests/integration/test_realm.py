@@ -6,6 +6,7 @@ The script is tried on a second realm, so that tests that hold tokens of the fir
 import base64
 import json
 import os
+import runpy
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -235,6 +236,14 @@ def test_a_realm_in_production_sends_no_login_to_the_users_own_machine(spare_rea
     assert "without those on localhost" in finished.stdout
     client = spare_realm.client()
     assert (client["redirectUris"], client["webOrigins"]) == ([f"{PUBLIC_URL}/*"], [PUBLIC_URL])
+
+
+def test_the_setup_logs_in_again_when_its_token_is_refused(keycloak_url):
+    keycloak = runpy.run_path(str(ROOT / "keycloak/apply_realm.py"))["Keycloak"](keycloak_url, "")
+    keycloak.log_in("admin", "admin")
+    keycloak._headers["Authorization"] = "Bearer no-longer-valid"
+
+    assert keycloak.ask("GET", "/ImageProcessor")["realm"] == "ImageProcessor"
 
 
 def test_a_wrong_administrator_is_one_line(keycloak_url: str) -> None:

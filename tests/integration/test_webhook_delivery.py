@@ -195,7 +195,7 @@ async def _disabled(store: SqlImageStore, webhook_id: UUID) -> Webhook | None:
 async def test_an_address_in_this_network_is_not_called(store: SqlImageStore) -> None:
     receiver = Receiver()
     async with Server(receiver) as server, working(store):
-        hook = webhook(url=f"https://localhost.localdomain:{server.address.partition(':')[2]}/")
+        hook = webhook(url=f"https://{server.address}/")
         await store.add_webhook(hook, 10)
         await completed(store)
         await eventually(lambda: _failed_with(store, hook, "no public address"), "the refusal")
