@@ -188,6 +188,6 @@ def _check_public(host: str, addresses: Collection[str]) -> None:
 def _reason(error: Exception) -> str:
     if isinstance(error, httpcore.ProtocolError):
         return "The response isn't HTTP, or is too long."
-    if isinstance(error, ssl.SSLError) and not isinstance(error, ssl.SSLEOFError):
+    if isinstance(error, ssl.SSLError) and not isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError):
         return f"The server's certificate can't be used: {error}"
     return f"The connection failed: {error or type(error).__name__}"
