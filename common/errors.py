@@ -110,6 +110,14 @@ class ImportFailed(ImageProcessorError):
     """The address of an import isn't allowed, or doesn't answer with a file."""
 
 
+class OriginFailed(ImageProcessorError):
+    """A source's origin that doesn't respond with a file. Only the log and `doctor` show `reason`."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__("The server that has this picture is unavailable; try again later.")
+        self.reason = reason
+
+
 class EventsExpired(ImageProcessorError):
     """A position in the events after which some are no longer kept."""
 

@@ -20,6 +20,7 @@ from common.config.gateway import GatewaySettings
 from common.config.general import GeneralSettings
 from common.config.links import DEVELOPMENT_LINK_KEY, LinkSettings
 from common.config.login import LoginSettings
+from common.config.origins import SourceSettings
 from common.config.pictures import PictureSettings
 from common.config.sources import check_authority, config_file, encoding_of, secret_files, warn_of_misspellings, warn_once
 from common.config.spelling import SECONDS, understood
@@ -44,6 +45,7 @@ class Settings(
     LoginSettings,
     PictureSettings,
     LinkSettings,
+    SourceSettings,
     EventSettings,
     DatabaseSettings,
     BrokerSettings,

@@ -5,7 +5,8 @@ it shows a bug in this program. `check()` returns if the service can do its work
 `NotMigrated`, or `WrongConfiguration` if only an operator can correct the cause.
 """
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from common.ports.blob_store import BlobStore
 from common.ports.broker import DeadLetters, JobQueue, JobSource, QueueGauge
@@ -13,6 +14,7 @@ from common.ports.downloader import Downloader
 from common.ports.event_log import EventLog
 from common.ports.image_store import ImageStore, Upkeep
 from common.ports.issuer_discovery import IssuerDiscovery
+from common.ports.origin import Origin
 from common.ports.rate_limiter import RateLimiter
 from common.ports.status_cache import StatusCache
 from common.ports.status_notifier import StatusNotifier
@@ -41,3 +43,5 @@ class Ports:
     discovery: IssuerDiscovery | None = None  # only with an issuer other than Keycloak
     limiter: RateLimiter | None = None
     downloader: Downloader | None = None  # only with IMPORT_HOSTS
+    origins: Mapping[str, Origin] = field(default_factory=dict)  # by the names of the sources that have one
+    budgets: Mapping[str, RateLimiter] = field(default_factory=dict)  # of unsigned requests, by the names of public sources

@@ -1,0 +1,54 @@
+"""Dialects read what a URL asks for: imgix's parameters, which are also ours, and the paths of imgproxy and thumbor. No I/O.
+
+Each has a `parse` that returns a `Wanted`. It raises InvalidParameter for all that can be refused without the picture.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from common.domain.arguments import Point
+from common.domain.processing import Processing
+from common.errors import InvalidParameter
+from common.formats import Format, Size
+
+
+@dataclass(frozen=True, slots=True)
+class Original:
+    """What a dialect knows of a picture. `size` is upright. `focus`: the point that a crop without a position keeps."""
+
+    kind: Format
+    size: Size
+    frames: int = 1
+    focus: Point | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class Wanted:
+    """What a URL asks for.
+
+    `processing` returns the steps for a picture, in any spelling. It may raise InvalidProcessing or InvalidParameter.
+    `address`: of the picture, as a percent-encoded URL. It is empty for imgix's parameters, which come beside a path.
+    `auto_formats`: those of AVIF and WebP that a client gets if it names them. It is empty if the URL names a format.
+    `filename`: the name to save the picture under; None if the URL gives none. `is_attachment`: browsers save it.
+    `is_preset`: only the operator's presets say what is made, so the bounds of unsigned requests don't apply.
+    `signed_only`: options that need a signature, whatever steps they lead to.
+    `ignored`: options that the other service acts on and this one doesn't, for `check-urls`."""
+
+    processing: Callable[[Original], Processing]
+    address: str = ""
+    auto_formats: frozenset[Format] = frozenset()
+    expires_at: datetime | None = None
+    filename: str | None = None
+    is_attachment: bool = False
+    is_preset: bool = False
+    signed_only: tuple[str, ...] = ()
+    ignored: tuple[str, ...] = ()
+
+
+class UnsupportedOptions(InvalidParameter):
+    """Options of another service that this one lacks, and that must not be ignored. `names` are all of those in a URL."""
+
+    def __init__(self, names: Sequence[str]) -> None:
+        super().__init__(", ".join(names), "is not supported here; leave it out of the URL")
+        self.names = tuple(names)

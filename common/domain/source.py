@@ -1,0 +1,89 @@
+"""A source shows pictures by their path: those that lie at its origin, and its owner's images with a key under its prefix."""
+
+import re
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from urllib.parse import unquote
+
+from common.domain.labels import LONGEST_KEY
+from common.errors import ImageNotFound
+
+PREFIX = "/s/"
+NO_PICTURE = "There is no picture at this path."
+# A segment with one of these could leave its folder, or can't be part of a key.
+_UNSAFE = re.compile(r"[/\\\x00-\x1f\x7f-\x9f]")
+_WEB = re.compile(r"(https?)://([^/]*?)(?::([0-9]{1,5}))?(/.*)?", re.IGNORECASE | re.DOTALL)
+_DEFAULT_PORTS = {"http": "80", "https": "443"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class Source:
+    """`origin` ends with a slash. It begins with `http://`, `https://` or `s3://`, or is a folder's absolute path.
+
+    `fallback`: the path that is shown when there is no picture. `widths`: ascending; empty if unsigned requests may have any."""
+
+    name: str
+    owner: str
+    key_prefix: str
+    origin: str | None = None
+    public: bool = False
+    host: str | None = None
+    max_age_seconds: int = 3600
+    fallback: str | None = None
+    widths: tuple[int, ...] = ()
+    new_per_minute: int = 600
+    imgix_token: str | None = field(default=None, repr=False)
+
+    @property
+    def is_folder(self) -> bool:
+        return self.origin is not None and self.origin.startswith("/")
+
+    def key_of(self, path: str) -> str:
+        """Returns the key of the image that a decoded path shows. Raises ImageNotFound if it is too long for a key."""
+        if len(self.key_prefix) + len(path) > LONGEST_KEY:
+            raise ImageNotFound(NO_PICTURE)
+        return self.key_prefix + path
+
+
+def decoded_path(encoded: str) -> str:
+    """Removes the percent-encoding of a path within a source. Raises ImageNotFound if the path could lead out of the source."""
+    try:
+        segments = [unquote(segment, errors="strict") for segment in encoded.split("/")]
+    except UnicodeDecodeError:
+        raise ImageNotFound(NO_PICTURE) from None
+    if any(segment in ("", ".", "..") or _UNSAFE.search(segment) for segment in segments):
+        raise ImageNotFound(NO_PICTURE)
+    return "/".join(segments)
+
+
+def locate(sources: Collection[Source], address: str) -> tuple[Source, str]:
+    """Returns the source under whose origin an address lies, and the decoded path within it. Raises ImageNotFound.
+
+    The address is a percent-encoded URL, whose query is ignored. The longest origin counts. An address without a scheme may be that
+    of any web server or bucket. If there is just one folder, it is also the root of such addresses and of `local:///`."""
+    address = re.split("[?#]", address, maxsplit=1)[0]
+    local = address.removeprefix("local://").removeprefix("file://")
+    has_scheme = "://" in local
+    spellings = [address] if has_scheme else [local, *(f"{scheme}://{local}" for scheme in ("https", "http", "s3"))]
+    for source in sorted(sources, key=lambda each: -len(each.origin or "")):
+        for spelling in spellings if source.origin else ():
+            if (path := _below(source.origin or "", spelling)) is not None:
+                return source, decoded_path(path)
+    folders = [source for source in sources if source.is_folder]
+    if not has_scheme and len(folders) == 1:
+        return folders[0], decoded_path(local.lstrip("/"))
+    raise ImageNotFound("The picture's address isn't under the origin of any source.")
+
+
+def _below(origin: str, address: str) -> str | None:
+    """Returns the rest of the address if it begins with the origin."""
+    wanted, given = _standard(origin).split("/")[:-1], _standard(address).split("/")
+    return "/".join(given[len(wanted) :]) if [*map(unquote, given[: len(wanted)])] == [*map(unquote, wanted)] else None
+
+
+def _standard(address: str) -> str:
+    """Writes a web address's scheme and host in lower case, without a default port."""
+    if not (web := _WEB.fullmatch(address)):
+        return address
+    scheme, host, port, path = web[1].lower(), web[2].lower(), web[3], web[4] or ""
+    return f"{scheme}://{host}{'' if port in (None, _DEFAULT_PORTS[scheme]) else f':{port}'}{path}"

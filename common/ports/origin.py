@@ -1,0 +1,28 @@
+"""The port to the place where a source's pictures lie: a web server, a bucket or a folder."""
+
+from collections.abc import AsyncIterator
+from contextlib import AbstractAsyncContextManager
+from typing import NamedTuple, Protocol
+
+
+class OriginFile(NamedTuple):
+    """`size_bytes`: what the origin has announced, if anything.
+
+    `validator` is a short text that changes with the file, such as its ETag. It is empty if the origin gives nothing of the kind."""
+
+    validator: str
+    size_bytes: int | None
+    chunks: AsyncIterator[bytes]
+
+
+class Origin(Protocol):
+    """Only reads. No path leads out of the origin, whatever symbolic links or redirects there are, except where imports may go."""
+
+    def open(self, path: str, validator: str = "") -> AbstractAsyncContextManager[OriginFile | None]:
+        """Opens a file for streaming. Yields None if it still has this validator. `path` is as `decoded_path` returns it.
+
+        One time limit covers everything, also the `with` block. Raises ImageNotFound only if the origin itself is there and says
+        that the file isn't, because that deletes the copy. Raises OriginFailed for all else, also if the file breaks off."""
+
+    async def check(self) -> None:
+        """Raises OriginFailed if the origin can't be reached, or refuses this service."""
