@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 class OriginFile(NamedTuple):
     """`size_bytes`: what the origin has announced, if anything.
 
-    `validator` is a short text that changes with the file, such as its ETag. It is empty if the origin gives nothing of the kind."""
+    `validator` is a short text that changes with the file, such as its ETag. It is empty if the origin gives none."""
 
     validator: str
     size_bytes: int | None
