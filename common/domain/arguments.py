@@ -58,8 +58,17 @@ def read_box(text: str) -> tuple[int | None, int | None]:
     )
 
 
+def read_pixels(arguments: list[str], what: str, least: int, most: int) -> list[int]:
+    """Returns the arguments as whole numbers, or an empty list if one of them isn't one."""
+    if not all(re.fullmatch("[0-9]{1,9}", argument) for argument in arguments):
+        return []
+    return [within(int(argument), what, least, most) for argument in arguments]
+
+
 def read_decimal(text: str, what: str, least: str, most: str) -> Decimal:
-    if not _DECIMAL.fullmatch(text) or not Decimal(least) <= Decimal(text) <= Decimal(most):
+    """A sign is allowed if `least` has one."""
+    digits = text[1:] if least.startswith("-") and text.startswith(("-", "+")) else text
+    if not _DECIMAL.fullmatch(digits) or not Decimal(least) <= Decimal(text) <= Decimal(most):
         raise InvalidProcessing(f"takes {what} from {least} to {most}, with up to three decimals.")
     return Decimal(plain(Decimal(text)))
 
@@ -94,5 +103,5 @@ def position_text(point: Point) -> str:
 
 def plain(number: Decimal) -> str:
     """Returns the number without an exponent, a plus sign or trailing zeros."""
-    text = f"{number:f}"
+    text = f"{number or Decimal(0):f}"  # -0 is 0
     return text.rstrip("0").rstrip(".") if "." in text else text

@@ -13,7 +13,7 @@ from uuid import UUID
 from common.domain.largest_sizes import largest_sizes, shared_mark_boxes
 from common.domain.levels import LEVELS, level_of
 from common.domain.processing import Effort, Processing
-from common.domain.quality import FULL_COLOUR_QUALITY
+from common.domain.quality import FULL_COLOUR_QUALITY, LOSSY, most_retries
 from common.domain.steps import Cost, Resize, Watermark
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
@@ -42,7 +42,7 @@ BYTES_PER_PIXEL = {
     Format.TIFF: 4,
 }
 # In formats that lose something: how much more each step of quality above 85 adds.
-LOSSY, BYTES_OF_QUALITY = (Format.JPEG, Format.WEBP, Format.AVIF), 0.1
+BYTES_OF_QUALITY = 0.1
 KEEP_ALPHA = (Format.PNG, Format.WEBP, Format.AVIF, Format.TIFF)
 # In a picture with this many megapixels, each costs twice as much as in a small picture: the pixels no longer fit into the CPU's
 # cache.
@@ -71,7 +71,7 @@ def check_cost(
     of_marks = _mark_milliseconds(processing, size, marks or {})
     seconds = (sum(parts.values()) + sum(of_marks.values())) / 1000
     if seconds > limit_seconds:
-        is_animated = frames > 1 and processing.output_format(given).keeps_frames_of(given)
+        is_animated = processing.output_frames(given, frames) > 1
         advice = f"Leave steps out, or make the picture smaller first{', or send fewer frames' if is_animated else ''}."
         named = [(name, each, advice) for name, each in parts.items() if name != _FIRST_DECODING]
         named += [(f"watermark:{mark_id}", each, "Upload a smaller mark.") for mark_id, each in of_marks.items()]
@@ -98,11 +98,17 @@ def _milliseconds(processing: Processing, given: Format, size: Size, frames: int
         between = step.size_between(size, size_after)
         milliseconds[step.canonical] += step_milliseconds(step.cost) * max(_weight(between), _weight(size_after))
         size = size_after
-    kept = frames if output.keeps_frames_of(given) else 1
+    kept = processing.output_frames(given, frames)
     usual = encoding_milliseconds(output, Effort.NORMAL, size, kept)
     milliseconds[f"format:{output.label}"] = usual * _weight(size)
     if processing.effort is Effort.HIGH:
         milliseconds["effort:high"] = (encoding_milliseconds(output, Effort.HIGH, size, kept) - usual) * _weight(size)
+    if processing.max_bytes and output in LOSSY:
+        # A still picture is only encoded again. An animation's frames aren't kept, so they are decoded and drawn again too.
+        retry = (
+            sum(milliseconds.values()) if kept > 1 else encoding_milliseconds(output, processing.effort, size, 1) * _weight(size)
+        )
+        milliseconds[f"max-bytes:{processing.max_bytes}"] = most_retries(processing.output_quality(output)) * retry
     return {name: kept * each for name, each in milliseconds.items()}
 
 
@@ -117,7 +123,7 @@ def result_bytes(processing: Processing, given: Format, size: Size, frames: int)
         per_pixel *= 2  # colours at full resolution
     if output in KEEP_ALPHA and given is not Format.JPEG and processing.background is None:
         per_pixel += 1
-    return int(width * height * (frames if output.keeps_frames_of(given) else 1) * per_pixel)
+    return int(width * height * processing.output_frames(given, frames) * per_pixel)
 
 
 def _mark_milliseconds(processing: Processing, size: Size, marks: MarkSizes) -> dict[UUID, float]:

@@ -1,7 +1,7 @@
 """A processing says what is made of a picture. Its text is `step *("|" step)`, where a step is `name[:arg…]`. This parses it.
 
 Each processing has one canonical text, and `parse(p.canonical) == p`.
-steps.py declares the steps that change pixels. Those that describe the output are fields of `Processing`, and are in OUTPUT.
+steps/ declares the steps that change pixels. Those that describe the output are fields of `Processing`, and are in OUTPUT.
 """
 
 import re
@@ -21,13 +21,15 @@ DEFAULT_QUALITY = 85
 # AVIF uses another scale: 75 looks like a JPEG of 85, in three quarters of the bytes.
 DEFAULT_AVIF_QUALITY = 75
 MAX_TEXT = 1_000
-# Of that, the steps in OUTPUT take at most this much.
+# Of that, `background`, `format`, `quality` and `effort` take at most this much.
 _OUTPUT_TEXT = 60
 MAX_STEPS = 20
 # Of one frame. With transparency, the encoder takes about 180 bytes a pixel, and a render has 1 GiB by default.
 MAX_MOVING_AVIF_PIXELS = 4_000_000
 # Each is in the worker's memory, or a file in its folder for temporary files, which may be small.
 MAX_MARKS = 5
+# The largest argument of `max-bytes`.
+MOST_BYTES = 9_999_999_999
 
 
 class Effort(StrEnum):
@@ -41,19 +43,24 @@ class Effort(StrEnum):
 class Processing:
     """Without a `format`, the output has the format of the upload, or JPEG for a HEIC. Without a `quality`, the format's default
     counts. `background` is the colour under transparent parts, as RRGGBB; without it they stay transparent, or become white if the
-    format can't keep them."""
+    format can't keep them. `first_frame`: an animation becomes a still picture. `max_bytes`: a lossy format's quality is lowered
+    until the file is no larger, as far as that is possible."""
 
     steps: tuple[Step, ...] = ()
     background: str | None = None
     format: Format | None = None
     quality: int | None = None
     effort: Effort = Effort.NORMAL
+    first_frame: bool = False
+    max_bytes: int | None = None
 
     @property
     def canonical(self) -> str:
-        output = [f"background:{self.background}"] if self.background else []
+        output = ["frame:1"] if self.first_frame else []
+        output += [f"background:{self.background}"] if self.background else []
         output += [f"format:{self.format.label}"] if self.format else []
         output += [f"quality:{self.quality}"] if self.quality else []
+        output += [f"max-bytes:{self.max_bytes}"] if self.max_bytes else []
         # The default is left out, so that both spellings share a rendition. But an empty text would mean DEFAULT.
         if self.effort is not Effort.NORMAL or not (self.steps or output):
             output.append(f"effort:{self.effort}")
@@ -102,12 +109,16 @@ class Processing:
     def output_quality(self, output: Format) -> int:
         return self.quality or (DEFAULT_AVIF_QUALITY if output is Format.AVIF else DEFAULT_QUALITY)
 
+    def output_frames(self, given: Format, frames: int) -> int:
+        """Returns how many frames are rendered, for an upload of the given format and number of frames."""
+        return frames if self.output_format(given).keeps_frames_of(given) and not self.first_frame else 1
+
     def check_size(self, given: Format, size: Size, frames: int, limits: Limits) -> Size:
         """Returns the size of the output, for an upload of the given format, size and number of frames.
 
         Raises InvalidProcessing, which names the step, if that isn't possible or is over a limit."""
         output = self.output_format(given)
-        kept = frames if output.keeps_frames_of(given) else 1
+        kept = self.output_frames(given, frames)
         size = self.check_steps(size, kept, limits)
         most = MAX_MOVING_AVIF_PIXELS if output is Format.AVIF and kept > 1 else output.max_pixels
         if max(size) > output.max_side or size[0] * size[1] > most:
@@ -176,12 +187,26 @@ def _effort(arguments: list[str]) -> Effort:
     raise InvalidProcessing("takes normal or high, as in effort:high.")
 
 
-# By the field of `Processing` that each of them sets. They may be given once, anywhere.
-OUTPUT: dict[str, Callable[[list[str]], Any]] = {
-    "background": _background,
-    "format": _format,
-    "quality": _quality,
-    "effort": _effort,
+def _frame(arguments: list[str]) -> bool:
+    if len(arguments) != 1 or arguments[0].lstrip("0") != "1":
+        raise InvalidProcessing("only the first frame can be chosen, as in frame:1.")
+    return True
+
+
+def _max_bytes(arguments: list[str]) -> int:
+    if len(arguments) != 1 or not re.fullmatch("[0-9]{1,10}", arguments[0]):
+        raise InvalidProcessing("takes a number of bytes, as in max-bytes:50000.")
+    return within(int(arguments[0]), "the number of bytes", 1, MOST_BYTES)
+
+
+# The field of `Processing` that each of them sets, and what reads it. They may be given once, anywhere.
+OUTPUT: dict[str, tuple[str, Callable[[list[str]], Any]]] = {
+    "background": ("background", _background),
+    "format": ("format", _format),
+    "quality": ("quality", _quality),
+    "effort": ("effort", _effort),
+    "frame": ("first_frame", _frame),
+    "max-bytes": ("max_bytes", _max_bytes),
 }
 
 
@@ -202,7 +227,8 @@ def parse(text: str | None) -> Processing:
     if len(marks := found.marks) > MAX_MARKS:
         raise InvalidProcessing(f"watermark: a processing may have {MAX_MARKS} different marks.")
     # Workers parse the canonical text. It may be longer than what was written, and `format:auto` adds to it.
-    if marks and len(Processing(steps=found.steps).canonical) > MAX_TEXT - _OUTPUT_TEXT:
+    counted = Processing(steps=found.steps, first_frame=found.first_frame, max_bytes=found.max_bytes)
+    if marks and len(counted.canonical) > MAX_TEXT - _OUTPUT_TEXT:
         raise InvalidProcessing("watermark: the processing is too long. Leave some steps out.")
     return found
 
@@ -218,7 +244,8 @@ def _with_step(found: Processing, text: str, before: list[str]) -> Processing:
     if name in OUTPUT:
         if any(words_of(part)[0] == name for part in before):
             raise InvalidProcessing(f"the {name} may be given once.")
-        return replace(found, **{name: OUTPUT[name](arguments)})
+        field, read = OUTPUT[name]
+        return replace(found, **{field: read(arguments)})
     if not name:
         raise InvalidProcessing("is empty; steps are parted by one | each.")
     if name == "fill":

@@ -1,9 +1,11 @@
-"""Translates a quality from JPEG's scale to those of other formats."""
+"""The quality of lossy formats: translates it from JPEG's scale to the others, and finds the one that fits into `max-bytes`."""
 
+from collections.abc import Callable
 from itertools import pairwise
 
 from common.formats import Format
 
+LOSSY = (Format.JPEG, Format.WEBP, Format.AVIF)
 # From this quality on, a JPEG stores colours at full resolution.
 FULL_COLOUR_QUALITY = 90
 
@@ -21,3 +23,26 @@ def same_look(quality: int, output: Format) -> int:
         if quality <= high:
             return round(at_low + (at_high - at_low) * (quality - low) / (high - low))
     return quality
+
+
+def fitted(write: Callable[[int], bytes], quality: int, max_bytes: int) -> bytes:
+    """Returns the file with the highest quality up to `quality` that has at most `max_bytes`, or else the one with quality 1.
+
+    `write` returns the file for a quality. This bisects, so it calls `write` at most `1 + most_retries(quality)` times."""
+    content = write(quality)
+    if len(content) <= max_bytes:
+        return content
+    best, fits, too_large = b"", 0, quality
+    while too_large - fits > 1:
+        middle = (fits + too_large) // 2
+        content = write(middle)
+        if len(content) <= max_bytes:
+            best, fits = content, middle
+        else:
+            too_large = middle
+    return best or content
+
+
+def most_retries(quality: int) -> int:
+    """Returns how many lower qualities `fitted` may try."""
+    return (quality - 1).bit_length()

@@ -6,7 +6,6 @@ from functools import lru_cache
 from common.domain.image import Upload
 from common.domain.processing import Processing
 from common.domain.quality import same_look
-from common.domain.steps import Pad
 from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing
 from common.formats import Format
 from common.formats.photos import HEAD_BYTES, is_opaque_and_lossy
@@ -74,10 +73,10 @@ def _fallbacks(steps: Processing, upload: Upload, accept: str, own: Format) -> t
     """Returns the formats for a client that names neither AVIF nor WebP: the usual one, and the one for a photo."""
     if own in SHOWN_EVERYWHERE:
         return own, own
-    if _moves(upload):
+    if _moves(steps, upload):
         return Format.GIF, Format.GIF
     taken = [kind for kind in (Format.PNG, Format.JPEG) if kind in picture_formats(accept, kind)] or [Format.PNG, Format.JPEG]
-    gets_alpha = steps.background is None and any(isinstance(step, Pad) for step in steps.steps)
+    gets_alpha = steps.background is None and any(step.adds_alpha for step in steps.steps)
     return taken[0], taken[-1 if own in MODERN and not gets_alpha else 0]
 
 
@@ -87,7 +86,7 @@ def _is_possible(steps: Processing, upload: Upload, output: Format, policy: Rend
         expected_bytes(replace(steps, format=output), Format(upload.content_type), size, upload.frames, policy)
     except InvalidProcessing:
         return False
-    return output.is_animated or not _moves(upload)
+    return output.is_animated or not _moves(steps, upload)
 
 
 def _in_format(steps: Processing, output: Format, own: Format) -> Processing:
@@ -95,6 +94,6 @@ def _in_format(steps: Processing, output: Format, own: Format) -> Processing:
     return steps if output is own and steps != Processing() else replace(steps, format=output)
 
 
-def _moves(upload: Upload) -> bool:
+def _moves(steps: Processing, upload: Upload) -> bool:
     kind = Format(upload.content_type)
-    return upload.frames > 1 and (kind.is_animated or kind is Format.AVIF)
+    return upload.frames > 1 and not steps.first_frame and (kind.is_animated or kind is Format.AVIF)

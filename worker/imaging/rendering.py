@@ -4,7 +4,7 @@ The output has the format and exactly the size that the processing computes, and
 pass through one by one, so memory depends on their size, and hardly on their number.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import islice
@@ -13,6 +13,7 @@ from typing import BinaryIO
 
 from common.domain import processing
 from common.domain.processing import Processing
+from common.domain.quality import LOSSY, fitted
 from common.domain.rendition import FailureCode, Rendered
 from common.errors import PictureRefused, readable_size
 from common.formats import Limits
@@ -51,7 +52,7 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
         header, frames = decode_or_share(files.shared, data, wanted, limits)
         wanted = with_marks(wanted, header.upright_size, files.marks, limits)
     kind = wanted.output_format(header.kind)
-    count = header.frames if kind.keeps_frames_of(header.kind) else 1
+    count = wanted.output_frames(header.kind, header.frames)
     with damage_is_refused():  # what is left after a trim may become too large
         again = partial(_decoded_again, files.shared, data, wanted, limits, count)
         wanted = with_cuts(wanted, header.upright_size, again, count, limits)
@@ -64,19 +65,27 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
             placeholders.append(placeholder_of(image, colour_below(kind, wanted.background)))
         return replace(frame, image=image)
 
-    processed = map(process, _decoded(frames))
     credit = read_credit(data, header.kind) if keeps_credit else Credit()
-    content = encode(
-        processed,
-        kind,
-        wanted.output_quality(kind),
-        count=count,
-        loops=header.loops,
-        background=wanted.background,
-        effort=wanted.effort,
-        avif_metadata=avif_metadata(credit),
-    )
-    content = with_credit(content, kind, (width, height), credit)
+
+    def write(processed: Iterator[Frame], quality: int) -> bytes:
+        content = encode(
+            processed,
+            kind,
+            quality,
+            count=count,
+            loops=header.loops,
+            background=wanted.background,
+            effort=wanted.effort,
+            avif_metadata=avif_metadata(credit),
+        )
+        return with_credit(content, kind, (width, height), credit)
+
+    processed, quality = map(process, _decoded(frames)), wanted.output_quality(kind)
+    if wanted.max_bytes and kind in LOSSY:
+        passes = _passes(processed, count, lambda: map(process, _decoded(again())))
+        content = fitted(lambda lower: write(next(passes), lower), quality, wanted.max_bytes)
+    else:
+        content = write(processed, quality)
     _check_length(content, limits)
     files.target.write(content)
     return Rendered(
@@ -90,6 +99,14 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
     )
 
 
+def _passes(first: Iterator[Frame], count: int, anew: Callable[[], Iterator[Frame]]) -> Iterator[Iterator[Frame]]:
+    """Yields the processed frames again and again. A still picture is kept; an animation may not fit into memory."""
+    still = [next(first)] if count == 1 else []
+    yield iter(still) if still else first
+    while True:
+        yield iter(still) if still else anew()
+
+
 def _check_length(content: bytes, limits: Limits) -> None:
     if len(content) > limits.result_bytes:
         raise PictureRefused(
@@ -100,7 +117,8 @@ def _check_length(content: bytes, limits: Limits) -> None:
 
 
 def _decoded_again(shared: BinaryIO | None, data: bytes, wanted: Processing, limits: Limits, count: int) -> Iterator[Frame]:
-    return islice(decode_or_share(shared, data, wanted, limits)[1], count)
+    """Decodes only when the first frame is asked for."""
+    yield from islice(decode_or_share(shared, data, wanted, limits)[1], count)
 
 
 def _decoded(frames: Iterator[Frame]) -> Iterator[Frame]:

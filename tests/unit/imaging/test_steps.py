@@ -61,7 +61,7 @@ def test_every_step_takes_every_mode(mode: str, steps: str) -> None:
     done = _done(steps, picture)
 
     assert done.size == parse(steps).steps[0].size_after(picture.size)
-    assert done.mode.endswith("A") == (mode.endswith("A") or steps.startswith("pad:"))
+    assert done.mode.endswith("A") == (mode.endswith("A") or parse(steps).steps[0].adds_alpha)
 
 
 def test_a_pad_of_the_pictures_own_size_adds_no_transparency() -> None:

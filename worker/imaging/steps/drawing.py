@@ -12,8 +12,26 @@ from typing import Any
 from PIL import Image, ImageFilter
 
 from common.domain.processing import Processing
-from common.domain.steps import Blur, Crop, Fit, Flip, Grayscale, Mirror, Pad, Resize, Rotate, Sharpen
+from common.domain.steps import (
+    Blur,
+    Brightness,
+    Contrast,
+    Corners,
+    Crop,
+    Fit,
+    Flip,
+    Grayscale,
+    Margin,
+    Mirror,
+    Pad,
+    Pixelate,
+    Resize,
+    Rotate,
+    Saturation,
+    Sharpen,
+)
 from common.formats import Size
+from worker.imaging.steps.corners import rounded
 from worker.imaging.steps.resampling import covered, resampled
 from worker.imaging.steps.watermark import LoadedMark, marked
 from worker.imaging.subject.focus import focus_of
@@ -27,6 +45,9 @@ _CLOCKWISE = {90: Image.Transpose.ROTATE_270, 180: Image.Transpose.ROTATE_180, 2
 _WEIGHED = {"LA": "La", "RGBA": "RGBa"}
 # The sigma of the blur that `sharpen` undoes, in pixels.
 _SHARPENED_SIGMA = 1
+# The shares of red, green and blue in BT.601 luma.
+_LUMA = (0.299, 0.587, 0.114)
+_MID_GRAY = 127.5
 
 
 def carried_out(processing: Processing, image: Image.Image, size: Size) -> Image.Image:
@@ -58,11 +79,17 @@ def crop(image: Image.Image, step: Crop, size: Size) -> Image.Image:
 
 @_is_a_step
 def pad(image: Image.Image, step: Pad, size: Size) -> Image.Image:
-    if image.size == size:
-        return image
-    canvas = Image.new(image.mode if image.mode in _WEIGHED else f"{image.mode}A", size)
-    canvas.paste(image.convert(canvas.mode), ((size[0] - image.width) // 2, (size[1] - image.height) // 2))
-    return canvas
+    return _on_canvas(image, size, step.offset(image.size))
+
+
+@_is_a_step
+def margin(image: Image.Image, step: Margin, size: Size) -> Image.Image:
+    return _on_canvas(image, size, (step.left, step.top))
+
+
+@_is_a_step
+def corners(image: Image.Image, step: Corners, size: Size) -> Image.Image:
+    return rounded(image, step.radii_on(size)) if step.adds_alpha else image
 
 
 @_is_a_step
@@ -70,6 +97,31 @@ def grayscale(image: Image.Image, step: Grayscale, size: Size) -> Image.Image:
     """BT.601 luma of the sRGB values, as Pillow converts."""
     mode = "LA" if image.mode.endswith("A") else "L"
     return image if image.mode == mode else image.convert(mode)
+
+
+@_is_a_step
+def brightness(image: Image.Image, step: Brightness, size: Size) -> Image.Image:
+    return _with_levels(image, 1, 255 * float(step.amount) / 100)
+
+
+@_is_a_step
+def contrast(image: Image.Image, step: Contrast, size: Size) -> Image.Image:
+    factor = 1 + float(step.amount) / 100
+    return _with_levels(image, factor, _MID_GRAY * (1 - factor))
+
+
+@_is_a_step
+def saturation(image: Image.Image, step: Saturation, size: Size) -> Image.Image:
+    if image.mode in ("L", "LA"):
+        return image
+    factor = 1 + float(step.amount) / 100
+    # A row for each channel: what it takes from red, green and blue, and a constant.
+    rows = [[*((1 - factor) * share + factor * (given == made) for given, share in enumerate(_LUMA)), 0] for made in range(3)]
+    colours = image if image.mode == "RGB" else image.convert("RGB")
+    result = colours.convert("RGB", tuple(number for row in rows for number in row))
+    if image.mode == "RGBA":
+        result.putalpha(image.getchannel("A"))
+    return result
 
 
 @_is_a_step
@@ -103,8 +155,30 @@ def sharpen(image: Image.Image, step: Sharpen, size: Size) -> Image.Image:
 
 
 @_is_a_step
+def pixelate(image: Image.Image, step: Pixelate, size: Size) -> Image.Image:
+    weighed = image.convert(_WEIGHED[image.mode]) if image.mode in _WEIGHED else image
+    # One side after the other: Pillow divides in fixed point, which makes the mean of a large block up to 5 % too dark.
+    means = weighed.reduce((1, step.side)).reduce((step.side, 1)).convert(image.mode)
+    return means.resize(size, Image.Resampling.NEAREST, (0, 0, size[0] / step.side, size[1] / step.side))
+
+
+@_is_a_step
 def watermark(image: Image.Image, step: LoadedMark, size: Size) -> Image.Image:
     return marked(image, step)
+
+
+def _on_canvas(image: Image.Image, size: Size, offset: tuple[int, int]) -> Image.Image:
+    if image.size == size:
+        return image
+    canvas = Image.new(image.mode if image.mode in _WEIGHED else f"{image.mode}A", size)
+    canvas.paste(image.convert(canvas.mode), offset)
+    return canvas
+
+
+def _with_levels(image: Image.Image, factor: float, added: float) -> Image.Image:
+    """Multiplies each colour channel by `factor`, and then adds to it. Doesn't change alpha."""
+    levels = [min(max(int(level * factor + added + 0.5), 0), 255) for level in range(256)]
+    return image.point([level for band in image.getbands() for level in (range(256) if band == "A" else levels)])
 
 
 def _blurred(image: Image.Image, sigma: float) -> Image.Image:

@@ -1,74 +1,23 @@
-"""The steps of a processing. A step's class says how it is written, which size it makes, and what it costs.
-
-To add a step, write its class and name it in STEPS. A function of its name in worker/imaging/steps/drawing.py draws it.
-"""
+"""The steps that scale, cut and turn a picture."""
 
 import re
 from dataclasses import dataclass
-from decimal import Decimal
 from enum import StrEnum
 from fractions import Fraction
-from typing import ClassVar, NamedTuple, Self
-from uuid import UUID
+from typing import Self
 
 from common.domain.arguments import (
     CENTER,
     MAX_SIDE,
-    POSITIONS,
     Point,
-    plain,
     position_text,
     read_box,
-    read_decimal,
     read_focus,
-    read_id,
-    read_position,
     within,
 )
+from common.domain.steps.step import Cost, Filter, Step
 from common.errors import InvalidProcessing
 from common.formats import Size
-
-
-class Cost(NamedTuple):
-    """CPU milliseconds a megapixel, with pillow-simd and with stock Pillow. `decodes`: the step decodes the upload once more."""
-
-    simd: int = 3
-    stock: int = 3
-    decodes: bool = False
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Step:
-    """Unless its class says otherwise, a step has no arguments, keeps the size and costs little.
-
-    `examples`: what `scripts/bench costs` measures, and what the tests draw in every mode.
-    `works_on_gray`: whether the result of making the picture gray is the same before and after the step. If so, a JPEG can be
-    decoded without its colours."""
-
-    name: ClassVar[str]
-    examples: ClassVar[tuple[str, ...]]
-    cost: ClassVar[Cost] = Cost()
-    works_on_gray: ClassVar[bool] = False
-
-    @classmethod
-    def parse(cls, arguments: list[str]) -> Self:
-        """Takes arguments in standard spelling. Raises InvalidProcessing with the end of a sentence that begins with the step."""
-        if arguments:
-            raise InvalidProcessing("takes no argument.")
-        return cls()
-
-    @property
-    def canonical(self) -> str:
-        """Stored renditions are found by this text, so it must never change."""
-        return self.name
-
-    def size_after(self, size: Size) -> Size:
-        """Raises InvalidProcessing if the step can't be done with a picture of that size."""
-        return size
-
-    def size_between(self, before: Size, after: Size) -> Size:
-        """Returns how large the picture may be while the step works on it."""
-        return before
 
 
 class Fit(StrEnum):
@@ -181,35 +130,14 @@ class Crop(Step):
         return self.width, self.height
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Pad(Step):
-    """Puts the picture in the middle of a transparent canvas of `width` × `height` pixels."""
+class Trim(Filter):
+    """Only the pixels tell what is left, so limits apply to the untrimmed size. The worker finds the border and draws a crop."""
 
-    name = "pad"
-    examples = ("pad:2200x1700",)
-    works_on_gray = True
-
-    width: int
-    height: int
-
-    @classmethod
-    def parse(cls, arguments: list[str]) -> Self:
-        width, height = read_box(":".join(arguments))
-        if not (width and height):
-            raise InvalidProcessing("takes a size in pixels, WIDTHxHEIGHT, as in pad:800x600.")
-        return cls(width=width, height=height)
-
-    @property
-    def canonical(self) -> str:
-        return f"{self.name}:{self.width}x{self.height}"
-
-    def size_after(self, size: Size) -> Size:
-        if size[0] > self.width or size[1] > self.height:
-            raise InvalidProcessing(
-                f"the picture is larger: it has {size[0]} × {size[1]} pixels here. "
-                f"Make it smaller first, as in resize:{self.width}x{self.height}:down."
-            )
-        return self.width, self.height
+    name = "trim"
+    takes = "a tolerance", "0", "255"
+    default = "10"
+    examples = ()
+    cost = Cost(decodes=True)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -236,11 +164,6 @@ class Rotate(Step):
         return size if self.degrees == 180 else (size[1], size[0])
 
 
-class Grayscale(Step):
-    name = "grayscale"
-    examples = ("grayscale",)
-
-
 class Flip(Step):
     name = "flip"
     examples = ("flip",)
@@ -251,96 +174,6 @@ class Mirror(Step):
     name = "mirror"
     examples = ("mirror",)
     works_on_gray = True
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Filter(Step):
-    """A step with one number. `takes`: what that means, its least and its most. With a `default`, it may be left out."""
-
-    takes: ClassVar[tuple[str, str, str]]
-    default: ClassVar[str] = ""
-
-    amount: Decimal
-
-    @classmethod
-    def parse(cls, arguments: list[str]) -> Self:
-        return cls(amount=read_decimal(":".join(arguments) if arguments else cls.default, *cls.takes))
-
-    @property
-    def canonical(self) -> str:
-        return f"{self.name}:{plain(self.amount)}"
-
-
-class Blur(Filter):
-    name = "blur"
-    takes = "a sigma in pixels", "0.1", "100"
-    examples = "blur:1", "blur:100"
-    cost = Cost(simd=15, stock=50)
-    works_on_gray = True
-
-
-class Sharpen(Filter):
-    name = "sharpen"
-    takes = "an amount", "0.1", "10"
-    default = "1"
-    examples = ("sharpen:2",)
-    cost = Cost(simd=25, stock=55)
-
-
-class Trim(Filter):
-    """Only the pixels tell what is left, so limits apply to the untrimmed size. The worker finds the border and draws a crop."""
-
-    name = "trim"
-    takes = "a tolerance", "0", "255"
-    default = "10"
-    examples = ()
-    cost = Cost(decodes=True)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Watermark(Step):
-    """Lays the original of another image over the picture. `scale`: its width, as a fraction of the picture's."""
-
-    name = "watermark"
-    examples = ()
-    # Between a mark of the usual size and one that covers the picture.
-    cost = Cost(simd=8, stock=12)
-
-    image_id: UUID
-    position: Point = POSITIONS["bottom-right"]
-    scale: Decimal = Decimal("0.2")
-    opacity: Decimal = Decimal(1)
-
-    @classmethod
-    def parse(cls, arguments: list[str]) -> Self:
-        if not 1 <= len(arguments) <= 4 or (image_id := read_id(arguments[0])) is None:
-            raise InvalidProcessing(
-                "takes the id of an uploaded image; a position, a scale and an opacity may follow, as in watermark:ID:top:0.3:0.5."
-            )
-        position, scale, opacity = [*arguments, "", "", ""][1:4]
-        usual = cls(image_id=image_id)
-        return cls(
-            image_id=image_id,
-            position=read_position(position, "the id") if position else usual.position,
-            scale=read_decimal(scale, "a scale", "0.001", "1") if scale else usual.scale,
-            opacity=read_decimal(opacity, "an opacity", "0", "1") if opacity else usual.opacity,
-        )
-
-    @property
-    def canonical(self) -> str:
-        usual = Watermark(image_id=self.image_id)
-        given = 3 if self.opacity != usual.opacity else 2 if self.scale != usual.scale else int(self.position != usual.position)
-        options = position_text(self.position), plain(self.scale), plain(self.opacity)
-        return ":".join((self.name, str(self.image_id), *options[:given]))
-
-    def box(self, size: Size) -> Size:
-        """Returns the box that the mark is fitted into, on a picture of that size."""
-        return max(1, round(size[0] * self.scale)), size[1]
-
-
-STEPS: dict[str, type[Step]] = {
-    step.name: step for step in (Resize, Grayscale, Rotate, Flip, Mirror, Blur, Sharpen, Crop, Pad, Trim, Watermark)
-}
 
 
 def _side(length: int, scale: Fraction) -> int:

@@ -1,0 +1,58 @@
+"""The steps of a processing. A step's class says how it is written, which size it makes, and what it costs.
+
+To add a step, write its class and name it in STEPS. A function of its name in worker/imaging/steps/drawing.py draws it.
+"""
+
+from common.domain.steps.canvas import Corners, Margin, Pad
+from common.domain.steps.filters import Blur, Brightness, Contrast, Grayscale, Pixelate, Saturation, Sharpen
+from common.domain.steps.geometry import Crop, Fit, Flip, Mirror, Resize, Rotate, Trim
+from common.domain.steps.step import Cost, Filter, Step
+from common.domain.steps.watermark import Watermark
+
+__all__ = [
+    "STEPS",
+    "Blur",
+    "Brightness",
+    "Contrast",
+    "Corners",
+    "Cost",
+    "Crop",
+    "Filter",
+    "Fit",
+    "Flip",
+    "Grayscale",
+    "Margin",
+    "Mirror",
+    "Pad",
+    "Pixelate",
+    "Resize",
+    "Rotate",
+    "Saturation",
+    "Sharpen",
+    "Step",
+    "Trim",
+    "Watermark",
+]
+
+STEPS: dict[str, type[Step]] = {
+    step.name: step
+    for step in (
+        Resize,
+        Grayscale,
+        Rotate,
+        Flip,
+        Mirror,
+        Blur,
+        Sharpen,
+        Crop,
+        Pad,
+        Trim,
+        Watermark,
+        Margin,
+        Corners,
+        Brightness,
+        Contrast,
+        Saturation,
+        Pixelate,
+    )
+}

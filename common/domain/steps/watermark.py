@@ -1,0 +1,60 @@
+"""The step that lays another image over a picture."""
+
+from dataclasses import dataclass
+from decimal import Decimal
+from typing import Self
+from uuid import UUID
+
+from common.domain.arguments import (
+    POSITIONS,
+    Point,
+    plain,
+    position_text,
+    read_decimal,
+    read_id,
+    read_position,
+)
+from common.domain.steps.step import Cost, Step
+from common.errors import InvalidProcessing
+from common.formats import Size
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Watermark(Step):
+    """Lays the original of another image over the picture. `scale`: its width, as a fraction of the picture's."""
+
+    name = "watermark"
+    examples = ()
+    # Between a mark of the usual size and one that covers the picture.
+    cost = Cost(simd=8, stock=12)
+
+    image_id: UUID
+    position: Point = POSITIONS["bottom-right"]
+    scale: Decimal = Decimal("0.2")
+    opacity: Decimal = Decimal(1)
+
+    @classmethod
+    def parse(cls, arguments: list[str]) -> Self:
+        if not 1 <= len(arguments) <= 4 or (image_id := read_id(arguments[0])) is None:
+            raise InvalidProcessing(
+                "takes the id of an uploaded image; a position, a scale and an opacity may follow, as in watermark:ID:top:0.3:0.5."
+            )
+        position, scale, opacity = [*arguments, "", "", ""][1:4]
+        usual = cls(image_id=image_id)
+        return cls(
+            image_id=image_id,
+            position=read_position(position, "the id") if position else usual.position,
+            scale=read_decimal(scale, "a scale", "0.001", "1") if scale else usual.scale,
+            opacity=read_decimal(opacity, "an opacity", "0", "1") if opacity else usual.opacity,
+        )
+
+    @property
+    def canonical(self) -> str:
+        usual = Watermark(image_id=self.image_id)
+        given = 3 if self.opacity != usual.opacity else 2 if self.scale != usual.scale else int(self.position != usual.position)
+        options = position_text(self.position), plain(self.scale), plain(self.opacity)
+        return ":".join((self.name, str(self.image_id), *options[:given]))
+
+    def box(self, size: Size) -> Size:
+        """Returns the box that the mark is fitted into, on a picture of that size."""
+        return max(1, round(size[0] * self.scale)), size[1]
