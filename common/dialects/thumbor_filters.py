@@ -1,0 +1,167 @@
+"""Reads the filters in a thumbor URL. As in thumbor, a filter whose arguments don't fit does nothing."""
+
+import math
+import re
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from common.errors import InvalidParameter
+
+MAX_FILTERS = 30
+# Larger numbers mean nothing else, and may be too large for a float.
+_LARGEST = 10**9
+_WIDEST_BLUR = 150
+
+Box = tuple[int, int, int, int]
+Colour = tuple[int, int, int]
+
+# These draw on the picture. The last three are those of servers that share thumbor's URLs.
+_DRAWING = frozenset({"watermark", "frame", "label", "text", "image"})
+_WHOLE, _SIGNED, _DECIMAL = r"([0-9]+)", r"(-?[0-9]+)", r"(-?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+))"
+_BOOLEAN, _WORD = r"([Tt]rue|[Ff]alse|1|0)", r"(\w+)"
+_YES = "true", "True", "1"
+_ARGUMENTS = {
+    name: re.compile(pattern)
+    for name, pattern in {
+        **dict.fromkeys(("cover", "grayscale", "no_upscale", "stretch", "strip_exif", "strip_icc", "upscale"), ""),
+        **dict.fromkeys(("brightness", "contrast", "rotate"), _SIGNED),
+        **dict.fromkeys(("max_bytes", "quality"), _WHOLE),
+        **dict.fromkeys(("proportion", "saturation"), _DECIMAL),
+        "background_color": _WORD,
+        "blur": f"{_WHOLE}(?:,{_DECIMAL})?",
+        "fill": f"{_WORD}(?:,{_BOOLEAN})?",
+        "focal": f"'?{_WHOLE}x{_WHOLE}:{_WHOLE}x{_WHOLE}'?",
+        "format": "'?([^,']+)'?",
+        "round_corner": rf"{_WHOLE}(?:\|{_WHOLE})?,{_WHOLE},{_WHOLE},{_WHOLE}(?:,{_BOOLEAN})?",
+        "sharpen": f"{_DECIMAL},{_DECIMAL},{_BOOLEAN}",
+    }.items()
+}
+_FORMATS = frozenset({"jpeg", "jpg", "png", "gif", "webp", "avif"})
+
+
+class Effect(NamedTuple):
+    """A filter that works on the resized picture. `amount` is in the unit of the step that does it.
+
+    `colour`: of what it adds, or None for transparent. `covers`: the colour also goes under the picture's transparent parts."""
+
+    name: str
+    amount: float = 0
+    colour: Colour | None = None
+    covers: bool = False
+
+
+@dataclass(slots=True)
+class Filters:
+    """`effects` are in the URL's order. `switches`: the other filters without arguments. `focal`: areas of the original."""
+
+    effects: list[Effect] = field(default_factory=list)
+    switches: set[str] = field(default_factory=set)
+    focal: list[Box] = field(default_factory=list)
+    format: str | None = None
+    quality: int | None = None
+    max_bytes: int | None = None
+    ignored: list[str] = field(default_factory=list)
+    refused: list[str] = field(default_factory=list)
+
+
+def whole(text: str) -> int:
+    return int(_number(text))
+
+
+def _number(text: str) -> float:
+    return _between(-_LARGEST, float(text), _LARGEST)
+
+
+def _between(least: float, number: float, most: float) -> float:
+    return max(least, min(number, most))
+
+
+def read_filters(text: str) -> Filters:
+    """Reads the decoded text after `filters:`. Raises InvalidParameter."""
+    calls = text.removesuffix(")").split("):") if text else []
+    if len(calls) > MAX_FILTERS:
+        raise InvalidParameter("filters", f"there may be {MAX_FILTERS} at most")
+    filters = Filters()
+    for call in calls:
+        name, _, arguments = call.partition("(")
+        if name in _DRAWING:
+            filters.refused.append(name)
+        elif name not in _ARGUMENTS:
+            filters.ignored.append(name[:40] or "()")
+        elif given := _ARGUMENTS[name].fullmatch(",".join(part.strip() for part in arguments.partition(")")[0].split(","))):
+            _add(filters, name, given.groups(""))
+    if len({effect.colour for effect in filters.effects if effect.name in ("fill", "round_corner")}) > 1:
+        filters.ignored.append("a second colour")
+    return filters
+
+
+def _add(filters: Filters, name: str, arguments: tuple[str, ...]) -> None:
+    match name, arguments:
+        case "format", [kind]:
+            filters.format = kind.lower() if kind.lower() in _FORMATS else None
+            if kind.lower() in ("heic", "heif"):
+                filters.ignored.append("format(heic)")
+        case "quality", [quality]:
+            filters.quality = int(_between(1, whole(quality), 100))
+        case "max_bytes", [most]:
+            filters.max_bytes = whole(most) or None
+        case "focal", _:
+            left, top, right, bottom = map(whole, arguments)
+            if left < right and top < bottom:
+                filters.focal.append((left, top, right, bottom))
+        case "fill" | "background_color", ["auto" | "blur" as made, *_]:
+            filters.ignored.append(f"{name}({made})")
+            filters.effects.append(Effect(name))
+        case "fill" | "background_color", [colour, *flags]:
+            filters.effects.append(Effect(name, colour=_colour(name, colour), covers=not flags or flags[0] in _YES))
+        case "round_corner", [across, down, red, green, blue, transparent]:
+            if down and whole(down) != whole(across):
+                filters.ignored.append("round_corner(a|b)")
+            levels = whole(red) % 256, whole(green) % 256, whole(blue) % 256
+            filters.effects.append(Effect(name, min(whole(across), whole(down or across)), None if transparent in _YES else levels))
+        case "grayscale" | "upscale", []:
+            filters.effects.append(Effect(name))
+        case _, []:
+            filters.switches.add(name)
+        case _:
+            if amount := round(_amount(name, arguments), 6 if name == "proportion" else 3):
+                filters.effects.append(Effect(name, amount))
+
+
+def _amount(name: str, arguments: tuple[str, ...]) -> float:
+    """Returns the argument of the step that does what the filter does, or 0 if it does nothing."""
+    number = _number(arguments[0])
+    match name:
+        case "rotate":
+            return 0 if number % 90 else -number % 360
+        case "proportion":
+            return number if 0 < number < 1 else 0
+        case "brightness":
+            return _between(-100, number, 100)
+        case "contrast":
+            # thumbor scales by the square of 1 + N/100.
+            return min((number + 100) ** 2 // 100 - 100, 300)
+        case "saturation":
+            return _between(-100, (number - 1) * 100, 900)
+        case "sharpen":
+            return min(number, 10) if number >= 0.1 else 0
+        case _:
+            sigma = _sigma(int(number), abs(_number(arguments[1] or "0")) or number)
+            return min(sigma, 100) if sigma >= 0.1 else 0
+
+
+def _sigma(radius: int, sigma: float) -> float:
+    """Returns the sigma of a whole Gaussian curve that spreads as far as thumbor's, which ends at `radius`."""
+    if sigma < 0.1:
+        return 0
+    weights = {x: math.exp(-((x / sigma) ** 2) / 2) for x in range(1, min(radius, _WIDEST_BLUR) + 1)}
+    return math.sqrt(2 * sum(weight * x * x for x, weight in weights.items()) / (1 + 2 * sum(weights.values())))
+
+
+def _colour(name: str, text: str) -> Colour | None:
+    if text == "transparent":
+        return None
+    if not re.fullmatch("[0-9a-fA-F]{6}", text):
+        raise InvalidParameter(name, f"takes a colour, as in {name}(white) or {name}(ff8800)")
+    red, green, blue = bytes.fromhex(text)
+    return red, green, blue
