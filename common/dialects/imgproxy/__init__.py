@@ -1,0 +1,119 @@
+"""imgproxy's URLs: `/SIGNATURE/option:argument/…/ADDRESS`. docs/reference/imgproxy.md lists the options.
+
+reading.py reads them into `Options`, geometry.py computes the sizes that imgproxy would make, and translation.py writes the steps.
+"""
+
+import base64
+import hmac
+import re
+from dataclasses import dataclass, field
+from functools import partial
+from urllib.parse import quote, unquote_to_bytes
+
+from common.dialects import UnsupportedOptions, Wanted
+from common.dialects.imgproxy.arguments import from_base64
+from common.dialects.imgproxy.reading import Presets, read_options, read_presets
+from common.dialects.imgproxy.translation import ignored_with_trim, impossible_with_trim, processing_of
+from common.errors import InvalidParameter
+from common.formats import Format
+
+MAX_PATH = 8_192
+_MERGED_SLASHES = re.compile(r"\A([A-Za-z][A-Za-z0-9+.-]*):/(?=[^/])")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Config:
+    """imgproxy's settings. `keys`: pairs of key and salt. `signature_size`: in bytes. `presets`: each is `name=options`.
+
+    Raises ValueError for a wrong value."""
+
+    keys: tuple[tuple[bytes, bytes], ...] = field(default=(), repr=False)
+    signature_size: int = 32
+    base_url: str = ""
+    presets: tuple[str, ...] = ()
+    auto_webp: bool = False
+    auto_avif: bool = False
+    quality: int = 80
+    named_presets: Presets = field(init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        if not 1 <= self.signature_size <= 32:
+            raise ValueError("the signature's size must be from 1 to 32 bytes")
+        if not 1 <= self.quality <= 100:
+            raise ValueError("the quality must be from 1 to 100")
+        object.__setattr__(self, "named_presets", read_presets(self.presets))
+
+
+def is_signed(config: Config, signature: str, path: str) -> bool:
+    """Returns whether one of the keys made the signature. `path` is what follows it, with its leading slash."""
+    if len(path) > MAX_PATH:
+        return False
+    digests = (
+        hmac.digest(key, salt + _bytes(spelling), "sha256")[: config.signature_size]
+        for spelling in {path, _restored(path)}
+        for key, salt in config.keys
+    )
+    return any(hmac.compare_digest(base64.urlsafe_b64encode(digest).rstrip(b"="), _bytes(signature)) for digest in digests)
+
+
+def parse(path: str, config: Config) -> Wanted:
+    """Reads the path that follows the signature, with its leading slash. Raises InvalidParameter."""
+    if len(path) > MAX_PATH:
+        raise InvalidParameter("path", f"may have {MAX_PATH} characters")
+    segments = _restored(path).removeprefix("/").split("/")
+    count = next((at for at, segment in enumerate(segments) if ":" not in segment), len(segments))
+    is_encrypted = segments[count : count + 1] == ["enc"]
+    address, extension = (b"", "") if is_encrypted else _address_and_extension(segments[count:])
+    options = read_options([*segments[:count], *([f"format:{extension}"] if extension else [])], config.named_presets)
+    if lacking := [*options.lacking.values(), *impossible_with_trim(options), *(["enc"] if is_encrypted else [])]:
+        raise UnsupportedOptions(lacking)
+    offered = {Format.WEBP: config.auto_webp, Format.AVIF: config.auto_avif}
+    auto_formats = frozenset(kind for kind, is_on in offered.items() if is_on and options.format is None)
+    # The gateway derives the quality of a negotiated format from the JPEG's.
+    unused_qualities = ["format_quality"] if not options.quality and auto_formats & options.format_qualities.keys() else []
+    return Wanted(
+        processing=partial(processing_of, options, config.quality),
+        address=_encoded(address, _bytes(config.base_url)),
+        auto_formats=auto_formats,
+        expires_at=options.expires_at,
+        filename=options.filename,
+        is_attachment=options.is_attachment,
+        is_preset=options.is_preset,
+        signed_only=() if options.is_preset else options.effects,
+        ignored=(*options.ignored.values(), *ignored_with_trim(options), *unused_qualities),
+    )
+
+
+def _restored(path: str) -> str:
+    """Undoes what proxies do to a path, as imgproxy does: they encode the options' colons, and merge the slashes after a scheme."""
+    options, plain, address = path.partition("/plain/")
+    address = _MERGED_SLASHES.sub(lambda found: "local:///" if found[1] == "local" else f"{found[1]}://", address)
+    return options.replace("%3A", ":") + plain + address
+
+
+def _address_and_extension(segments: list[str]) -> tuple[bytes, str]:
+    if segments[:1] == ["plain"]:
+        text, _, extension = "/".join(segments[1:]).partition("@")
+        if "@" in extension or "/" in extension or "." in extension:
+            raise InvalidParameter("address", "only a format may follow @; write an @ of the address as %40")
+        address = unquote_to_bytes(_bytes(text))
+    else:
+        text, _, extension = "".join(segments).partition(".")
+        try:
+            address = from_base64(text)
+        except ValueError:
+            raise InvalidParameter("address", "must be in URL-safe base64, or follow /plain/") from None
+    if not address:
+        raise InvalidParameter("address", "is missing; it follows the options, as in /rs:fit:300/plain/https://example.com/cat.jpg")
+    return address, extension
+
+
+def _encoded(address: bytes, base_url: bytes) -> str:
+    """Returns the whole address as a percent-encoded URL. In that of a file or an object, % and # belong to the name."""
+    whole = address if address.startswith(base_url) else base_url + address
+    is_web = whole.lower().startswith((b"http://", b"https://"))
+    return quote(whole, safe="/:?@[]!$&'()*+,;=" + ("%#" if is_web else ""))
+
+
+def _bytes(text: str) -> bytes:
+    return text.encode(errors="surrogatepass")

@@ -1,0 +1,96 @@
+"""imgproxy's gravity says where a part lies within a whole: a crop in the picture, or the picture on a canvas."""
+
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from common.formats import Size
+
+
+class Anchor(Enum):
+    START = auto()
+    MIDDLE = auto()
+    END = auto()
+    POINT = auto()
+
+
+ANCHORS = {
+    "ce": (Anchor.MIDDLE, Anchor.MIDDLE),
+    "no": (Anchor.MIDDLE, Anchor.START),
+    "so": (Anchor.MIDDLE, Anchor.END),
+    "we": (Anchor.START, Anchor.MIDDLE),
+    "ea": (Anchor.END, Anchor.MIDDLE),
+    "nowe": (Anchor.START, Anchor.START),
+    "noea": (Anchor.END, Anchor.START),
+    "sowe": (Anchor.START, Anchor.END),
+    "soea": (Anchor.END, Anchor.END),
+    "fp": (Anchor.POINT, Anchor.POINT),
+}
+_FRACTIONS = {Anchor.START: 0.0, Anchor.MIDDLE: 0.5, Anchor.END: 1.0}
+
+
+@dataclass(frozen=True, slots=True)
+class Axis:
+    """Gravity along one side. `offset` leads away from an edge, or from the middle towards the end. It is in pixels, or below 1 a
+    fraction of the whole. For a POINT, it is that point as a fraction."""
+
+    anchor: Anchor = Anchor.MIDDLE
+    offset: float = 0
+
+    @property
+    def fraction(self) -> float:
+        """The anchor's place, from 0 to 1."""
+        return _FRACTIONS.get(self.anchor, min(1, max(0, self.offset)))
+
+    @property
+    def is_shifted(self) -> bool:
+        return self.anchor is not Anchor.POINT and self.offset != 0
+
+    def start(self, whole: int, part: int, dpr: float) -> int:
+        """Returns the pixels before the part, which stays inside the whole. imgproxy rounds halves to even here, as `round` does."""
+        room = whole - part
+        shift = round(self.offset * (dpr if abs(self.offset) >= 1 else whole))
+        match self.anchor:
+            case Anchor.START:
+                start = shift
+            case Anchor.MIDDLE:
+                start = round((room + 1) / 2) + shift
+            case Anchor.END:
+                start = room - shift
+            case Anchor.POINT:
+                start = round(whole * self.offset) - part // 2
+        return max(0, min(start, room))
+
+    def reversed(self) -> "Axis":
+        match self.anchor:
+            case Anchor.START:
+                return Axis(Anchor.END, self.offset)
+            case Anchor.MIDDLE:
+                return Axis(Anchor.MIDDLE, -self.offset)
+            case Anchor.END:
+                return Axis(Anchor.START, self.offset)
+            case Anchor.POINT:
+                return Axis(Anchor.POINT, 1 - self.offset)
+
+
+@dataclass(frozen=True, slots=True)
+class Gravity:
+    """`is_smart`: the pixels decide, and the axes don't count."""
+
+    x: Axis = Axis()
+    y: Axis = Axis()
+    is_smart: bool = False
+
+    @property
+    def is_shifted(self) -> bool:
+        return self.x.is_shifted or self.y.is_shifted
+
+    def corner(self, whole: Size, part: Size, dpr: float = 1) -> tuple[int, int]:
+        """Returns the pixels left of and above the part."""
+        return self.x.start(whole[0], part[0], dpr), self.y.start(whole[1], part[1], dpr)
+
+    def before(self, degrees: int, mirror: bool, flip: bool) -> "Gravity":
+        """Returns the same place in the picture as it was before it was rotated clockwise, and then mirrored and flipped."""
+        x, y = self.x.reversed() if mirror else self.x, self.y.reversed() if flip else self.y
+        for _ in range(degrees // 90):
+            x, y = y, x.reversed()
+        return Gravity(x, y, self.is_smart)

@@ -1,0 +1,78 @@
+"""What the options of one of imgproxy's URLs add up to."""
+
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from common.dialects.imgproxy.gravity import Gravity
+from common.formats import Format, Size
+
+
+@dataclass(slots=True, kw_only=True)
+class Options:
+    """Sides and gravities are those of the picture after it is rotated and flipped. A number that is 0 wasn't asked for.
+
+    `crop`: pixels, or below 1 fractions. `padding`: top, right, bottom, left. `lacking` and `ignored` have the names to report,
+    by the option that can take them back."""
+
+    resizing_type: str = "fit"
+    width: int = 0
+    height: int = 0
+    min_width: int = 0
+    min_height: int = 0
+    max_result_dimension: int = 0
+    zoom: tuple[float, float] = (1, 1)
+    dpr: float = 1
+    enlarge: bool = False
+    gravity: Gravity | None = None
+    crop: tuple[float, float] = (0, 0)
+    crop_gravity: Gravity | None = None
+    trim: float | None = None
+
+    extend: bool = False
+    extend_gravity: Gravity = field(default_factory=Gravity)
+    extend_aspect_ratio: bool = False
+    aspect_gravity: Gravity = field(default_factory=Gravity)
+    padding: tuple[int, ...] = (0, 0, 0, 0)
+
+    rotate: int = 0
+    mirror: bool = False
+    flip: bool = False
+    blur: float = 0
+    sharpen: float = 0
+    pixelate: int = 0
+
+    background: str | None = None
+    format: Format | None = None
+    quality: int = 0
+    format_qualities: dict[Format, int] = field(default_factory=dict)
+    max_bytes: int = 0
+    max_animation_frames: int = 1
+
+    expires_at: datetime | None = None
+    filename: str | None = None
+    is_attachment: bool = False
+    is_preset: bool = False
+    lacking: dict[str, str] = field(default_factory=dict)
+    ignored: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def effects(self) -> tuple[str, ...]:
+        """The options in force that do more than resize, crop, pad, and choose format and quality."""
+        used = {
+            "trim": self.trim is not None,
+            "rotate": self.rotate,
+            "flip": self.mirror or self.flip,
+            "blur": self.blur,
+            "sharpen": self.sharpen,
+            "pixelate": self.pixelate > 1,
+            "max_bytes": self.max_bytes,
+        }
+        return tuple(name for name, is_used in used.items() if is_used)
+
+    def turned(self, size: Size) -> Size:
+        """Returns a size after the rotation, or the size before it."""
+        return (size[1], size[0]) if self.rotate % 180 else size
+
+    def unturned(self, gravity: Gravity) -> Gravity:
+        """Returns a gravity as it applies to the picture before it is rotated and flipped."""
+        return gravity.before(self.rotate, self.mirror, self.flip)

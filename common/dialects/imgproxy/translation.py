@@ -1,0 +1,155 @@
+"""Writes the steps that make what imgproxy would make of a picture."""
+
+from common.dialects import Original
+from common.dialects.imgproxy.geometry import Layout, Margins, box_of, layout_of, padding_of
+from common.dialects.imgproxy.gravity import Anchor, Axis, Gravity
+from common.dialects.imgproxy.options import Options
+from common.domain.processing import Processing, parse
+from common.formats import Format, Size
+
+# imgproxy keeps only these formats, if the URL names none.
+_KEPT = (Format.JPEG, Format.PNG, Format.GIF)
+# imgproxy's defaults. Its setting for the quality applies to the other formats.
+_QUALITIES = {Format.WEBP: 79, Format.AVIF: 63}
+_MOST_BYTES = 999_999_999
+
+
+def processing_of(options: Options, usual_quality: int, original: Original) -> Processing:
+    """Raises InvalidProcessing if a side would be too long."""
+    steps = _steps(options, original) if options.trim is None else _steps_with_trim(options, options.trim)
+    return parse("|".join([*steps, *_output(options, usual_quality, original)]))
+
+
+def impossible_with_trim(options: Options) -> list[str]:
+    """Returns the combinations whose steps would depend on the size that the trim leaves, which only the worker knows."""
+    if options.trim is None:
+        return []
+    sides = bool(options.width) + bool(options.height)
+    used = {
+        "crop": any(options.crop),
+        "min-width": options.min_width,
+        "min-height": options.min_height,
+        "max_result_dimension": options.max_result_dimension,
+        "resizing_type:auto": options.resizing_type == "auto" and sides == 2,
+        "resizing_type:force": options.resizing_type == "force" and sides == 1,
+        "zoom": options.zoom[0] != options.zoom[1] or (options.zoom[0] != 1 and not sides),
+        "dpr": not sides and (options.dpr < 1 or (options.dpr > 1 and options.enlarge)),
+        "extend": options.extend and sides == 1,
+    }
+    return [f"trim with {name}" for name, is_used in used.items() if is_used]
+
+
+def ignored_with_trim(options: Options) -> list[str]:
+    gravities = options.gravity or Gravity(), options.extend_gravity, options.aspect_gravity
+    return ["trim with offsets"] if options.trim is not None and any(gravity.is_shifted for gravity in gravities) else []
+
+
+def _steps(options: Options, original: Original) -> list[str]:
+    layout = layout_of(options, original.size)
+    cropped, scaled, shown = map(options.turned, (layout.cropped, layout.scaled, layout.shown))
+    gravity = options.gravity or Gravity()
+    steps = _cut(original.size, cropped, options.unturned(options.crop_gravity or gravity), 1)
+    if shown != scaled and scaled != cropped and layout.keeps_shape and (shown[0] == scaled[0] or shown[1] == scaled[1]):
+        # One step, so that the part which is cut off isn't scaled first.
+        focus = _own_focus(options, original) or options.unturned(_without_offsets(gravity, layout))
+        steps += [f"resize:{_size(shown)}:fill:{_position(focus)}", *_turns(options)]
+    else:
+        steps += [f"resize:{_size(scaled)}:stretch"] if scaled != cropped else []
+        if focus := _own_focus(options, original):
+            steps += [*_cut(scaled, shown, focus, 1), *_turns(options)]
+        else:
+            steps += [*_turns(options), *_cut(layout.scaled, layout.shown, gravity, layout.dpr)]
+    return [*steps, *_filters(options), *_margin(layout.margins)]
+
+
+def _steps_with_trim(options: Options, threshold: float) -> list[str]:
+    """These steps fit any size. They are imgproxy's if what is left needn't be enlarged, or may be."""
+    width, height = box = box_of(options, options.dpr)
+    steps = [f"trim:{min(255, max(0, threshold)):.3f}", *_turns(options)]
+    down = "" if options.enlarge else ":down"
+    if width and height:
+        fill = f"fill:{_position(options.gravity or Gravity())}"
+        fit = {"fit": "fit", "force": "stretch"}.get(options.resizing_type, fill)
+        steps.append(f"resize:{_size(box)}:{fit}{down}")
+    elif width or height:
+        steps.append(f"resize:{width or f'x{height}'}{down}")
+    steps += _filters(options)
+    if width and height and (options.extend or (options.extend_aspect_ratio and options.resizing_type == "fit")):
+        steps.append(f"pad:{_size(box)}:{_position(options.extend_gravity if options.extend else options.aspect_gravity)}")
+    return [*steps, *_margin(padding_of(options, options.dpr))]
+
+
+def _own_focus(options: Options, original: Original) -> Gravity | None:
+    """Returns the image's focus, if it has one and the URL doesn't say what to keep."""
+    if original.focus is None or options.gravity or any(options.crop):
+        return None
+    return Gravity(*(Axis(Anchor.POINT, float(at)) for at in original.focus), is_smart=False)
+
+
+def _without_offsets(gravity: Gravity, layout: Layout) -> Gravity:
+    """Returns a gravity that keeps the same part of the scaled picture, and is a plain position."""
+    if not gravity.is_shifted:
+        return gravity
+    corner = gravity.corner(layout.scaled, layout.shown, layout.dpr)
+    x, y = (Axis(Anchor.POINT, (corner[axis] + layout.shown[axis] / 2) / layout.scaled[axis]) for axis in (0, 1))
+    return Gravity(x, y)
+
+
+def _cut(whole: Size, part: Size, gravity: Gravity, dpr: float) -> list[str]:
+    if part == whole:
+        return []
+    if gravity.is_smart:
+        # A fill that keeps the length of one side scales nothing.
+        return [f"resize:{_size(size)}:fill:auto" for size in dict.fromkeys([(part[0], whole[1]), part]) if size != whole]
+    left, top = gravity.corner(whole, part, dpr)
+    return [f"crop:{_size(part)}+{left}+{top}"]
+
+
+def _turns(options: Options) -> list[str]:
+    used = {f"rotate:{options.rotate}": options.rotate, "mirror": options.mirror, "flip": options.flip}
+    return [step for step, is_used in used.items() if is_used]
+
+
+def _filters(options: Options) -> list[str]:
+    used = {
+        f"blur:{min(100, options.blur):.3f}": options.blur >= 0.1,
+        f"sharpen:{min(10, options.sharpen):.3f}": options.sharpen >= 0.1,
+        f"pixelate:{min(1000, options.pixelate)}": options.pixelate > 1,
+    }
+    return [step for step, is_used in used.items() if is_used]
+
+
+def _margin(margins: Margins) -> list[str]:
+    return [f"margin:{':'.join(map(str, margins))}"] if any(margins) else []
+
+
+def _output(options: Options, usual_quality: int, original: Original) -> list[str]:
+    moves = original.frames > 1 and options.max_animation_frames > 1
+    kind = options.format or _usual_format(options, original.kind, moves)
+    quality = options.quality or options.format_qualities.get(kind) or _QUALITIES.get(kind, usual_quality)
+    used = {
+        f"background:{options.background}": options.background,
+        f"format:{kind.label}": options.format or kind is not original.kind,
+        f"quality:{quality}": True,
+        "frame:1": original.frames > 1 and not moves,
+        f"max-bytes:{options.max_bytes}": 0 < options.max_bytes <= _MOST_BYTES,
+    }
+    return [step for step, is_used in used.items() if is_used]
+
+
+def _usual_format(options: Options, given: Format, moves: bool) -> Format:
+    """imgproxy takes the first of JPEG, PNG and GIF that loses nothing."""
+    if given in _KEPT:
+        return given
+    if moves:
+        return Format.GIF
+    may_be_transparent = options.extend or any(options.padding) or given not in (Format.HEIC, Format.BMP)
+    return Format.PNG if may_be_transparent and not options.background else Format.JPEG
+
+
+def _size(size: Size) -> str:
+    return f"{size[0]}x{size[1]}"
+
+
+def _position(gravity: Gravity) -> str:
+    return "auto" if gravity.is_smart else f"{gravity.x.fraction:.3f}x{gravity.y.fraction:.3f}"
