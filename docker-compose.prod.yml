@@ -105,6 +105,9 @@ x-settings: &settings
   RENDER_MEMORY_BYTES:
   RENDER_TASKS_PER_CHILD:
   LINK_MAX_AGE:
+  SOURCES:
+  IMGPROXY_HOST:
+  THUMBOR_HOST:
 
 services:
   nginx:
@@ -122,6 +125,11 @@ services:
       PROXY_REQUESTS_PER_SECOND:
       PROXY_LOGINS_PER_SECOND:
       KEYCLOAK_REALM:
+      # For the host names that serve only pictures.
+      SOURCES:
+      IMGPROXY_HOST:
+      THUMBOR_HOST:
+      PICTURE_HOSTS:
     # /tmp has the cache, and the answers that slow readers haven't taken yet.
     volumes: ["config-nginx:/proxy:ro", "secrets-nginx:/run/secrets:ro", "proxy:/tmp"]
     ports:
@@ -160,7 +168,7 @@ services:
       GATEWAY_PROCESSES: ${GATEWAY_PROCESSES:-1}
     # /tmp has the uploads while they are received, up to 2 GB a process (MAX_CONCURRENT_UPLOADS). In memory one caller could fill it.
     volumes: ["secrets-app:/run/secrets:ro", "uploads:/tmp"]
-    # `public` too, to reach an issuer or a store elsewhere.
+    # `public` too, to reach an issuer, a store or origins elsewhere.
     networks: [internal, public]
     depends_on:
       migrate: { condition: service_completed_successfully }
@@ -386,6 +394,8 @@ services:
     restart: "no"
     environment:
       MC_CONFIG_DIR: /tmp/mc
+      # The account may read the buckets that are origins.
+      SOURCES:
     read_only: true
     cap_drop: [ALL]
     volumes: ["secrets-minio:/run/secrets:ro"]

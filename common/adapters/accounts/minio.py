@@ -21,11 +21,20 @@ REFUSED = {"XMinioAdminInvalidAccessKey": "MINIO_ACCESS_KEY", "XMinioAdminInvali
 
 
 class MinioAccounts(Accounts):
-    """`places`: where the programs keep objects, each as BUCKET or BUCKET/PREFIX."""
+    """`places`: where the programs keep objects, each as BUCKET or BUCKET/PREFIX. `origins`: such places that they only read."""
 
     def __init__(
-        self, endpoint: str, region: str, admin: Login, app: Login, places: Collection[str], seconds: float, ca_file: Path | None
+        self,
+        endpoint: str,
+        region: str,
+        admin: Login,
+        app: Login,
+        places: Collection[str],
+        seconds: float,
+        ca_file: Path | None,
+        origins: Collection[str] = (),
     ) -> None:
+        self._origins = sorted({origin.rstrip("/") for origin in origins})
         self._app, self._places = to_make("MINIO_ACCESS_KEY", app, admin.name), [place.rstrip("/") for place in places]
         self.in_use = app.name, admin.name
         address, secure, keys = endpoint.rpartition("://")[2], endpoint.startswith("https:"), StaticProvider(*admin)
@@ -41,8 +50,15 @@ class MinioAccounts(Accounts):
         of_buckets, of_objects = policy["Statement"]
         of_buckets["Resource"] = [f"arn:aws:s3:::{bucket}" for bucket in buckets]
         of_objects["Resource"] = [f"arn:aws:s3:::{place}/*" for place in self._places]
+        if self._origins:
+            # Without the right to list, a store may not say that a file is missing.
+            listed = sorted({origin.partition("/")[0] for origin in self._origins})
+            policy["Statement"] += [
+                of_buckets | {"Resource": [f"arn:aws:s3:::{bucket}" for bucket in listed]},
+                of_objects | {"Action": ["s3:GetObject"], "Resource": [f"arn:aws:s3:::{origin}/*" for origin in self._origins]},
+            ]
         # An installation with other buckets must not change the policy of one that has the usual ones.
-        name = POLICY if self._places == ["raw-images", "processed-images"] else f"{POLICY}-{self._app.name}"
+        name = POLICY if self._places == ["raw-images", "processed-images"] and not self._origins else f"{POLICY}-{self._app.name}"
         with _translated():
             for bucket in buckets:
                 if not self._store.bucket_exists(bucket):
@@ -50,7 +66,8 @@ class MinioAccounts(Accounts):
             self._admin.policy_add(name, policy=policy)
             self._admin.user_add(*self._app)
             self._admin.policy_set(name, user=self._app.name)
-        return f"{self._app.name} puts, reads, lists and deletes objects in {' and '.join(self._places)} (policy {name})"
+        reads = f", and reads {' and '.join(self._origins)}" if self._origins else ""
+        return f"{self._app.name} puts, reads, lists and deletes objects in {' and '.join(self._places)}{reads} (policy {name})"
 
     def _remove(self, name: str) -> bool:
         with _translated():
