@@ -113,5 +113,6 @@ def test_production_reaches_the_ports_of_its_services_and_no_other(name: str) ->
 
     # PostgreSQL, Redis and RabbitMQ over TLS, MinIO and Keycloak over HTTPS: the ports in secrets.example.yaml and the settings
     traces = {4318} if name == "prod with tracing" else set()
-    assert reached("gateway") == reached("worker") == {5432, 6379, 9093 if "kafka" in name else 5671, 443} | traces
+    assert reached("worker") == {5432, 6379, 9093 if "kafka" in name else 5671, 443} | traces
+    assert reached("gateway") == reached("worker") | ({80} if name == "prod with origins" else set())
     assert reached("migrate") == {5432}

@@ -12,6 +12,9 @@ spec:
     - matches:
         - path: { type: PathPrefix, value: /api }
         - path: { type: PathPrefix, value: /i }
+        - path: { type: PathPrefix, value: /s }
+        - path: { type: PathPrefix, value: /imgproxy }
+        - path: { type: PathPrefix, value: /thumbor }
         - path: { type: PathPrefix, value: /t }
         - path: { type: PathPrefix, value: /upload }
         - path: { type: PathPrefix, value: /status }

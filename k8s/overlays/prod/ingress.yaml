@@ -26,6 +26,15 @@ spec:
           - path: /i
             pathType: Prefix
             backend: { service: { name: gateway, port: { name: http } } }
+          - path: /s
+            pathType: Prefix
+            backend: { service: { name: gateway, port: { name: http } } }
+          - path: /imgproxy
+            pathType: Prefix
+            backend: { service: { name: gateway, port: { name: http } } }
+          - path: /thumbor
+            pathType: Prefix
+            backend: { service: { name: gateway, port: { name: http } } }
           - path: /t
             pathType: Prefix
             backend: { service: { name: gateway, port: { name: http } } }
