@@ -80,6 +80,21 @@ groups:
             Tokens signed with known keys still work. But users can't get new tokens, and a gateway that starts now accepts none.
             `/health/ready` shows it as `identity_provider`. Check that Keycloak runs, and that KEYCLOAK_URL is right.
           runbook: docs/operations/runbook.md#probes
+      - alert: OriginFails
+        # By share, so that one bad path of a busy source isn't enough.
+        expr: |
+          (sum by (source) (increase(image_processor_source_fetches_total{result="failed"}[10m]))
+            > sum by (source) (increase(image_processor_source_fetches_total[10m])) / 2 > 2)
+          or (sum by (source) (increase(image_processor_source_revalidations_total{result="failed"}[10m]))
+            > sum by (source) (increase(image_processor_source_revalidations_total[10m])) / 2 > 2)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The origin of the source {{ $labels.source }} keeps failing"
+          description: >-
+            Stored copies are still shown, but they aren't renewed, and new paths get 502. Run `image-processor doctor` where a gateway
+            runs: it tries each origin, and says what is wrong.
+          runbook: docs/operations/runbook.md#requests-gateway
       - alert: FileDescriptorsRunOut
         expr: process_open_fds{job=~"gateway|worker"} / process_max_fds{job=~"gateway|worker"} > 0.8
         for: 5m

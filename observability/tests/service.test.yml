@@ -166,6 +166,29 @@ tests:
         eval_time: 20m
         exp_samples: []
 
+  - name: "OriginFails fires: most fetches of one source fail, and the revalidations of another"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_source_fetches_total{source="a",result="failed"}', values: '0+2x25' }
+      - { series: 'image_processor_source_fetches_total{source="a",result="stored"}', values: '0+1x25' }
+      - { series: 'image_processor_source_revalidations_total{source="b",result="failed"}', values: '0+1x25' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="OriginFails",alertstate="firing"}
+        eval_time: 25m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="OriginFails",alertstate="firing",severity="warning",source="a"}', value: 1 }
+          - { labels: 'ALERTS{alertname="OriginFails",alertstate="firing",severity="warning",source="b"}', value: 1 }
+  - name: "OriginFails is silent: a few of many fail, and one of one"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_source_fetches_total{source="a",result="failed"}', values: '0+1x25' }
+      - { series: 'image_processor_source_fetches_total{source="a",result="missing"}', values: '0+9x25' }
+      - { series: 'image_processor_source_revalidations_total{source="b",result="failed"}', values: '0+0.1x25' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="OriginFails",alertstate="firing"}
+        eval_time: 25m
+        exp_samples: []
+
   - name: "FileDescriptorsRunOut fires: nine of ten are in use"
     interval: 1m
     input_series:
