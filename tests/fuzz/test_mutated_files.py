@@ -41,6 +41,7 @@ PROCESSINGS = (
     "resize:x20|blur:2|format:webp",
     "rotate:90|sharpen|format:gif",
     "mirror|format:tiff",
+    "frame:1|saturation:50|pixelate:3|corners:9|margin:1",
     "flip|format:bmp",
     "resize:50|format:jpeg|quality:50",
     "resize:40|format:avif",

@@ -181,6 +181,7 @@ async def test_pictures_are_rendered_without_libseccomp_and_the_pool_says_so(
 async def test_every_sample_comes_out_as_it_does_without_the_sandbox(tmp_path: Path) -> None:
     """A render that imports a module or opens a file would fail here, or silently do something else."""
     steps = ["flip", "trim", "blur:2|sharpen", "rotate:90|grayscale", "crop:4x4+0+0|pad:9x9", "resize:20x9:fill|mirror"]
+    steps += ["corners:9|margin:1|max-bytes:600", "brightness:5|contrast:5|saturation:5|pixelate:3|frame:1"]
     formats = ["jpeg", "png", "webp", "gif", "tiff", "bmp", "avif"]
     source, target = tmp_path / "source", tmp_path / "target"
     settings = load(worker_processes=1, max_pixels=LIMITS.pixels, max_frames=LIMITS.frames, max_total_pixels=LIMITS.total_pixels)

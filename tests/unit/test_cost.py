@@ -100,6 +100,19 @@ def test_high_effort_leaves_a_lossy_still_picture_most_of_its_time(given):
         check_cost(parse("effort:high"), given, (side, side), 1, RENDER_SECONDS / 3)
 
 
+def test_the_first_frame_counts_as_a_still_picture():
+    for estimate in (cost.render_seconds, cost.result_bytes):
+        assert estimate(parse("flip|frame:1"), Format.GIF, ALL_FRAMES, 300) == estimate(parse("flip"), Format.GIF, ALL_FRAMES, 1)
+
+
+@pytest.mark.parametrize(("given", "size", "frames"), [(Format.AVIF, (5000, 5000), 1), (Format.WEBP, ALL_FRAMES, 70)])
+def test_the_search_for_a_quality_counts_in_lossy_formats(given, size, frames):
+    check_cost(parse("flip"), given, size, frames, RENDER_SECONDS)
+    check_cost(parse("flip|max-bytes:900"), Format.PNG, size, frames, RENDER_SECONDS)
+    with pytest.raises(InvalidProcessing, match=r"^max-bytes:900: takes about"):
+        check_cost(parse("flip|max-bytes:900"), given, size, frames, RENDER_SECONDS)
+
+
 def test_a_mark_counts_once_for_all_steps_and_frames():
     sizes = {UUID(int=number): ALL_PIXELS for number in range(2)}
     one, other = (f"watermark:{mark_id}" for mark_id in sizes)

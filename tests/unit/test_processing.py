@@ -8,21 +8,44 @@ from hypothesis import strategies as st
 
 from common.domain.arguments import MAX_SIDE, POSITIONS
 from common.domain.link import parse_linked, without_end
-from common.domain.processing import DEFAULT, Processing, parse, resolve
-from common.domain.steps import STEPS, Blur, Crop, Fit, Flip, Grayscale, Mirror, Pad, Resize, Rotate, Sharpen, Step, Trim
+from common.domain.processing import DEFAULT, MAX_TEXT, MOST_BYTES, OUTPUT, Processing, parse, resolve
+from common.domain.steps import (
+    STEPS,
+    Blur,
+    Brightness,
+    Corners,
+    Crop,
+    Fit,
+    Flip,
+    Grayscale,
+    Margin,
+    Mirror,
+    Pad,
+    Pixelate,
+    Resize,
+    Rotate,
+    Sharpen,
+    Step,
+    Trim,
+)
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size
 
 LIMITS = Limits()
 side = st.integers(1, MAX_SIDE)
 FOCUS = Decimal("0.3"), Decimal("0.725")
+few_pixels = st.sampled_from((0, 7, MAX_SIDE))
 boxes = st.builds(Resize, width=side, height=side, fit=st.sampled_from(Fit), down=st.booleans())
 steps: st.SearchStrategy[Step] = st.one_of(
     boxes,
     st.builds(Resize, width=side, down=st.booleans()),
     st.builds(Resize, height=side, down=st.booleans()),
     st.builds(Resize, width=side, height=side, fit=st.just(Fit.FILL), focus=st.sampled_from([*POSITIONS.values(), FOCUS])),
-    st.builds(Pad, width=side, height=side),
+    st.builds(Pad, width=side, height=side, position=st.sampled_from([*POSITIONS.values(), FOCUS])),
+    st.builds(Margin, top=few_pixels, right=few_pixels, bottom=few_pixels, left=few_pixels),
+    st.builds(Corners, radii=st.tuples(*[few_pixels] * 4)),
+    st.builds(Pixelate, side=st.integers(2, 1000)),
+    st.builds(Brightness, amount=st.decimals("-100", "100", places=3)),
     st.builds(Crop, width=side, height=side, x=st.integers(0, 999_999_999), y=st.integers(0, 999_999_999)),
     st.builds(Rotate, degrees=st.sampled_from((90, 180, 270))),
     st.just(Grayscale()),
@@ -37,6 +60,8 @@ processings = st.builds(
     format=st.none() | st.sampled_from([kind for kind in Format if kind.is_written]),
     quality=st.none() | st.integers(1, 100),
     background=st.none() | st.sampled_from(["ffffff", "0a0b0c"]),
+    first_frame=st.booleans(),
+    max_bytes=st.none() | st.integers(1, MOST_BYTES),
 )
 
 
@@ -68,7 +93,7 @@ def test_every_spelling_has_the_same_canonical_text(processing, random):
 
 
 @seed(1)
-@given(st.sampled_from([*STEPS, "format", "quality", "background"]), st.lists(st.text("019x×+.# ٨", max_size=6), max_size=3))
+@given(st.sampled_from([*STEPS, *OUTPUT]), st.lists(st.text("019x×+-.# ٨", max_size=6), max_size=3))
 def test_any_arguments_are_refused_or_have_a_canonical_text(name, arguments):
     try:
         processing = parse(":".join([name, *arguments]))
@@ -109,6 +134,12 @@ def test_the_default(text: str | None) -> None:
         ("resize:9x9:fill:1.0x0.50", "resize:9x9:fill:right"),
         ("resize:9x9:fill:0.30x0", "resize:9x9:fill:0.3x0"),
         ("trim", "trim:10"),
+        ("pad:9x8:centre|pad:9x8:0x0|pad:9x8:0.30x1", "pad:9x8|pad:9x8:top-left|pad:9x8:0.3x1"),
+        ("margin:1:1:1:1|margin:1:2:1:2|margin:1:2:3:2|margin:1:1:1:02", "margin:1|margin:1:2|margin:1:2:3|margin:1:1:1:2"),
+        ("corners:5:5:5:05|corners:5:5:0:0|pixelate:08", "corners:5|corners:5:5:0:0|pixelate:8"),
+        ("brightness:-0.0|contrast:+010.50|saturation:-100", "brightness:0|contrast:10.5|saturation:-100"),
+        ("effort:high|Max-Bytes:0900|quality:5|frame:01|flip", "flip|frame:1|quality:5|max-bytes:900|effort:high"),
+        ("frame:1", "frame:1"),
         (" Resize : 400 × 300 : FILL : Centre | GreyScale\n", "resize:400x300:fill|grayscale"),
         ("Format:JPG|background:#0A0B0C|pad:09X8|mirror|rotate:90", "pad:9x8|mirror|rotate:90|background:0a0b0c|format:jpeg"),
         ("crop:4 x 3 + 1 + 2|format:tif", "crop:4x3+1+2|format:tiff"),
@@ -146,6 +177,22 @@ def test_one_text_for_one_meaning(text: str, canonical: str) -> None:
         ("resize:8x8:fill:0.5x1.1", "after fill may come center, top, bottom"),
         ("pad:8", "pad:8: takes a size in pixels, WIDTHxHEIGHT"),
         ("pad:0x8", "pad:0x8: the width must be"),
+        ("pad:8x8:auto", "after the size may come center, top"),
+        ("pad:8x8:top:left", "takes a size in pixels"),
+        ("margin", "margin: takes pixels for all sides"),
+        ("margin:1:2:3:4:5", "takes pixels for all sides"),
+        ("margin:5:-1", "takes pixels for all sides"),
+        ("margin:16385", "a margin must be from 0 to 16384"),
+        ("corners:1:2", "corners:1:2: takes one radius in pixels, or four"),
+        ("pixelate:1", "the side must be from 2 to 1000"),
+        ("pixelate:2:2", "takes the side of a block"),
+        ("brightness:-100.001", "takes a percentage from -100 to 100"),
+        ("contrast:--1", "takes a percentage from -100 to 300"),
+        ("saturation", "takes a percentage from -100 to 900"),
+        ("frame:2", "frame:2: only the first frame"),
+        ("frame:1|frame:1", "the frame may be given once"),
+        ("max-bytes:0", "the number of bytes must be from 1"),
+        ("max-bytes:50kb", "takes a number of bytes"),
         ("trim:256", "trim:256: takes a tolerance from 0 to 255"),
         ("background:red", "background:red: takes a colour as RRGGBB"),
         ("background:ffffff|background:000000", "the background may be given once"),
@@ -220,6 +267,7 @@ def _size_after(text: str, size: Size, given: Format = Format.JPEG) -> Size:
         ("resize:100x50:stretch", (4, 300), (100, 50)),
         ("resize:100x50:stretch:down", (4, 300), (4, 50)),
         ("pad:9x8", (4, 8), (9, 8)),
+        ("margin:1:20:300:4000", (4, 8), (4024, 309)),
         ("trim|crop:2x1+1+2", (4, 3), (2, 1)),
         ("rotate:90", (4, 3), (3, 4)),
         ("rotate:180", (4, 3), (4, 3)),
@@ -256,6 +304,7 @@ def test_no_box_makes_more_than_was_asked_for(resize: Resize, size: Size) -> Non
         ("resize:10|crop:11x1+0+0", (100, 100), r"^crop:11x1\+0\+0: reaches beyond the picture, which has 10 × 10 pixels here"),
         ("crop:1x1+0+100", (100, 100), r"^crop:1x1\+0\+100: reaches beyond"),
         ("pad:10x10", (11, 4), "^pad:10x10: the picture is larger: it has 11 × 4 pixels here. Make it smaller first"),
+        ("margin:0:8192", (1, 1), "^margin:0:8192: would make a picture of 16385 × 1 pixels"),
         ("resize:16384x16384:stretch", (1, 1), "the whole 50.3316 megapixels"),
         ("resize:16384|format:webp", (100, 1), r"^format:webp: a side may have 16383 pixels"),
         ("resize:5001|format:avif", (100, 100), r"^format:avif: .* the whole 25000000, .* choose another format"),
@@ -269,8 +318,20 @@ def test_a_size_that_cannot_be_made_is_refused_by_step(text: str, size: Size, sa
 def test_all_frames_count_where_the_output_keeps_them() -> None:
     frames = 100
     assert parse("resize:2000|format:jpeg").check_size(Format.GIF, (1000, 1000), frames, LIMITS) == (2000, 2000)
+    assert parse("resize:2000|frame:1").check_size(Format.GIF, (1000, 1000), frames, LIMITS) == (2000, 2000)
     with pytest.raises(InvalidProcessing, match=r"^resize:2000: would make 100 frames of 2000 × 2000 pixels"):
         parse("resize:2000").check_size(Format.GIF, (1000, 1000), frames, LIMITS)
+
+
+def test_a_text_that_would_be_too_long_for_workers_is_refused():
+    marks = "|".join([f"watermark:{'0' * 32}:1x0:0.125:0.125"] * 13 + ["crop:10000x10000+10000+100"])
+    output = "background:ffffff|format:webp|quality:100|effort:high"
+
+    assert (
+        len(parse(f"{marks}|{output}").canonical) <= MAX_TEXT < len(parse(marks).canonical + f"|frame:1|max-bytes:10000|{output}")
+    )
+    with pytest.raises(InvalidProcessing, match="too long"):
+        parse(f"{marks}|frame:1|max-bytes:10000|{output}")
 
 
 THUMB = parse("resize:100x100:fill")

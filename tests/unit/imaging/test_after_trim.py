@@ -24,6 +24,8 @@ def _wide_margins():
     ("steps", "size"),
     [
         ("trim|pad:500x500", (500, 500)),
+        ("trim|margin:10:20|corners:9", (440, 120)),
+        ("trim|margin:50|pad:500x200:top", (500, 200)),
         ("trim|rotate:90|pad:100x400", (100, 400)),
         ("trim|resize:200|pad:200x50", (200, 50)),
         ("trim|resize:800:down|pad:500x500|resize:50", (50, 50)),

@@ -115,6 +115,7 @@ def _with_secrets(kind: str) -> bytes:
         "JPEG": {"exif": exif, "comment": SECRET, "xmp": XMP, "icc_profile": linear_profile()},
         "PNG": {"exif": exif, "pnginfo": _text(), "icc_profile": linear_profile()},
         "WEBP": {"exif": exif, "xmp": XMP, "icc_profile": linear_profile()},
+        "AVIF": {"exif": exif.tobytes(), "xmp": XMP},
         "GIF": {"comment": SECRET},
         "TIFF": {"exif": exif, "icc_profile": linear_profile()},
     }
@@ -144,6 +145,15 @@ def test_nothing_of_the_metadata_is_left(source: str, kind: str, tmp_path: Path)
         assert trace not in content, trace
     assert {"exif", "xmp", "icc_profile", "comment", "Comment"}.isdisjoint(picture.info)
     assert 0x8825 not in picture.getexif()
+
+
+@pytest.mark.parametrize("steps", ["effort:normal", "margin:0|corners:0|frame:1|max-bytes:9"])
+@pytest.mark.parametrize("source", ["JPEG", "PNG", "WEBP", "GIF", "TIFF", "AVIF"])
+def test_a_picture_whose_pixels_stay_is_written_anew_too(source, steps, tmp_path):
+    rendered, content = render(tmp_path, _with_secrets(source), steps)
+
+    assert rendered.content_type == Format[source]
+    assert SECRET not in content
 
 
 def test_an_orientation_is_applied_and_not_repeated(tmp_path: Path) -> None:

@@ -33,4 +33,4 @@ def _outside(radius: int) -> Image.Image:
     for top in range(0, radius, _ROWS_AT_ONCE):
         beyond = np.sqrt(squares[top : top + _ROWS_AT_ONCE, None] + squares) - radius
         mask[top : top + _ROWS_AT_ONCE] = np.rint(np.clip(beyond + 0.5, 0, 1) * 255)
-    return Image.frombuffer("L", (radius, radius), mask.data, "raw", "L", 0, 1)
+    return Image.fromarray(mask)
