@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from datetime import datetime
+from decimal import Decimal
 from enum import StrEnum
 from typing import Any, Self
 from uuid import UUID
@@ -23,13 +24,25 @@ class Priority(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class OriginCopy:
+    """Says that a source has fetched an image. `validator` is what the origin called these bytes, such as an ETag, and `checked_at`
+    is when it was last asked (UTC)."""
+
+    validator: str
+    checked_at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Upload:
     """What a client has sent: a file, and what the client says about it. Processing changes none of this.
 
     `width` and `height` are those of the upright picture, in pixels. `frames`: how many the file has; 0 if that isn't known.
     `traceparent` identifies the trace of the upload (W3C Trace Context).
     `names` say which name means which processing, in the order in which they were given. Without any, `default` means the first
-    rendition. `tags`, `metadata` and `key` are as the checks in labels.py return them."""
+    rendition. `tags`, `metadata` and `key` are as the checks in labels.py return them.
+    `focus`: the point that crops keep, as fractions from the left and the top.
+    `replaces`: the image that had the key when this one was accepted. Until this one is completed, the key is its `wanted_key`.
+    For an image that isn't stored yet, see `ImageStore.add`."""
 
     id: UUID
     owner: str
@@ -46,6 +59,10 @@ class Upload:
     tags: tuple[str, ...] = ()
     metadata: dict[str, Any] = field(default_factory=dict, hash=False)
     key: str | None = None
+    focus: tuple[Decimal, Decimal] | None = None
+    copy: OriginCopy | None = None
+    replaces: UUID | None = None
+    wanted_key: str | None = None
 
     @property
     def raw_key(self) -> str:
@@ -55,22 +72,24 @@ class Upload:
 
 UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
 # Only the first job of an image has these fields of its upload.
-ONLY_IN_FIRST = ("names", "tags", "metadata", "key")
+ONLY_IN_FIRST = ("names", "tags", "metadata", "key", "focus", "copy", "wanted_key")
 
 
 def stand_in(upload: Upload, now: datetime) -> Rendition:
-    """Returns what takes the first rendition's place if the upload asks for none. It is completed, and has no result.
+    """Returns what takes the first rendition's place if the upload asks for none. It never has a result.
 
-    It gives the image a row, with a status and a version. Readers never see it."""
+    It gives the image a row, with a status and a version. Readers never see it. It is completed at once, except in a replacement,
+    which a worker has to read first."""
+    waits = upload.wanted_key is not None
     return Rendition(
         id=upload.id,
         image_id=upload.id,
         owner=upload.owner,
         filename=upload.filename,
         processing=NO_PROCESSING,
-        status=ImageStatus.COMPLETED,
+        status=ImageStatus.UPLOADED if waits else ImageStatus.COMPLETED,
         updated_at=now,
-        completed_at=now,
+        completed_at=None if waits else now,
     )
 
 
@@ -179,7 +198,9 @@ RENDITION_BYTES, FREE_RENDITIONS = 8192, 1000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Usage:
-    """What an owner has stored: how many images, and the bytes of their originals and results together."""
+    """What an owner has stored: how many images, and the bytes of their originals and results together.
+
+    The bytes leave out sources' copies, and renditions that only a source asked for."""
 
     images: int
     stored_bytes: int

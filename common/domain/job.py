@@ -15,6 +15,8 @@ DEATHS_BEFORE_ALONE = 2
 # From this fence on, an owner can retry a rendition only once a minute: deleting it has to remove what each attempt left behind.
 MANY_ATTEMPTS = 50
 LEASE_ENDED = "The worker died or lost its connection while it processed the image."
+# Shows that a replacement without renditions can be read: all of its frames are decoded, and nearly nothing is encoded.
+PROOF = "resize:32x32:down|format:webp"
 _RENDITION_FIELDS = tuple(each.name for each in fields(Rendition))
 
 
@@ -37,7 +39,7 @@ class Account(NamedTuple):
 class Job(Rendition):
     """A rendition, with what workers and operators need to know about its making. A store has one row for each.
 
-    `upload`: what it is made from. Only the first job of an image has the upload's names, tags, metadata and key.
+    `upload`: what it is made from. Only the first job of an image has the upload's fields in ONLY_IN_FIRST.
     `has_others`: whether the image has other jobs. If not, this one tells all about it (see `image_of`).
     `fence` grows with each claim and never goes back. A worker's writes carry the fence of its claim, so they fail once another
     worker has claimed the job.
@@ -70,6 +72,11 @@ class Job(Rendition):
     def is_stand_in(self) -> bool:
         """Whether this only holds an upload that asked for no rendition."""
         return self.processing == NO_PROCESSING
+
+    @property
+    def work(self) -> str:
+        """The processing that a worker carries out."""
+        return PROOF if self.is_stand_in else self.processing
 
     @property
     def given_names(self) -> dict[str, str]:

@@ -19,7 +19,7 @@ FETCHED_BYTES_PER_SECOND = 100e6
 def estimated_seconds(job: Job) -> float:
     """Returns about how long the job keeps a worker busy."""
     upload = job.upload
-    rendering = _render_seconds(job.processing, upload.content_type, (upload.width, upload.height), upload.frames)
+    rendering = _render_seconds(job.work, upload.content_type, (upload.width, upload.height), upload.frames)
     return OVERHEAD_SECONDS + upload.size_bytes / FETCHED_BYTES_PER_SECOND + rendering
 
 

@@ -7,7 +7,7 @@ from typing import Protocol
 from uuid import UUID
 
 from common.domain.change import Change
-from common.domain.image import IdempotencyKey, Image, Usage
+from common.domain.image import IdempotencyKey, Image, OriginCopy, Upload, Usage
 from common.domain.job import Account, Job
 from common.domain.rendition import Failure, ImageStatus, Rendition, Result
 from common.ports.ticket_store import TicketStore
@@ -16,6 +16,8 @@ from common.ports.ticket_store import TicketStore
 PAGE_ROWS = 500
 # See `ImageStore.next_accounts`.
 NEXT_TURNS = 100
+# How long the objects of an evicted rendition stay, for those who are reading them.
+DELETION_GRACE = timedelta(seconds=10)
 
 
 class ImageStore(TicketStore, Protocol):
@@ -29,7 +31,9 @@ class ImageStore(TicketStore, Protocol):
     new image's jobs, only the first waits; `claim_others` claims the rest.
     A write that takes a `fence` succeeds only while the job has that fence and isn't final. Otherwise it changes nothing and
     returns None (or False). Each change that readers can see adds 1 to the version.
-    Only `take_due` and `remove` find jobs that are marked as deleted."""
+    Only `take_due` and `remove` find jobs that are marked as deleted.
+    A method that takes `affected` appends the images whose key it has taken or that it has deleted, so that the caller can tell
+    their readers."""
 
     async def add(
         self,
@@ -38,6 +42,7 @@ class ImageStore(TicketStore, Protocol):
         key: IdempotencyKey | None = None,
         max_stored_bytes: int | None = None,
         ticket_id: UUID | None = None,
+        affected: list[Image] | None = None,
     ) -> Image:
         """Stores a new image as `uploaded`, with a job for each rendition, and returns it. Once this returns, the rows survive any
         crash. An image without renditions is `completed` at once, with its event.
@@ -48,16 +53,40 @@ class ImageStore(TicketStore, Protocol):
         Likewise, if an image of the owner has `image.key`, this returns that image, or raises KeyTaken if its bytes differ.
         Raises QuotaExceeded if the owner would have more than `max_stored_bytes`. Concurrent calls can't exceed it either. Until
         a rendition is final, its result counts as its `expected_bytes`.
-        With `ticket_id`, the image that is returned counts against that ticket. Raises TicketExpired if its uploads are used up."""
+        With `ticket_id`, the image that is returned counts against that ticket. Raises TicketExpired if its uploads are used up.
+
+        A source's copy has no quota. If its key is taken, this returns the holder, whatever its bytes. An upload takes its key from
+        a copy at once, also with the same bytes, and the copy is marked as deleted, due now.
+
+        An image with a `key` and any id as `replaces` may replace the holder, but a copy never replaces an upload. If the holder
+        has other bytes, the image is stored and returned as a *replacement*: without `key`, with `wanted_key`, and with the
+        holder's id as `replaces`. It then has a job even without renditions, and gets the key in `complete`. If the key is free or
+        a copy gives way, it is stored without `replaces`."""
+
+    async def by_key(self, owner: str, key: str) -> Upload | None:
+        """Returns the owner's image with this key, without reading its renditions."""
+
+    async def mark_checked(self, image_id: UUID, copy: OriginCopy) -> None:
+        """Stores a copy's validator and time. The version stays. Does nothing if the image is gone, or isn't a copy."""
 
     async def add_rendition(
-        self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
+        self,
+        wanted: Job,
+        name: str | None,
+        due_in: timedelta,
+        most: int,
+        max_stored_bytes: int | None = None,
+        evicted: list[Job] | None = None,
     ) -> Job | None:
         """Stores a further rendition of an upload, and gives it the name, if any. Returns its job.
 
         If the upload has a rendition with the same processing already, this returns that one. If it is asked for by name and
         `may_be_retried`, it is first queued as by `retry_failed`. Returns None if the upload is gone.
-        Raises TooManyRenditions if the upload would have more than `most`, and QuotaExceeded as `add` does, also for a retry."""
+        Raises TooManyRenditions if the upload would have more than `most`, and QuotaExceeded as `add` does, also for a retry.
+
+        A rendition that is `by_source` has no quota. It stops being so when a link or a name asks for it, which the quota must
+        allow. If the upload has `most` renditions, a new one takes the room of the oldest that is `by_source`. That job is appended
+        to `evicted`. It belongs to no image any more, is marked as deleted, and is due after DELETION_GRACE."""
 
     async def change(self, image_id: UUID, owner: str | None, change: Change) -> Image | None:
         """Applies the change to the image as it is now, and returns the image. Concurrent changes happen one after another.
@@ -131,8 +160,12 @@ class ImageStore(TicketStore, Protocol):
     async def renew(self, job_id: UUID, fence: int, lease: timedelta) -> bool:
         """Extends the lease to `lease` from now."""
 
-    async def complete(self, job_id: UUID, fence: int, result: Result) -> Job | None:
-        """Stores the result, and sets the status to `completed`. The job is never due again."""
+    async def complete(self, job_id: UUID, fence: int, result: Result, affected: list[Image] | None = None) -> Job | None:
+        """Stores the result, and sets the status to `completed`. The job is never due again.
+
+        If that completes a replacement, the key passes to it, unless the holder was accepted later (see common/domain/keys.py).
+        The holder loses the key and gets a new version. A copy that loses its key, or doesn't get it, is marked as deleted, due
+        now. The job is returned as it is after that."""
 
     async def give_back(self, claimed: Collection[Job]) -> list[Job]:
         """Undoes claims whose worker hasn't begun: the attempts don't count. Sets the status to `queued`, due now. Returns the rows
@@ -142,9 +175,21 @@ class ImageStore(TicketStore, Protocol):
         """Ends an attempt that had no result: stores the error, and sets the status to `queued`. The job is due after `due_in`.
         With `outage`, the attempt doesn't count against the picture."""
 
-    async def fail(self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None) -> Job | None:
+    async def fail(
+        self,
+        job_id: UUID,
+        fence: int,
+        failure: Failure,
+        due_in: timedelta,
+        error: str | None = None,
+        affected: list[Image] | None = None,
+    ) -> Job | None:
         """Sets the status to `failed`. `error`: how the last attempt ended, if there was one. The job stays due until `finish`,
-        so that its message reaches the dead-letter queue."""
+        so that its message reaches the dead-letter queue. A replacement that is a copy is marked as deleted once it has failed."""
+
+    async def finish_replacements(self, limit: int) -> list[Image]:
+        """Does what `complete` and `fail` do about keys, for up to `limit` replacements that workers of earlier releases have
+        ended. Each is one transaction. Returns the images that have changed."""
 
     async def finish(self, job_id: UUID, fence: int) -> None:
         """Ends the care for a final job: it is never due again. Does nothing if the job was retried meanwhile."""

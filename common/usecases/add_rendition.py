@@ -1,5 +1,6 @@
 """Make further pictures from an upload that is stored already, or was sent just now."""
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
@@ -47,8 +48,10 @@ async def check_with_marks(ports: Ports, upload: Upload, steps: Processing, poli
     expected_bytes(steps, Format(upload.content_type), (upload.width, upload.height), upload.frames, policy, marks)
 
 
-def further_rendition(upload: Upload, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy) -> Job:
-    """Returns the new job of a further rendition. Raises InvalidProcessing."""
+def further_rendition(
+    upload: Upload, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy, by_source: bool = False
+) -> Job:
+    """Returns the new job of a further rendition. `by_source` goes with `AskedBy.LINK`. Raises InvalidProcessing."""
     now = datetime.now(UTC)
     size = upload.width, upload.height
     rendition = Rendition(
@@ -57,6 +60,7 @@ def further_rendition(upload: Upload, steps: Processing, policy: RenditionPolicy
         owner=upload.owner,
         filename=upload.filename,
         asked_by=asked_by,
+        by_source=by_source,
         processing=steps.canonical,
         updated_at=now,
         expected_bytes=expected_bytes(steps, Format(upload.content_type), size, upload.frames, policy),
@@ -64,19 +68,24 @@ def further_rendition(upload: Upload, steps: Processing, policy: RenditionPolicy
     return new_job(upload, rendition, priority, now)
 
 
-async def add_rendition(ports: Ports, wanted: Job, name: str | None, policy: RenditionPolicy) -> Rendition:
+async def add_rendition(
+    ports: Ports, wanted: Job, name: str | None, policy: RenditionPolicy, on_eviction: Callable[[], None] | None = None
+) -> Rendition:
     """Makes a further rendition of a stored upload, and returns it. `name`: from now on, it means this rendition.
 
     Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has failed, and is
-    asked for by name, it is tried again.
+    asked for by name, it is tried again. `on_eviction` is called if it takes the room of one that only a source asked for.
     Raises ImageNotFound if the upload is gone, TooManyRenditions, QuotaExceeded, and Unavailable if the database is away.
     Raises InvalidProcessing if one of its marks is missing or too large, unless the picture is made already."""
     before = None if name is None else await ports.images.rendition(wanted.image_id, wanted.processing)
     if Watermark.name in wanted.processing and (before is None or before.result is None):
         await check_with_marks(ports, wanted.upload, parse(wanted.processing), policy)
-    job = await ports.images.add_rendition(wanted, name, FIRST_DISPATCH, policy.most, policy.max_stored_bytes)
+    evicted: list[Job] = []
+    job = await ports.images.add_rendition(wanted, name, FIRST_DISPATCH, policy.most, policy.max_stored_bytes, evicted)
     if job is None:
         raise ImageNotFound
+    if evicted and on_eviction:
+        on_eviction()
     is_retried = before is not None and before.status is ImageStatus.FAILED and job.status is ImageStatus.QUEUED
     is_taken_over = name is not None and job.asked_by is AskedBy.LINK
     if is_taken_over:

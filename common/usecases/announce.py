@@ -1,5 +1,9 @@
 """Tell readers that an image has changed: update the cache, and wake readers that wait for its final state."""
 
+from collections.abc import Iterable
+from uuid import UUID
+
+from common.domain.image import Image
 from common.domain.job import Job, image_of
 from common.domain.rendition import AskedBy
 from common.errors import Unavailable
@@ -16,11 +20,26 @@ async def announce(ports: Ports, job: Job, *deleted_with: Job) -> None:
     if job.asked_by is not AskedBy.LINK:
         await _update_cache(ports, job, deleted_with)
     if job.status.is_final or job.deleted:
+        await _notify(ports, job.image_id)
+
+
+async def announce_images(ports: Ports, images: Iterable[Image]) -> None:
+    """Does the same for images that have got or lost a key, or were deleted over one. Gateways remember which image a key means."""
+    for image in images:
         try:
-            await ports.notifier.notify(job.image_id)
+            await ports.cache.put(image)
         except Unavailable as error:
-            LOST_NOTIFICATIONS.inc()
-            log.debug("waiting readers not notified", reason=error.reason)
+            CACHE_LOST_INVALIDATIONS.inc()
+            log.debug("cache not updated", reason=error.reason)
+        await _notify(ports, image.id)
+
+
+async def _notify(ports: Ports, image_id: UUID) -> None:
+    try:
+        await ports.notifier.notify(image_id)
+    except Unavailable as error:
+        LOST_NOTIFICATIONS.inc()
+        log.debug("waiting readers not notified", reason=error.reason)
 
 
 async def _update_cache(ports: Ports, job: Job, deleted_with: tuple[Job, ...]) -> None:

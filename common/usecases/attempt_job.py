@@ -5,13 +5,14 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager
-from dataclasses import fields
+from dataclasses import fields, replace
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import BinaryIO, Self
 from uuid import uuid4
 
 from common.domain import processing
+from common.domain.image import Image
 from common.domain.job import Job
 from common.domain.processing import Processing
 from common.domain.rendition import Rendered, Result
@@ -26,7 +27,7 @@ from common.observability.tracing import span
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.renderer import Renderer, Spool
-from common.usecases.announce import announce
+from common.usecases.announce import announce, announce_images
 from common.usecases.end_attempt import record_final
 from common.usecases.fetch_marks import MarkFiles
 from common.usecases.fetch_upload import fetch_upload
@@ -114,8 +115,12 @@ async def attempt_job(
         finally:
             files.remove_attempt_files()
     result = Result(key=job.result_key, **{field.name: getattr(rendered, field.name) for field in fields(rendered)})
+    if job.is_stand_in:
+        # Its picture isn't stored. Only the placeholder is worth keeping.
+        result = replace(result, key=f"{job.id}/0", size_bytes=0, sha256="")
+    affected: list[Image] = []
     with _stage("complete"):
-        completed = await ports.images.complete(job.id, job.fence, result)
+        completed = await ports.images.complete(job.id, job.fence, result, affected)
     if completed is None:
         PROCESSED.labels("fenced").inc()
         log.warning("result dropped: the image is gone or was taken over", attempt=job.attempts)
@@ -123,6 +128,7 @@ async def attempt_job(
         return
     PROCESSED.labels("completed").inc()
     record_final(completed)
+    await announce_images(ports, affected)
     await announce(ports, completed)
     log.info("image completed", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes)
 
@@ -131,7 +137,7 @@ async def _render_and_store(
     ports: Ports, renderer: Renderer, job: Job, files: SourceFiles, render_slot: Callable[[Job], AbstractAsyncContextManager[None]]
 ) -> Rendered:
     source = await files.source(job)
-    steps = _parse(job.processing)
+    steps = _parse(job.work)
     marks = await files.marks(job, steps)
     # A large file often has a large result, which then needn't pass through memory.
     target = files.new_path() if isinstance(source, Path) else Spool(files.new_path)
@@ -139,6 +145,8 @@ async def _render_and_store(
         async with render_slot(job):
             await files.share(renderer, job)
             rendered = await renderer.render(source, target, steps, job.owner, marks, files.shared)
+    if job.is_stand_in:
+        return rendered
     with _stage("put"):
         content = target.content if isinstance(target, Spool) else target
         await ports.blobs.put(Bucket.PROCESSED, job.result_key, content, rendered.content_type)

@@ -10,7 +10,6 @@ Two things may remain for a moment:
 """
 
 import asyncio
-from datetime import timedelta
 from uuid import UUID
 
 from common.domain.job import Job, image_of
@@ -19,10 +18,11 @@ from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import DELETED, about, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
+from common.ports.image_store import DELETION_GRACE
 from common.usecases.announce import announce
 
 # How long to wait before trying again to remove what couldn't be removed.
-GRACE = timedelta(seconds=10)
+GRACE = DELETION_GRACE
 # Removed at the same time, so that an object store that hangs costs one time limit for all of them.
 BATCH = 10
 # A caller can have a rendition tried any number of times. After more attempts than this, the store is asked which have a result.

@@ -10,11 +10,13 @@ from uuid import UUID
 from common.errors import Unavailable
 from common.observability.telemetry import ROWS_WITHOUT_OBJECT, SWEEPS, log
 from common.ports import Ports
+from common.usecases.announce import announce_images
 from common.usecases.expire_images import expire_images
 from common.usecases.sweep import sweep
 
 EXPIRE_EVERY = timedelta(minutes=10)
 FORGOTTEN_AT_ONCE = 1000
+REPLACEMENTS_AT_ONCE = 100
 # For so long, a ticket is refused as expired and not as unknown.
 KEEP_TICKETS_FOR = timedelta(days=7)
 
@@ -35,6 +37,9 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy, pause: Callable[[float],
     """Does the chores that are due. That may take as long as the sweep's grace. If an outage ends a chore, it is done again when it
     is due next."""
     try:
+        # During an upgrade, a worker of an earlier release may complete a replacement, and not pass the key on.
+        while replaced := await ports.images.finish_replacements(REPLACEMENTS_AT_ONCE):
+            await announce_images(ports, replaced)
         if policy.keep_for is not None and await ports.upkeep.claim_chore("expire", min(EXPIRE_EVERY, policy.keep_for)):
             await expire_images(ports, policy.keep_for, policy.preset_marks)
         if await ports.upkeep.claim_chore("events", EXPIRE_EVERY):

@@ -6,13 +6,14 @@ Another worker may have claimed the image meanwhile. Then the fence refuses all 
 import asyncio
 from datetime import timedelta
 
+from common.domain.image import Image
 from common.domain.job import Job, RetryPolicy
 from common.domain.rendition import Failure
 from common.errors import Unavailable
 from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.usecases.announce import announce
+from common.usecases.announce import announce, announce_images
 
 # The worker sends a failed image's dead letter at once. If the broker hasn't confirmed it after this time, the dispatcher sends it.
 DEAD_LETTER_GRACE = timedelta(seconds=10)
@@ -23,13 +24,15 @@ STORE_AGAIN_SECONDS = 1.0
 async def fail_job(ports: Ports, job: Job, failure: Failure, error: str | None = None) -> None:
     """Marks the image as failed, and sends its job to the dead letters. The row stays due until the broker has confirmed that.
     `error`: how the last attempt ended, if there was one."""
-    failed = await ports.images.fail(job.id, job.fence, failure, DEAD_LETTER_GRACE, error)
+    affected: list[Image] = []
+    failed = await ports.images.fail(job.id, job.fence, failure, DEAD_LETTER_GRACE, error, affected)
     if failed is None:
         PROCESSED.labels("fenced").inc()
         await _drop_result_of_deleted(ports, job)
         return
     PROCESSED.labels(failure.code).inc()
     record_final(failed)
+    await announce_images(ports, affected)
     await announce(ports, failed)
     log.warning("image failed", code=failure.code, detail=failure.detail, attempt=job.attempts)
     try:

@@ -83,7 +83,7 @@ async def _process_all(
     with SourceFiles(ports, marks or MarkFiles()) as folder:
         are_claimed = await _claim_others(ports, policy, job, others)
         with suppress(InvalidProcessing):  # a later version's step: that rendition's own attempt reports it
-            folder.unshared = [processing.parse(each.processing) for each in (job, *others)] if others else []
+            folder.unshared = [processing.parse(each.work) for each in (job, *others)] if others else []
         leave_at = now() + TURN_SECONDS
         try:
             await _announce_all(ports, [job, *others])

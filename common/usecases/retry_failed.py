@@ -36,7 +36,10 @@ class FailedFilter:
 async def find_jobs(ports: Ports, image_id: UUID) -> list[Job]:
     """Returns the jobs of an image's renditions. For the id of a further rendition, returns its job alone. Raises Unavailable."""
     image = await ports.images.get(image_id)
-    ids = [each.id for each in image.renditions] if image else [image_id]
+    ids = [each.id for each in image.renditions] if image else []
+    # A replacement without renditions has a job, too.
+    if image is None or (image.first is None and image.replaces):
+        ids.insert(0, image_id)
     return [job for job_id in ids if (job := await ports.images.job(job_id))]
 
 

@@ -15,7 +15,7 @@ from common.observability.telemetry import PUBLISH_DEFERRED, REPLAYED, log
 from common.observability.tracing import span
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.usecases.announce import announce
+from common.usecases.announce import announce, announce_images
 from common.usecases.send_job import send_job
 
 # The gateway publishes at once. If the broker hasn't confirmed that after this time, the dispatcher publishes.
@@ -41,7 +41,8 @@ async def submit_upload(
     or the key of an object to copy, which raises BlobNotFound if it is gone.
 
     If the owner has used the idempotency key for the same upload, this stores nothing and returns that upload's image.
-    The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken.
+    The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken. For a source's copy, and for
+    an image that may replace another, see `ImageStore.add`.
 
     Raises IdempotencyMismatch if the key was used for a different upload, QuotaExceeded if the owner would have more than
     `max_stored_bytes`, and Unavailable if the object store or the database is away. Then nothing is left behind, with one
@@ -58,18 +59,20 @@ async def submit_upload(
         except (ImageProcessorError, asyncio.CancelledError):
             await asyncio.shield(_remove_object(ports, image))
             raise
+    affected: list[Image] = []
     with span("commit row", image_id=str(image.id)):
-        accepted = await _add(ports, image, key, max_stored_bytes, ticket_id)
+        accepted = await _add(ports, image, key, max_stored_bytes, ticket_id, affected)
+    await announce_images(ports, affected)
     if accepted.id != image.id:
         REPLAYED.inc()
         await asyncio.shield(_remove_object(ports, image))
         return accepted
-    first = jobs_of(image)[0]
-    if first.is_stand_in:
+    first = jobs_of(accepted)[0]
+    if first.status.is_final:
         await announce(ports, first)
     else:
         await publish(ports, first, stale_after, is_new_image=True)
-    return image
+    return accepted
 
 
 def _fingerprint(image: Image) -> str:
@@ -79,37 +82,47 @@ def _fingerprint(image: Image) -> str:
         parts.append(json.dumps(image.names))
     if image.tags or image.metadata or image.key:
         parts.append(json.dumps([sorted(image.tags), image.metadata, image.key], sort_keys=True))
+    if image.key and image.replaces:
+        parts.append("replace")
+    if image.focus:
+        parts.append(f"focus {image.focus[0]} {image.focus[1]}")
     return hashlib.sha256(json.dumps(parts).encode()).hexdigest()
 
 
 async def _add(
-    ports: Ports, image: Image, key: IdempotencyKey | None, max_stored_bytes: int | None, ticket_id: UUID | None
+    ports: Ports,
+    image: Image,
+    key: IdempotencyKey | None,
+    max_stored_bytes: int | None,
+    ticket_id: UUID | None,
+    affected: list[Image],
 ) -> Image:
     try:
-        return await ports.images.add(image, FIRST_DISPATCH, key, max_stored_bytes, ticket_id)
+        return await ports.images.add(image, FIRST_DISPATCH, key, max_stored_bytes, ticket_id, affected)
     except Unavailable:
         # The database may have committed the row all the same.
-        if await _is_stored(ports, image):
-            return image
+        if stored := await _stored(ports, image):
+            # Only the store knows whether it has replaced anything.
+            return stored if image.replaces else image
         raise
     except asyncio.CancelledError:
-        await asyncio.shield(_is_stored(ports, image))
+        await asyncio.shield(_stored(ports, image))
         raise
     except ImageProcessorError:
         await _remove_object(ports, image)
         raise
 
 
-async def _is_stored(ports: Ports, image: Image) -> bool:
-    """Returns whether the row is there. If not, it never will be, so this removes the object."""
+async def _stored(ports: Ports, image: Image) -> Image | None:
+    """Returns the image if its row is there. If not, it never will be, so this removes the object."""
     try:
-        if await ports.images.resolve_add(image, LONGEST_STATEMENT) is not None:
-            return True
+        if stored := await ports.images.resolve_add(image, LONGEST_STATEMENT):
+            return stored
     except Unavailable as error:
         log.warning("unknown whether the upload was stored", image_id=str(image.id), service=error.service, reason=error.reason)
-        return False
+        return None
     await _remove_object(ports, image)
-    return False
+    return None
 
 
 async def _remove_object(ports: Ports, image: Image) -> None:

@@ -6,13 +6,16 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection,
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
+from itertools import count
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 from uuid import UUID
 
+from common.domain import keys
 from common.domain.change import Change
 from common.domain.event import Event
+from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey, Image, Priority, Usage
 from common.domain.job import LEASE_ENDED, AttemptError, Job, image_of, jobs_of
 from common.domain.labels import compared_name, compared_tag
@@ -20,11 +23,11 @@ from common.domain.principal import Principal
 from common.domain.processing import Processing
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendered, Rendition, Result
 from common.domain.turns import turn_costs
-from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, KeyTaken, QuotaExceeded, TooManyRenditions, Unauthorized
+from common.errors import BlobNotFound, EventsExpired, IdempotencyMismatch, QuotaExceeded, TooManyRenditions, Unauthorized
 from common.formats import Size
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head
 from common.ports.event_log import BEGINNING
-from common.ports.image_store import NEXT_TURNS, PAGE_ROWS, Backlog
+from common.ports.image_store import DELETION_GRACE, NEXT_TURNS, PAGE_ROWS, Backlog
 from tests.support.fake_tickets import FakeTickets
 
 KEY_LIFE = timedelta(hours=24)
@@ -37,6 +40,7 @@ class Row:
     queued_at: datetime | None = None
     turn: int | None = None
     cost: int = 100
+    accepted: int = 0
 
     @property
     def is_waiting(self) -> bool:
@@ -57,6 +61,11 @@ def _result_bytes(row: Row) -> int:
     return 0 if row.job.status.is_final else row.job.expected_bytes
 
 
+def _report(wanted, changed):
+    if wanted is not None:
+        wanted += changed
+
+
 class FakeImageStore(FakeTickets):
     """An Upkeep, too. `rows` is what is stored, and `keys` by owner and text; `due` of a row is None once it is finished."""
 
@@ -64,6 +73,7 @@ class FakeImageStore(FakeTickets):
         self._clock = clock
         self.rows: dict[UUID, Row] = {}
         self.keys: dict[tuple[str, str], _Key] = {}
+        self._accepted = count(1)
         self.tickets = {}
         self.chores: dict[str, datetime] = {}
 
@@ -74,6 +84,7 @@ class FakeImageStore(FakeTickets):
         key: IdempotencyKey | None = None,
         max_stored_bytes: int | None = None,
         ticket_id: UUID | None = None,
+        affected: list[Image] | None = None,
     ) -> Image:
         if image.id in self.rows:
             raise AssertionError(f"{image.id} was added twice")
@@ -84,25 +95,68 @@ class FakeImageStore(FakeTickets):
                     raise IdempotencyMismatch("The Idempotency-Key was used for another upload.")
                 self._use_ticket(ticket_id, used.image_id, image.filename)
                 return self._whole(self.rows[used.image_id].job)
-        for holder in self._firsts(image.owner) if image.key else ():
-            if holder.upload.key == image.key:
-                if holder.upload.sha256 != image.sha256:
-                    raise KeyTaken(holder.id)
-                self._use_ticket(ticket_id, holder.id, image.filename)
-                if key is not None:
-                    self.keys[image.owner, key.text] = _Key(key.fingerprint, holder.id, self._clock())
-                return self._whole(holder)
-        rows = jobs_of(image)
-        await self._check_quota(image.owner, image.size_bytes + sum(each.expected_bytes for each in rows), max_stored_bytes)
-        self._use_ticket(ticket_id, image.id, image.filename)
+        holder = self._holder(image.owner, image.key)
+        keys.check_key(image, holder)
+        stored = keys.admitted(image, holder)
+        if stored is not holder and not image.copy:
+            more_bytes = image.size_bytes + sum(each.expected_bytes for each in image.renditions)
+            await self._check_quota(image.owner, more_bytes, max_stored_bytes)
+        self._use_ticket(ticket_id, stored.id, image.filename)
         if key is not None:
-            self.keys[image.owner, key.text] = _Key(key.fingerprint, image.id, self._clock())
-        self._add_rows(rows, due_in)
-        return image
+            self.keys[image.owner, key.text] = _Key(key.fingerprint, stored.id, self._clock())
+        if stored is not holder:
+            if holder and stored.key:
+                _report(affected, [image_of(self._delete(holder.id, timedelta(0)))])
+            self._add_rows(jobs_of(stored), due_in)
+        if stored is not holder or keys.confirms(image, holder):
+            self.rows[stored.id].accepted = next(self._accepted)
+        return stored
+
+    def _holder(self, owner, key):
+        return next((self._whole(job) for job in self._firsts(owner) if job.upload.key == key), None) if key else None
+
+    async def by_key(self, owner, key):
+        return next((job.upload for job in self._firsts(owner) if job.upload.key == key), None)
+
+    async def mark_checked(self, image_id, copy):
+        if (row := self._seen(image_id)) and row.job.upload.copy:
+            row.job = replace(row.job, upload=replace(row.job.upload, copy=copy))
+
+    def _end_replacement(self, image_id):
+        """Returns the images that have changed."""
+        row = self.rows[image_id]
+        upload, status = row.job.upload, self._whole(row.job).status
+        if not upload.wanted_key or not status.is_final or (status is ImageStatus.FAILED and not upload.copy):
+            return []
+        if status is ImageStatus.FAILED:
+            return [image_of(self._delete(image_id, timedelta(0)))]
+        holder = self._holder(upload.owner, upload.wanted_key)
+        held = holder and self.rows[holder.id]
+        if holder and not keys.takes_key(upload, holder, is_later=row.accepted > held.accepted):
+            if keys.confirms(upload, holder):
+                held.accepted = max(held.accepted, row.accepted)
+            if upload.copy:
+                return [image_of(self._delete(image_id, timedelta(0)))]
+            return [self._set_upload(row, replace(upload, wanted_key=None))]
+        changed = []
+        if holder and holder.copy:
+            changed.append(image_of(self._delete(holder.id, timedelta(0))))
+        elif holder:
+            changed.append(self._set_upload(held, replace(held.job.upload, key=None)))
+        return [*changed, self._set_upload(row, keys.with_key(upload, holder))]
+
+    def _set_upload(self, row, upload):
+        row.job = replace(row.job, upload=upload, version=row.job.version + 1, updated_at=self._clock())
+        return self._whole(row.job)
+
+    async def finish_replacements(self, limit):
+        return []
 
     def _add_rows(self, jobs, due_in):
         for job, cost in zip(jobs, turn_costs(jobs), strict=True):
-            row = self.rows[job.id] = Row(job, None if job.is_stand_in else self._clock() + due_in, cost=cost)
+            row = self.rows[job.id] = Row(
+                job, None if job.is_stand_in and job.status.is_final else self._clock() + due_in, cost=cost
+            )
             if job is jobs[0]:
                 row.turn = self._new_turn(row)
 
@@ -137,7 +191,7 @@ class FakeImageStore(FakeTickets):
             raise QuotaExceeded(stored_bytes, more_bytes, max_stored_bytes)
 
     async def add_rendition(
-        self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
+        self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None, evicted=None
     ) -> Job | None:
         upload = self._seen(wanted.image_id)
         if upload is None:
@@ -147,13 +201,21 @@ class FakeImageStore(FakeTickets):
             raise TooManyRenditions(f"An image may have {most} renditions.")
         found = self._job_for(upload.job.id, wanted.processing)
         if found is None:
-            if len(self._rows_of(upload.job.id)) - upload.job.is_stand_in >= most:
+            rows = self._rows_of(upload.job.id)
+            is_full, oldest = len(rows) - upload.job.is_stand_in >= most, next((row for row in rows if row.job.by_source), None)
+            if is_full and oldest is None:
                 raise TooManyRenditions(f"An image may have {most} renditions.")
-            await self._check_quota(wanted.owner, wanted.expected_bytes, max_stored_bytes)
+            await self._check_quota(wanted.owner, wanted.expected_bytes, None if wanted.by_source else max_stored_bytes)
+            if is_full:
+                nobody = replace(oldest.job.upload, id=uuid7())
+                _report(evicted, [self._change(oldest, DELETION_GRACE, deleted=True, image_id=nobody.id, upload=nobody)])
             self._add_rows([wanted], due_in)
         elif name is not None and found.may_be_retried(wanted.created_at):
             await self._check_quota(wanted.owner, wanted.expected_bytes, max_stored_bytes)
             found = await self.retry_failed(found.id, wanted.expected_bytes)
+        if found and found.by_source and not wanted.by_source:
+            await self._check_quota(wanted.owner, _result_bytes(self.rows[found.id]), max_stored_bytes)
+            found = self.rows[found.id].job = replace(found, by_source=False)
         if name is not None and names.get(name) != wanted.processing:
             names = names | {name: wanted.processing}
             row = self.rows[(found or wanted).id]
@@ -179,8 +241,11 @@ class FakeImageStore(FakeTickets):
 
     async def usage(self, owner: str) -> Usage:
         theirs = [row for row in self.rows.values() if row.job.owner == owner and not row.job.deleted]
-        uploads = [row.job.upload.size_bytes for row in theirs if row.job.is_first]
-        return Usage.of(images=len(uploads), renditions=len(theirs), picture_bytes=sum(uploads) + sum(map(_result_bytes, theirs)))
+        copies = {row.job.id for row in theirs if row.job.upload.copy}
+        of_copies = {row.job.id for row in theirs if row.job.image_id in copies and row.job.asked_by is AskedBy.UPLOAD}
+        counted = [row for row in theirs if not row.job.by_source and row.job.id not in of_copies]
+        picture_bytes = sum(row.job.upload.size_bytes * row.job.is_first + _result_bytes(row) for row in counted)
+        return Usage.of(images=sum(row.job.is_first for row in theirs), renditions=len(counted), picture_bytes=picture_bytes)
 
     async def get(self, image_id: UUID) -> Image | None:
         row = self._seen(image_id)
@@ -297,11 +362,19 @@ class FakeImageStore(FakeTickets):
         row.due = self._clock() + lease
         return True
 
-    async def complete(self, job_id: UUID, fence: int, result: Result) -> Job | None:
+    async def complete(self, job_id: UUID, fence: int, result: Result, affected=None) -> Job | None:
         row = self._fenced(job_id, fence)
         if row is None:
             return None
-        return self._change(row, None, status=ImageStatus.COMPLETED, result=result, completed_at=self._clock())
+        kept = None if row.job.is_stand_in else result
+        self._change(row, None, status=ImageStatus.COMPLETED, result=kept, completed_at=self._clock())
+        return self._ended(row, affected)
+
+    def _ended(self, row, affected):
+        if row.job.upload.replaces:
+            changed = self._end_replacement(row.job.image_id)
+            _report(affected, [image for image in changed if image.deleted or image.id != row.job.image_id])
+        return row.job
 
     async def give_back(self, claimed: Collection[Job]) -> list[Job]:
         return [queued for each in claimed if (queued := self._give_back(each.id, each.fence))]
@@ -323,13 +396,16 @@ class FakeImageStore(FakeTickets):
         row.queued_at = None
         return self._queue(row, due_in)
 
-    async def fail(self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None) -> Job | None:
+    async def fail(
+        self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None, affected=None
+    ) -> Job | None:
         row = self._fenced(job_id, fence)
         if row is None:
             return None
         if error is not None:
             self._remember(row, error)
-        return self._change(row, due_in, status=ImageStatus.FAILED, failure=failure)
+        self._change(row, due_in, status=ImageStatus.FAILED, failure=failure)
+        return self._ended(row, affected)
 
     async def finish(self, job_id: UUID, fence: int) -> None:
         row = self._seen(job_id)
@@ -354,6 +430,9 @@ class FakeImageStore(FakeTickets):
         row = self._seen(image_id)
         if row is None or not row.job.is_first or owner not in (None, row.job.owner):
             return []
+        return self._delete(image_id, due_in)
+
+    def _delete(self, image_id, due_in):
         self.keys = {name: key for name, key in self.keys.items() if key.image_id != image_id}
         return [self._change(each, due_in, deleted=True) for each in self._rows_of(image_id)]
 

@@ -52,17 +52,18 @@ class RecordedImageStore(FakeImageStore):
         key: IdempotencyKey | None = None,
         max_stored_bytes: int | None = None,
         ticket_id=None,
+        affected=None,
     ) -> Image:
-        added = await super().add(image, due_in, key, max_stored_bytes, ticket_id)
+        added = await super().add(image, due_in, key, max_stored_bytes, ticket_id, affected)
         if added.id == image.id:
-            for each in jobs_of(image):
+            for each in jobs_of(added):
                 self.history[each.id].append(each)
         return added
 
     async def add_rendition(
-        self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None
+        self, wanted: Job, name: str | None, due_in: timedelta, most: int, max_stored_bytes: int | None = None, evicted=None
     ) -> Job | None:
-        added = await super().add_rendition(wanted, name, due_in, most, max_stored_bytes)
+        added = await super().add_rendition(wanted, name, due_in, most, max_stored_bytes, evicted)
         if added is not None and added.id == wanted.id:
             self.history[added.id].append(added)
         upload = self.rows.get(wanted.image_id)
@@ -74,6 +75,11 @@ class RecordedImageStore(FakeImageStore):
         changed = await super().change(image_id, owner, change)
         if changed and self.rows[image_id].job.version > self.history[image_id][-1].version:
             self.history[image_id].append(self.rows[image_id].job)
+        return changed
+
+    def _set_upload(self, row, upload):
+        changed = super()._set_upload(row, upload)
+        self.history[row.job.id].append(row.job)
         return changed
 
     def _change(self, row: Row, due_in: timedelta | None, **changes: Any) -> Job:

@@ -8,7 +8,6 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock
-from uuid import UUID
 
 import pytest
 import structlog
@@ -88,8 +87,8 @@ async def test_what_has_become_of_the_image_since_is_not_put_over(world: World) 
     """A deletion between the completion and its announcement."""
     complete = world.images.complete
 
-    async def complete_and_see_it_deleted(image_id: UUID, fence: int, result: Result) -> Image | None:
-        completed = await complete(image_id, fence, result)
+    async def complete_and_see_it_deleted(*arguments) -> Image | None:
+        completed = await complete(*arguments)
         await world.cache.put(dataclasses.replace(world.image, version=100, deleted=True))
         return completed
 

@@ -5,7 +5,6 @@ The statements that run for every image are made once, because making them takes
 
 from collections.abc import Collection
 from contextlib import suppress
-from dataclasses import asdict
 from datetime import timedelta
 from functools import cached_property
 from itertools import product
@@ -38,7 +37,7 @@ from common.adapters.sql.database import Database
 from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST, to_job
 from common.domain.job import DEATHS_BEFORE_ALONE, LEASE_ENDED, Account, Job
-from common.domain.rendition import FINAL, AskedBy, Failure, ImageStatus, Result
+from common.domain.rendition import FINAL, AskedBy, Failure, ImageStatus
 from common.errors import Unavailable
 
 _C = IMAGES.c
@@ -83,10 +82,6 @@ class SqlClaims(Database):
     async def renew(self, job_id: UUID, fence: int, lease: timedelta) -> bool:
         return await self.changed(_fenced(job_id, fence).values(due_at=self.after(lease))) is not None
 
-    async def complete(self, job_id: UUID, fence: int, result: Result) -> Job | None:
-        columns = {f"result_{name}": value for name, value in asdict(result).items()}
-        return await self.one_job(self._completing, {"of_image": job_id, "of_fence": fence, **columns})
-
     async def give_back(self, claimed: Collection[Job]) -> list[Job]:
         is_claimed = tuple_(_C.id, _C.fence).in_([(each.id, each.fence) for each in claimed])
         # SQLite uses no index for pairs.
@@ -110,17 +105,15 @@ class SqlClaims(Database):
             )
         )
 
-    async def fail(self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None) -> Job | None:
-        return await self.changed(
-            _fenced(job_id, fence).values(
-                **self.now_in(ImageStatus.FAILED),
-                **(self._error_where(true(), error) if error is not None else {}),
-                due_at=self.after(due_in),
-                # What was expected when it was uploaded.
-                result_size_bytes=None,
-                failure_code=failure.code,
-                failure_detail=failure.detail,
-            )
+    def _failing(self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None) -> Update:
+        return _fenced(job_id, fence).values(
+            **self.now_in(ImageStatus.FAILED),
+            **(self._error_where(true(), error) if error is not None else {}),
+            due_at=self.after(due_in),
+            # What was expected when it was uploaded.
+            result_size_bytes=None,
+            failure_code=failure.code,
+            failure_detail=failure.detail,
         )
 
     async def finish(self, job_id: UUID, fence: int) -> None:
@@ -254,12 +247,10 @@ class SqlClaims(Database):
             "queued_at": None,
         }
 
-    @cached_property
-    def _completing(self) -> PreparedStatement:
+    def _completing(self) -> Update:
         """The statement's other parameters set the columns of the result."""
         completed = self.now_in(ImageStatus.COMPLETED)
-        completing = _fenced(_ID, _FENCE).values(**completed, completed_at=completed["updated_at"], due_at=None)
-        return self.prepared(completing.returning(IMAGES))
+        return _fenced(_ID, _FENCE).values(**completed, completed_at=completed["updated_at"], due_at=None)
 
     def _died(self) -> dict[str, Any]:
         """Counts the death of a worker in those rows that are in `processing`. A deleted image's worker has only lost its fence."""

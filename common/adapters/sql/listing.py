@@ -132,12 +132,12 @@ def _with_status(uploads: Select[Any], status: ImageStatus | None) -> list[Selec
     if status is None:
         return [uploads]
     alone = uploads.where(~_C.has_more, _C.status == status)
-    with_more = uploads.where(_C.has_more, _joint_status_is(status))
+    with_more = uploads.where(_C.has_more, joint_status_is(status))
     return [alone if status is ImageStatus.COMPLETED else alone.where(NOT_COMPLETED), with_more]
 
 
 @cache  # to make it takes longer than to execute it
-def _joint_status_is(status: ImageStatus) -> ColumnElement[bool]:
+def joint_status_is(status: ImageStatus) -> ColumnElement[bool]:
     """The condition that all renditions that the upload asked for have this status, taken together: see `ImageStatus.of_all`."""
     further = IMAGES.alias()
     of_upload = exists().where(further.c.upload_id == _C.id, further.c.asked_by == AskedBy.UPLOAD)

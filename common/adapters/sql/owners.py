@@ -4,9 +4,11 @@ import asyncio
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from functools import cache
+from typing import Any
 from weakref import WeakSet, WeakValueDictionary
 
-from sqlalchemy import case, func, select
+from sqlalchemy import Select, Text, bindparam, case, func, select, text, true
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.rows import IMAGES
@@ -17,20 +19,22 @@ from common.observability.telemetry import QUOTA_USED
 _C = IMAGES.c
 # For PostgreSQL's advisory locks: any number that nothing else in the database uses.
 _QUOTA_LOCK = 7_240_114
+# The rows that don't count for the quota, spelt as in the index `images_of_sources`.
+_OF_SOURCES = text("by_source AND asked_by <> 'name' AND NOT deleted")
 
 
 class OwnerTurns:
     def __init__(self, at_once: int, time_limit_seconds: float) -> None:
         self._at_once = at_once
         self._time_limit_seconds = time_limit_seconds
-        self._turns: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
+        self._turns: WeakValueDictionary[tuple[str, bool], asyncio.Semaphore] = WeakValueDictionary()
         self._failing: WeakSet[asyncio.Semaphore] = WeakSet()
 
     @asynccontextmanager
-    async def of(self, owner: str, max_stored_bytes: int | None) -> AsyncIterator[None]:
+    async def of(self, owner: str, max_stored_bytes: int | None, *, by_source: bool = False) -> AsyncIterator[None]:
         """Lets an owner add a few rows at once, so that connections are left for others. With a quota it is one, because more
-        would only wait for its lock."""
-        turn = self._turns.setdefault(owner, asyncio.Semaphore(self._at_once if max_stored_bytes is None else 1))
+        would only wait for its lock. The visitors of the owner's sources take turns among themselves."""
+        turn = self._turns.setdefault((owner, by_source), asyncio.Semaphore(self._at_once if max_stored_bytes is None else 1))
         deadline = time.monotonic() + self._time_limit_seconds
         async with turn:
             # Otherwise each would wait for the time limits of all before it. A database that is only slow refuses nobody.
@@ -45,11 +49,21 @@ class OwnerTurns:
 
 
 async def usage_of(connection: AsyncConnection, owner: str) -> Usage:
+    images, renditions, picture_bytes = (await connection.execute(_adding_up(), {"of_owner": owner})).one()
+    return Usage.of(images=images, renditions=renditions, picture_bytes=int(picture_bytes))
+
+
+@cache
+def _adding_up() -> Select[Any]:
+    """Subtracts what sources have stored, because the index of all rows doesn't say which those are."""
     is_upload = _C.upload_id.is_(None)
     stored = func.sum(case((is_upload, _C.size_bytes), else_=0) + func.coalesce(_C.result_size_bytes, 0))
-    query = select(func.count().filter(is_upload), func.count(), stored).where(_C.owner == owner, ~_C.deleted)
-    images, renditions, picture_bytes = (await connection.execute(query)).one()
-    return Usage.of(images=images, renditions=renditions, picture_bytes=int(picture_bytes or 0))
+    sums = select(
+        func.count().filter(is_upload).label("images"), func.count().label("jobs"), func.coalesce(stored, 0).label("size")
+    )
+    owned = sums.where(_C.owner == bindparam("of_owner", type_=Text))
+    whole, free = owned.where(~_C.deleted).subquery(), owned.where(_OF_SOURCES).subquery()
+    return select(whole.c.images, whole.c.jobs - free.c.jobs, whole.c.size - free.c.size).select_from(whole.join(free, true()))
 
 
 async def check_quota(

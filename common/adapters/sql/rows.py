@@ -5,6 +5,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import fields
 from datetime import UTC, datetime, timedelta
+from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
@@ -12,7 +13,7 @@ from sqlalchemy import BigInteger, Column, DateTime, Dialect, Integer, RowMappin
 from sqlmodel import Field, SQLModel
 
 from common.domain.event import EventType
-from common.domain.image import NO_PROCESSING, UPLOAD_FIELDS, Priority, Upload
+from common.domain.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy, Priority, Upload
 from common.domain.job import AttemptError, Job
 from common.domain.labels import compact
 from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
@@ -46,6 +47,8 @@ class ImageRow(SQLModel, table=True):
     `turn`: the job's place among those that wait (see turns.py); null if it is claimed with another job of its image.
     `cost`: what a turn that begins with this job is estimated to take, in milliseconds.
     `result_size_bytes`: until there is a result, how large it may become. `names`, `tags`, `metadata_json`: JSON.
+    `accepted_at`: of an image that came with a key, when that was, by the database's clock. The later one wins the key.
+    `by_source`: also set in the rows with which a copy was stored. `focus`: as in `0.3x0.7`.
     `deleted`: nobody sees the image, and the row stays only until its objects are removed."""
 
     __tablename__ = "images"
@@ -99,6 +102,13 @@ class ImageRow(SQLModel, table=True):
     is_legacy: bool
     turn: int | None = Field(sa_type=BigInteger)
     cost: int = Field(sa_type=BigInteger)
+    copy_validator: str | None = Field(sa_type=Text)
+    copy_checked_at: datetime | None = Field(sa_type=UtcDateTime)
+    replaces: UUID | None
+    wanted_key: str | None = Field(sa_type=Text)
+    accepted_at: datetime | None = Field(sa_type=UtcDateTime)
+    focus: str | None = Field(sa_type=Text)
+    by_source: bool
 
 
 class TagRow(SQLModel, table=True):
@@ -227,7 +237,7 @@ DELIVERIES: Table = METADATA.tables["deliveries"]
 
 # The fields of a Job, and of its Upload, whose columns have the same name and content.
 _OF_JOB = [field.name for field in fields(Job) if field.name in IMAGES.c and field.name not in ("first_error", "last_error")]
-_OF_UPLOAD = [name for name in UPLOAD_FIELDS if name not in ("id", "names", "tags", "metadata")]
+_OF_UPLOAD = [name for name in UPLOAD_FIELDS if name not in ("id", "names", "tags", "metadata", "focus", "copy")]
 
 
 def new_row(job: Job) -> dict[str, Any]:
@@ -241,13 +251,19 @@ def new_row(job: Job) -> dict[str, Any]:
         "names": names_column(job.upload.names),
         "result_size_bytes": job.expected_bytes or None,
         **label_columns(job.upload),
+        **copy_columns(job.upload.copy),
     }
+
+
+def copy_columns(copy: OriginCopy | None) -> dict[str, Any]:
+    return {"copy_validator": copy and copy.validator, "copy_checked_at": copy and copy.checked_at}
 
 
 def label_columns(upload: Upload) -> dict[str, str | None]:
     return {
         "tags": compact(upload.tags) if upload.tags else None,
         "metadata_json": compact(upload.metadata) if upload.metadata else None,
+        "focus": "x".join(map(str, upload.focus)) if upload.focus else None,
     }
 
 
@@ -270,12 +286,19 @@ def names_column(names: Mapping[str, str]) -> str | None:
     return json.dumps(names) if names else None
 
 
-def _to_upload(row: Row) -> Upload:
+def _to_point(column: str) -> tuple[Decimal, Decimal]:
+    x, y = column.split("x")
+    return Decimal(x), Decimal(y)
+
+
+def to_upload(row: Row) -> Upload:
     return Upload(
         id=row["upload_id"] or row["id"],
         names=json.loads(row["names"]) if row["names"] else {},
         tags=tuple(json.loads(row["tags"])) if row["tags"] else (),
         metadata=json.loads(row["metadata_json"]) if row["metadata_json"] else {},
+        focus=_to_point(row["focus"]) if row["focus"] else None,
+        copy=OriginCopy(validator=row["copy_validator"], checked_at=row["copy_checked_at"]) if row["copy_checked_at"] else None,
         **{name: row[name] for name in _OF_UPLOAD},
     )
 
@@ -283,6 +306,7 @@ def _to_upload(row: Row) -> Upload:
 def to_job(row: Row) -> Job:
     values = {name: row[name] for name in _OF_JOB}
     values |= {"status": ImageStatus(row["status"]), "priority": Priority(row["priority"]), "asked_by": AskedBy(row["asked_by"])}
+    values["by_source"] = row["by_source"] and values["asked_by"] is AskedBy.LINK
     if row["failure_code"] is not None:
         values["failure"] = Failure(code=FailureCode(row["failure_code"]), detail=row["failure_detail"])
     if row["result_key"] is not None and row["processing"] != NO_PROCESSING:
@@ -290,5 +314,5 @@ def to_job(row: Row) -> Job:
     for name in ("first_error", "last_error"):
         if row[name] is not None:
             values[name] = AttemptError(detail=row[name], at=row[f"{name}_at"])
-    upload = _to_upload(row)
+    upload = to_upload(row)
     return Job(**values, upload=upload, image_id=upload.id, has_others=row["has_more"] or row["upload_id"] is not None)
