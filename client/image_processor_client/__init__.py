@@ -25,6 +25,7 @@ from image_processor_client.resources import (
     Ticket,
     Webhook,
 )
+from image_processor_client.sources import SourceUrls
 from image_processor_client.steps import watermark
 from image_processor_client.webhooks import verify_webhook
 
@@ -48,6 +49,7 @@ __all__ = [
     "Refused",
     "Rendition",
     "Result",
+    "SourceUrls",
     "TagCount",
     "Ticket",
     "Unreachable",

@@ -21,10 +21,7 @@ class LinkSigner:
     your servers. Raises ValueError if it isn't a key."""
 
     def __init__(self, url: str, key: str) -> None:
-        first = key.split(",", maxsplit=1)[0].strip()
-        if not re.fullmatch(r"([0-9a-fA-F]{2}){16,}", first):
-            raise ValueError("The key must be an even number of hex digits, 32 or more, as in the service's LINK_KEYS.")
-        self._url, self._key = url.rstrip("/"), bytes.fromhex(first)
+        self._url, self._key = url.rstrip("/"), key_of(key)
 
     def link(self, image_id: ImageOrId, processing: str, expires_in: int | None = None) -> str:
         """Returns a link to a picture made from the image, for `expires_in` seconds or for ever.
@@ -40,8 +37,7 @@ class LinkSigner:
             path = "/".join(["", str(UUID(str(image_id.get("id") if isinstance(image_id, Mapping) else image_id))), *steps])
         except ValueError:
             raise ValueError('Pass the id of the image, as in image["id"].') from None
-        signature = urlsafe_b64encode(hmac.digest(self._key, path.encode(), "sha256")).rstrip(b"=").decode()
-        return f"{self._url}/i/{signature}{quote(path, safe='/:+')}"
+        return f"{self._url}/i/{signature_of(self._key, path)}{quote(path, safe='/:+')}"
 
     def srcset(
         self,
@@ -60,7 +56,7 @@ class LinkSigner:
 
         Given the whole image in place of its id, it offers nothing wider than that. Given an id, it enlarges a small picture,
         unless `down` is true."""
-        shape = _read_ratio(ratio) if position or ratio is not None else None
+        shape = read_ratio(ratio) if position or ratio is not None else None
         if isinstance(image_id, Mapping) and image_id.get("width"):
             widest = min(image_id["width"], math.ceil(image_id["height"] * shape)) if shape else image_id["width"]
             widths = sorted({min(width, widest) for width in widths})
@@ -70,7 +66,19 @@ class LinkSigner:
         return ", ".join(f"{self.link(image_id, f'resize:{size}{rest}', expires_in)} {width}w" for width, size in sizes)
 
 
-def _read_ratio(ratio: float | str | None) -> float:
+def key_of(keys: str) -> bytes:
+    """Returns the first of the service's LINK_KEYS. Raises ValueError if it isn't a key."""
+    first = keys.split(",", maxsplit=1)[0].strip()
+    if not re.fullmatch(r"([0-9a-fA-F]{2}){16,}", first):
+        raise ValueError("The key must be an even number of hex digits, 32 or more, as in the service's LINK_KEYS.")
+    return bytes.fromhex(first)
+
+
+def signature_of(key: bytes, signed: str) -> str:
+    return urlsafe_b64encode(hmac.digest(key, signed.encode(), "sha256")).rstrip(b"=").decode()
+
+
+def read_ratio(ratio: float | str | None) -> float:
     with suppress(ValueError):
         sides = [float(side) for side in re.split("[:/xX×]", str(ratio), maxsplit=1)]
         if all(0 < side < math.inf for side in sides):

@@ -168,6 +168,21 @@ export class Links {
   srcset(image: Id, widths: number[], options?: { processing?: string; ratio?: number | string; position?: Position | "auto"; expiresIn?: number }): Promise<string>
 }
 
+/** A source's parameters, as in `{ w: 400, auto: "format", "fp-x": 0.3 }`. Null leaves one out. `expiresIn` is in seconds. */
+export type SourceParameters = { expiresIn?: number } & Record<string, string | number | boolean | null | undefined>
+
+export class SourceUrls {
+  /**
+   * `url` is what the source's URLs begin with, as in `http://localhost:3000/s/photos`, or the address of its own `host`.
+   * With `keys`, the service's LINK_KEYS, URLs are signed. That needs the name as `source`, if `url` doesn't end with it.
+   */
+  constructor(url: string | URL, keys?: string | null, options?: { source?: string })
+  /** `path` is plain text, without percent-encoding. */
+  url(path: string, parameters?: SourceParameters): Promise<string>
+  /** Returns the value of a `srcset`. By default, each browser gets its best format, and nothing is enlarged. `ar: "16:9"` crops. */
+  srcset(path: string, widths: number[], parameters?: SourceParameters): Promise<string>
+}
+
 /** Returns the event, if the service sent it in the last five minutes. Give the body as it came. Throws InvalidWebhook. */
 export function verifyWebhook(
   body: string | ArrayBuffer | ArrayBufferView,

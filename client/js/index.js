@@ -2,6 +2,6 @@
 
 export { Client, uploadWithTicket } from "./client.js"
 export { ImageProcessorError, InvalidWebhook, NotFinished, ProcessingFailed, Refused, Unreachable } from "./errors.js"
-export { Links, verifyWebhook } from "./signatures.js"
+export { Links, SourceUrls, verifyWebhook } from "./signatures.js"
 export { watermark } from "./steps.js"
 export { drawThumbHash } from "./thumbhash.js"

@@ -1,7 +1,8 @@
-// Signs links and verifies webhooks. Both need a secret, so they belong on a server.
+// Signs links and a source's URLs, and verifies webhooks. That needs a secret, so it belongs on a server.
 
 import { InvalidWebhook } from "./errors.js"
 import { addressOf } from "./network.js"
+import { encoded, isInSource, queryOf, sourceAddress } from "./sources.js"
 import { checkedId, positionText } from "./steps.js"
 
 const TOLERANCE_SECONDS = 300
@@ -9,6 +10,24 @@ const TOLERANCE_SECONDS = 300
 const keyOf = (bytes) => crypto.subtle.importKey("raw", bytes, { name: "HMAC", hash: "SHA-256" }, false, ["sign", "verify"])
 const fromBase64 = (text) => Uint8Array.from(atob(text), (char) => char.charCodeAt(0))
 const toBase64Url = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes))).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")
+const signatureOf = async (key, text) => toBase64Url(await crypto.subtle.sign("HMAC", await key, new TextEncoder().encode(text)))
+
+function firstKey(keys) {
+  const key = String(keys).split(",")[0].trim()
+  if (!/^([0-9a-f]{2}){16,}$/i.test(key)) throw new TypeError("The key must be the service's LINK_KEYS: 32 hex digits or more.")
+  return keyOf(Uint8Array.from(key.match(/../g), (pair) => parseInt(pair, 16)))
+}
+
+function endAfter(expiresIn) {
+  if (!Number.isFinite(Number(expiresIn))) throw new TypeError("expiresIn must be a number of seconds.")
+  return Math.floor(Date.now() / 1000 + Number(expiresIn))
+}
+
+function checkWidths(widths) {
+  if (!widths?.length || !widths.every((width) => Number.isInteger(Number(width)) && width > 0)) {
+    throw new TypeError("The widths must be whole numbers, as in [400, 800].")
+  }
+}
 
 function readRatio(ratio) {
   const [width, height = 1, ...more] = String(ratio).split(/[:/x×]/i).map(Number)
@@ -21,29 +40,22 @@ export class Links {
   #key
 
   constructor(url, keys) {
-    const key = String(keys).split(",")[0].trim()
-    if (!/^([0-9a-f]{2}){16,}$/i.test(key)) throw new TypeError("The key must be the service's LINK_KEYS: 32 hex digits or more.")
+    this.#key = firstKey(keys)
     this.#url = addressOf(url)
-    this.#key = keyOf(Uint8Array.from(key.match(/../g), (pair) => parseInt(pair, 16)))
   }
 
   async sign(image, processing, { expiresIn } = {}) {
     const id = checkedId(image)
     const steps = (processing ?? "").split(/[|/]/).map((step) => step.trim()).filter(Boolean)
     if (!steps.length) throw new TypeError("A link needs at least one step, such as resize:400.")
-    if (expiresIn != null) {
-      if (!Number.isFinite(Number(expiresIn))) throw new TypeError("expiresIn must be a number of seconds.")
-      steps.push(`expires:${Math.floor(Date.now() / 1000 + Number(expiresIn))}`)
-    }
-    const signature = await crypto.subtle.sign("HMAC", await this.#key, new TextEncoder().encode(`/${id}/${steps.join("/")}`))
+    if (expiresIn != null) steps.push(`expires:${endAfter(expiresIn)}`)
+    const signature = await signatureOf(this.#key, `/${id}/${steps.join("/")}`)
     const written = steps.map((step) => encodeURIComponent(step).replaceAll("%3A", ":").replaceAll("%2B", "+"))
-    return `${this.#url}/i/${toBase64Url(signature)}/${id}/${written.join("/")}`
+    return `${this.#url}/i/${signature}/${id}/${written.join("/")}`
   }
 
   async srcset(image, widths, { processing = "format:auto", ratio, position, expiresIn } = {}) {
-    if (!widths?.length || !widths.every((width) => Number.isInteger(Number(width)) && width > 0)) {
-      throw new TypeError("The widths must be whole numbers, as in [400, 800].")
-    }
+    checkWidths(widths)
     if (ratio != null) ratio = readRatio(ratio)
     if (position && !ratio) throw new TypeError("A position needs a ratio to crop to, as in ratio: 4 / 3.")
     const widest = image.width ? Math.min(image.width, ratio ? Math.ceil(image.height * ratio) : Infinity) : Infinity
@@ -56,17 +68,45 @@ export class Links {
   }
 }
 
+export class SourceUrls {
+  #url
+  #key
+  #source
+
+  constructor(url, keys, { source } = {}) {
+    this.#url = sourceAddress(url)
+    this.#key = keys == null ? null : firstKey(keys)
+    this.#source = source ?? this.#url.match(/[^/]\/s\/([^/]+)$/)?.[1]
+    if (this.#key && !this.#source) throw new TypeError("To sign, the address must end with /s/NAME. For a source's own host, give its name as source.")
+  }
+
+  async url(path, { expiresIn, ...parameters } = {}) {
+    const segments = typeof path === "string" ? path.replace(/^\//, "").split("/") : [""]
+    if (!isInSource(segments)) throw new TypeError(`"${path}" isn't the path of a picture, such as shoes/red.jpg. No part may be empty, . or ..`)
+    const query = queryOf(expiresIn == null ? parameters : { ...parameters, expires: endAfter(expiresIn) })
+    const rest = segments.map(encoded).join("/") + query
+    const signature = this.#key ? `${query ? "&" : "?"}s=${await signatureOf(this.#key, `/s/${this.#source}/${rest}`)}` : ""
+    return `${this.#url}/${rest}${signature}`
+  }
+
+  async srcset(path, widths, parameters = {}) {
+    checkWidths(widths)
+    const wanted = { auto: "format", fit: parameters.ar ? "min" : "max", ...parameters }
+    return (await Promise.all(widths.map(async (w) => `${await this.url(path, { ...wanted, w })} ${w}w`))).join(", ")
+  }
+}
+
 // https://www.standardwebhooks.com, version 1.0.
 export async function verifyWebhook(body, headers, secret) {
   if (!(typeof body === "string" || body instanceof ArrayBuffer || ArrayBuffer.isView(body))) {
     throw new TypeError("The body must be the text or bytes as they came, not parsed JSON. In Express, use express.raw().")
   }
-  const encoded = secret?.trim().match(/^(?:whsec_)?([A-Za-z0-9+/]{16,}=*)$/)?.[1]
-  if (!encoded) throw new TypeError("The secret must be the webhook's own, which begins with whsec_.")
+  const base64 = secret?.trim().match(/^(?:whsec_)?([A-Za-z0-9+/]{16,}=*)$/)?.[1]
+  if (!base64) throw new TypeError("The secret must be the webhook's own, which begins with whsec_.")
   const given = new Map([...(headers.entries?.call ? headers.entries() : Object.entries(headers))].map(([name, value]) => [name.toLowerCase(), value]))
   const timestamp = given.get("webhook-timestamp")
   const signed = await new Blob([`${given.get("webhook-id")}.${timestamp}.`, body]).arrayBuffer()
-  const key = await keyOf(fromBase64(encoded))
+  const key = await keyOf(fromBase64(base64))
   // There are several while the secret is being replaced.
   const signatures = String(given.get("webhook-signature")).split(" ").filter((each) => /^v1,[A-Za-z0-9+/]{43}=$/.test(each))
   const verdicts = await Promise.all(signatures.map((each) => crypto.subtle.verify("HMAC", key, fromBase64(each.slice(3)), signed)))

@@ -11,6 +11,12 @@ from tests.support.node import npm_install, run_in
 ROOT = Path(__file__).parents[2]
 CLIENT = ROOT / "client/js"
 EXAMPLES = re.findall(r"```js\n(.*?)```", (CLIENT / "README.md").read_text(), re.DOTALL)
+BY_PATH = """
+import { SourceUrls } from "image-processor-client"
+import { createLoader } from "image-processor-client/next"
+const signed: string = await new SourceUrls("http://localhost/s/a", "key").url("a.jpg", { w: 400, fit: "max", expiresIn: 60 })
+const unsigned: string = createLoader("http://localhost/s/a", { parameters: { q: 60 } })({ src: "a.jpg", width: 400 })
+"""
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -18,10 +24,12 @@ pytestmark = pytest.mark.timeout(300)
 def test_it_works_in_node_and_so_does_its_first_example(stack, tmp_path):
     npm_install(tmp_path, CLIENT)
     shutil.copytree(ROOT / "samples", tmp_path / "samples")
-    shutil.copy(Path(__file__).with_name("client.test.mjs"), tmp_path)
+    for name in ("client.test.mjs", "sources.test.mjs"):
+        shutil.copy(Path(__file__).with_name(name), tmp_path)
     (tmp_path / "example.js").write_text(EXAMPLES[0].replace("http://localhost:3000", stack.url))
 
     run_in(tmp_path, "node", "client.test.mjs", SERVICE_URL=stack.url)
+    run_in(tmp_path, "node", "sources.test.mjs")
 
     assert "/resize:800/format:auto 800w" in run_in(tmp_path, "node", "example.js")
     assert [each.name for each in (tmp_path / "node_modules").glob("[!.]*")] == ["image-processor-client"]
@@ -30,6 +38,7 @@ def test_it_works_in_node_and_so_does_its_first_example(stack, tmp_path):
 @pytest.mark.slow
 def test_the_types_accept_the_example_and_refuse_a_mistake(tmp_path):
     npm_install(tmp_path, CLIENT, "typescript@7.1.2", "@types/node@22")
-    (tmp_path / "example.ts").write_text(EXAMPLES[0] + "// @ts-expect-error\nservice.ticket({ priority: 'urgent' })\n")
+    mistake = "// @ts-expect-error\nservice.ticket({ priority: 'urgent' })\n"
+    (tmp_path / "example.ts").write_text(EXAMPLES[0] + BY_PATH + mistake)
 
     run_in(tmp_path, "tsc", "--strict", "--noEmit", "--module", "nodenext", "--types", "node", "example.ts")

@@ -1,0 +1,54 @@
+"""The client's URLs of a source, held against the service's own reading and signature."""
+
+import time
+from urllib.parse import parse_qs, urlsplit
+
+import httpx
+import pytest
+
+from common.domain.link import signature_of
+from common.domain.source import decoded_path
+from image_processor_client import SourceUrls
+
+ADDRESS, KEY = "http://localhost:3000/s/photos", "646576656c6f706d656e74206b657921"
+
+
+@pytest.mark.parametrize("path", ["a b/#1?.jpg", "100%+%20.jpg", "Zoë/猫,it's(1)*!.jpg"])
+@pytest.mark.parametrize("parameters", [{}, {"w": 400, "dl": "it's #1 & é+.jpg"}])
+def test_the_signature_covers_what_is_sent(path, parameters):
+    url = SourceUrls(ADDRESS, KEY).url(path, **parameters)
+
+    signed, _, signature = httpx.URL(url).raw_path.decode().rpartition("&s=" if parameters else "?s=")
+    assert signature == signature_of(bytes.fromhex(KEY), signed)
+    assert decoded_path(urlsplit(url).path.removeprefix("/s/photos/")) == path
+    assert parse_qs(urlsplit(signed).query) == {name: [str(value)] for name, value in parameters.items()}
+
+
+def test_an_own_host_has_the_same_signature():
+    on_host = SourceUrls("https://img.example.com/", KEY, source="photos").url("/a.jpg", w=1)
+
+    assert on_host == SourceUrls(ADDRESS, KEY).url("a.jpg", w=1).replace(ADDRESS, "https://img.example.com")
+
+
+def test_unsigned_urls_and_srcsets(monkeypatch):
+    monkeypatch.setattr(time, "time", lambda: 1000.5)
+    urls = SourceUrls(ADDRESS)
+
+    assert urls.url("a.jpg") == f"{ADDRESS}/a.jpg"
+    assert urls.url("a.jpg", fp_x=0.3, q=None, expires_in=60) == f"{ADDRESS}/a.jpg?fp-x=0.3&expires=1060"
+    assert urls.srcset("a", [1, 2], auto=None) == f"{ADDRESS}/a?fit=max&w=1 1w, {ADDRESS}/a?fit=max&w=2 2w"
+    assert urls.srcset("a", [1], ar="4:3") == f"{ADDRESS}/a?auto=format&fit=min&ar=4%3A3&w=1 1w"
+
+
+@pytest.mark.parametrize(
+    ("address", "key", "path", "message"),
+    [
+        ("localhost:3000/s/photos", None, "a.jpg", "must be like"),
+        ("https://img.example.com", KEY, "a.jpg", "give its name"),
+        (ADDRESS, "", "a.jpg", "LINK_KEYS"),
+        *((ADDRESS, KEY, path, "isn't the path") for path in ("", "a/../b.jpg", "a//b.jpg")),
+    ],
+)
+def test_mistakes_get_clear_errors(address, key, path, message):
+    with pytest.raises(ValueError, match=message):
+        SourceUrls(address, key).url(path)
