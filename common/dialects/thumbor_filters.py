@@ -5,6 +5,7 @@ import re
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from common.dialects.colour_names import NAMED_COLOURS
 from common.errors import InvalidParameter
 
 MAX_FILTERS = 30
@@ -144,7 +145,9 @@ def _amount(name: str, arguments: tuple[str, ...]) -> float:
         case "saturation":
             return _between(-100, (number - 1) * 100, 900)
         case "sharpen":
-            return min(number, 10) if number >= 0.1 else 0
+            # A larger radius strengthens coarser details than `sharpen` does.
+            amount = number * 1.5 / max(1.5, _number(arguments[1]))
+            return min(amount, 10) if amount >= 0.1 else 0
         case _:
             sigma = _sigma(int(number), abs(_number(arguments[1] or "0")) or number)
             return min(sigma, 100) if sigma >= 0.1 else 0
@@ -161,7 +164,8 @@ def _sigma(radius: int, sigma: float) -> float:
 def _colour(name: str, text: str) -> Colour | None:
     if text == "transparent":
         return None
-    if not re.fullmatch("[0-9a-fA-F]{6}", text):
+    digits = NAMED_COLOURS.get(text.lower(), text)
+    if not re.fullmatch("[0-9a-fA-F]{3,4}|[0-9a-fA-F]{6}|[0-9a-fA-F]{8}", digits):
         raise InvalidParameter(name, f"takes a colour, as in {name}(white) or {name}(ff8800)")
-    red, green, blue = bytes.fromhex(text)
-    return red, green, blue
+    red, green, blue, *alpha = bytes.fromhex(digits if len(digits) > 4 else "".join(digit * 2 for digit in digits))
+    return None if alpha == [0] else (red, green, blue)

@@ -140,7 +140,9 @@ def _cover(plan: _Plan, mode: str) -> None:
 def _fit(plan: _Plan, layout: Layout) -> None:
     (width, height), (across, down) = _target(plan), plan.size
     if layout.is_adaptive and (across - down) * (width - height) < 0:
-        width, height, plan.box = height, width, (plan.box[1], plan.box[0])
+        width, height = height, width
+        # For the filters, `orig` now means the other side.
+        plan.box = across if layout.height == "orig" else plan.box[1], down if layout.width == "orig" else plan.box[0]
     if not layout.is_full and width >= across and height >= down:
         return
     excess = across * height - down * width
@@ -161,7 +163,7 @@ def _position(layout: Layout, filters: Filters, original: Original, area: Box) -
     """Returns what a crop to the box keeps: focal areas, or else what `smart` finds, the alignment, or the image's own focus."""
     weighted = [((box[0] + box[2]) // 2, (box[1] + box[3]) // 2, (box[2] - box[0]) * (box[3] - box[1])) for box in filters.focal]
     own = [(int(original.focus[0] * original.size[0]), int(original.focus[1] * original.size[1]), 1)] if original.focus else []
-    is_cropped = area != (0, 0, *original.size) or _area(layout.area, (MAX_SIDE * 1000,) * 2) == layout.area
+    is_cropped = area != (0, 0, *original.size)
     for points in weighted, own if layout.is_smart or not layout.alignment else []:
         if inside := [
             (x, y, weight) for x, y, weight in points if not is_cropped or (area[0] <= x <= area[2] and area[1] <= y <= area[3])

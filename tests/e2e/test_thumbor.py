@@ -1,0 +1,166 @@
+"""The thumbor dialect, compared with a real thumbor. THUMBOR_SAMPLES sets the number of random URLs."""
+
+import io
+import json
+import os
+import random
+import shutil
+import subprocess
+import threading
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import httpx
+import pytest
+from PIL import Image, ImageChops, ImageOps, ImageStat
+
+from bench.installed import THUMBOR, install
+from common.dialects import UnsupportedOptions, thumbor
+from common.runtime.loopback import DIRECT
+from tests.support.pictures import photo
+from tests.support.polling import wait_until
+from tests.support.programs import missing
+from tests.support.stack import Process, free_port
+from tests.support.thumbor import PICTURES, ours, random_options
+
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("thumbor")]
+
+KEY = "a key"
+SAMPLES = int(os.environ.get("THUMBOR_SAMPLES", "250"))
+NAMES = ("wide.png", "tall.png", "large.jpg", "framed.png")
+SIGN = """
+import json, sys
+from libthumbor.url_signers.base64_hmac_sha1 import UrlSigner
+print(json.dumps([UrlSigner(sys.argv[1]).signature(path).decode() for path in json.load(sys.stdin)]))
+"""
+
+
+class QuietFiles(SimpleHTTPRequestHandler):
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture(scope="module")
+def pictures(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("origin")
+    shutil.copytree(PICTURES, folder, dirs_exist_ok=True)
+    shutil.copy(folder / "wide.png", folder / "Köln am Rhein.png")
+    with Image.open(folder / "wide.png") as wide:
+        ImageOps.expand(wide.convert("RGB"), (30, 90, 10, 70), "white").save(folder / "framed.png")
+    with Image.open(Path(__file__).parents[2] / "samples/sample.jpg") as sample:
+        ImageOps.contain(sample, (400, 400)).save(folder / "photo.png")
+    ImageOps.expand(photo(200, 100).convert("RGBA"), 50, (0, 0, 0, 0)).save(folder / "logo.png")
+    return folder
+
+
+@pytest.fixture(scope="module")
+def origin(pictures):
+    """The host and port of a web server with the pictures."""
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(QuietFiles, directory=pictures)) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+@pytest.fixture(scope="module")
+def real(tmp_path_factory, origin):
+    """A client of a thumbor that may fetch from the origin alone."""
+    if not THUMBOR.is_installed and (reason := install(THUMBOR)):
+        missing(f"thumbor can't be installed: {reason}")
+    folder, port = tmp_path_factory.mktemp("thumbor"), free_port()
+    (folder / "thumbor.conf").write_text(
+        f"import re\nSECURITY_KEY = {KEY!r}\nALLOW_UNSAFE_URL = False\nSTORAGE = 'thumbor.storages.no_storage'\n"
+        f"ALLOWED_SOURCES = [re.compile(re.escape('http://{origin}/'))]\n"
+    )
+    arguments = ["--ip", "127.0.0.1", "--port", str(port), "--conf", str(folder / "thumbor.conf")]
+    process = Process(arguments, {}, folder / "thumbor.log", THUMBOR.command)
+
+    def is_up():
+        assert process.is_running(), process.log.read_text()
+        try:
+            return http.get("/healthcheck").is_success
+        except httpx.TransportError:
+            return False
+
+    try:
+        with httpx.Client(base_url=f"http://127.0.0.1:{port}", mounts=DIRECT, timeout=60) as http:
+            wait_until(is_up, "thumbor", 60)
+            yield http
+    finally:
+        process.kill()
+
+
+def signatures(paths):
+    """By libthumbor, which comes with thumbor."""
+    python = Path(THUMBOR.command[0]).with_name("python")
+    return json.loads(subprocess.check_output([python, "-c", SIGN, KEY], input=json.dumps(paths), text=True))
+
+
+def difference(one, other, levels):
+    """Says how two files differ. It is empty if they have one format, each side within a pixel, and about the same colours."""
+    with Image.open(io.BytesIO(one)) as first, Image.open(io.BytesIO(other)) as second:
+        if first.format != second.format or max(abs(a - b) for a, b in zip(first.size, second.size, strict=True)) > 1:
+            return f"{first.format} {first.size}, not {second.format} {second.size}"
+        # The mean of each sixteenth, so that an edge may lie a pixel further.
+        small = [picture.convert("RGB").resize((4, 4), Image.Resampling.BOX) for picture in (first, second)]
+        most, allowed = max(high for _, high in ImageChops.difference(*small).getextrema()), levels + 2 * 255 // min(first.size)
+        return f"colours differ by {most}" if most > allowed else ""
+
+
+def random_paths(seed, count, origin):
+    """Each with its file's name."""
+    chance = random.Random(seed)
+    for name in chance.choices(NAMES, k=count):
+        address = chance.choice([f"{origin}/{name}", f"http://{origin}/{name}", f"http%3A%2F%2F{origin}%2F{name}"])
+        yield f"{random_options(chance, trims=name == 'framed.png')}/{address}", name
+
+
+@pytest.mark.timeout(180 + SAMPLES)
+def test_random_urls_give_thumbors_pictures(real, origin, pictures, tmp_path):
+    paths, names = zip(*random_paths(1, SAMPLES, origin), strict=True)
+    compared, wrong = 0, {}
+    for path, name, signature in zip(paths, names, signatures(paths), strict=True):
+        assert thumbor.is_signed(thumbor.Config(KEY.encode()), signature, path)
+        try:
+            made = ours(tmp_path, path, (pictures / name).read_bytes())
+        except UnsupportedOptions as error:
+            assert all(option.startswith("trim with") for option in error.names)  # noqa: PT017 - most URLs raise nothing
+            continue
+        response = real.get(f"/{signature}/{path}")
+        # Several of thumbor's filters fail if a side is `orig`.
+        if response.status_code == 500 and "orig" in path:
+            continue
+        assert response.status_code == 200, path
+        compared += 1
+        # thumbor's `saturation` goes towards a lighter gray, as docs/reference/thumbor.md says.
+        if found := difference(made, response.content, 20 if "saturation" in path else 8):
+            wrong[path] = found
+
+    assert not wrong, "\n".join([f"{len(wrong)} of {compared}", *(f"{path}: {found}" for path, found in wrong.items())])
+    assert compared > 0.8 * SAMPLES
+
+
+@pytest.mark.parametrize(
+    ("filters", "name"),
+    [
+        ("blur(4)", "photo.png"),
+        ("blur(12,3)", "photo.png"),
+        ("sharpen(2,0,false)", "photo.png"),
+        ("contrast(40)", "photo.png"),
+        ("saturation(1.5)", "photo.png"),
+        ("round_corner(90,255,0,0)", "photo.png"),
+        ("round_corner(90,0,0,0,true)", "photo.png"),
+        ("background_color(navy)", "logo.png"),
+        ("fill(f80,true)", "logo.png"),
+    ],
+)
+def test_filter_has_about_thumbors_strength(real, origin, pictures, tmp_path, filters, name):
+    path, content = f"filters:{filters}/{origin}/{name}", (pictures / name).read_bytes()
+    files = real.get(f"/{signatures([path])[0]}/{path}").content, ours(tmp_path, path, content), content
+    theirs, made, before = (Image.open(io.BytesIO(file)).convert("RGBA").convert("RGBa") for file in files)
+
+    def distance(picture):
+        return sum(ImageStat.Stat(ImageChops.difference(picture, theirs)).mean)
+
+    assert distance(made) < distance(before) / 2
