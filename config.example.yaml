@@ -111,6 +111,9 @@
 ## largest picture file that is accepted
 # max_upload_bytes: 10485760
 
+## largest file that a source fetches; if only MAX_UPLOAD_BYTES is set, the same as that
+# max_file_bytes: 52428800
+
 ## maximum pixels (width × height) of an upload or a result
 # max_pixels: 50331648
 
@@ -142,6 +145,38 @@
 
 ## how many seconds browsers and CDNs may keep a picture that a link shows
 # link_max_age: 2592000
+
+# ---- Sources ----
+
+## places whose pictures are shown at /s/NAME/PATH: NAME=ORIGIN, or names with fields; also SOURCES_FILE
+# sources: {}
+
+## host at whose root imgproxy's URLs are served, beside /imgproxy/
+# imgproxy_host:
+
+## how many bytes of the signature imgproxy's URLs have
+# imgproxy_signature_size: 32
+
+## what is put before the address in imgproxy's URLs
+# imgproxy_base_url:
+
+## imgproxy's presets, as in thumb=rs:fill:200:200/q:70,sharp=sh:0.7
+# imgproxy_presets:
+
+## imgproxy's URLs without a format give WebP to browsers that accept it
+# imgproxy_auto_webp: false
+
+## imgproxy's URLs without a format give AVIF to browsers that accept it
+# imgproxy_auto_avif: false
+
+## quality for imgproxy's URLs that name none
+# imgproxy_quality: 80
+
+## host at whose root thumbor's URLs are served, beside /thumbor/
+# thumbor_host:
+
+## thumbor's URLs without a format give WebP to browsers that accept it
+# thumbor_auto_webp: false
 
 # ---- Events ----
 

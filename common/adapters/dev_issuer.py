@@ -35,6 +35,13 @@ KEY_ID = "dev"
 SUBJECTS = UUID("c9f1b8a8-4e0b-5d55-9d6e-6b1f0d1c7a10")
 
 
+def subject_of(name: str) -> str | None:
+    """Returns the subject of a demo user or of the demo backend, or None if there is none of this name."""
+    account = f"service-account-{BACKEND}"
+    user = {"admin": "admin-user", BACKEND: account}.get(name.lower(), name.lower())
+    return str(uuid5(SUBJECTS, user)) if user in (*ROLES, account) else None
+
+
 class DevIssuer:
     """Makes tokens. Also gives the verifier in the same process its keys, as a KeySource. `clock` returns seconds since 1970."""
 

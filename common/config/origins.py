@@ -1,45 +1,138 @@
 """Settings for sources, which show pictures by their path, and for the URLs of imgproxy and thumbor."""
 
+import re
 from functools import cached_property
+from itertools import permutations
+from typing import Any, Self
+from urllib.parse import urlsplit
 
-from pydantic import BaseModel, Field, SecretStr
+from pydantic import BaseModel, Field, SecretStr, field_validator, model_validator
 
+from common.config.one_source import HostName, OneSource, read_sources
+from common.config.spelling import SecretList
+from common.dialects.imgproxy import Config as ImgproxyConfig
+from common.dialects.thumbor import Config as ThumborConfig
 from common.domain.source import Source
+from common.errors import WrongConfiguration
 
-
-class OneSource(BaseModel, extra="forbid", frozen=True):
-    origin: str | None = None
-    public: bool = False
-    owner: str | None = None
-    key_prefix: str | None = None
-    host: str | None = None
-    max_age: int = 3600
-    fallback: str | None = None
-    widths: tuple[int, ...] = ()
-    new_per_minute: int = 600
-    imgix_token: SecretStr | None = None
+_HEX_LIST = re.compile(r"(?:[0-9A-Fa-f]{2})+(?:,(?:[0-9A-Fa-f]{2})+)*")
 
 
 class SourceSettings(BaseModel, title="Sources", defer_build=True):
-    sources: dict[str, OneSource] = Field({}, description="places whose pictures are shown by their path, at /s/NAME/PATH")
-    imgproxy_host: str | None = Field(None, description="host name at whose root imgproxy's URLs are served, beside /imgproxy/")
-    thumbor_host: str | None = Field(None, description="host name at whose root thumbor's URLs are served, beside /thumbor/")
+    sources: dict[str, OneSource] = Field(
+        {}, description="places whose pictures are shown at /s/NAME/PATH: NAME=ORIGIN, or names with fields; also SOURCES_FILE"
+    )
+    imgproxy_host: HostName | None = Field(None, description="host at whose root imgproxy's URLs are served, beside /imgproxy/")
+    imgproxy_key: SecretList | None = Field(None, description="keys that sign imgproxy's URLs, in hex")
+    imgproxy_salt: SecretList | None = Field(None, description="a salt for each of these keys, in hex")
+    imgproxy_signature_size: int = Field(32, ge=1, le=32, description="how many bytes of the signature imgproxy's URLs have")
+    imgproxy_base_url: str | None = Field(None, description="what is put before the address in imgproxy's URLs")
+    imgproxy_presets: list[str] = Field([], description="imgproxy's presets, as in thumb=rs:fill:200:200/q:70,sharp=sh:0.7")
+    imgproxy_auto_webp: bool = Field(False, description="imgproxy's URLs without a format give WebP to browsers that accept it")
+    imgproxy_auto_avif: bool = Field(False, description="imgproxy's URLs without a format give AVIF to browsers that accept it")
+    imgproxy_quality: int = Field(80, ge=1, le=100, description="quality for imgproxy's URLs that name none")
+    thumbor_host: HostName | None = Field(None, description="host at whose root thumbor's URLs are served, beside /thumbor/")
+    thumbor_security_key: SecretStr | None = Field(None, description="key that signs thumbor's URLs")
+    thumbor_auto_webp: bool = Field(False, description="thumbor's URLs without a format give WebP to browsers that accept it")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _read_sources(cls, values: dict[str, Any]) -> dict[str, Any]:
+        return values | {"sources": read_sources(values["sources"])} if "sources" in values else values
+
+    @field_validator("imgproxy_key", "imgproxy_salt")
+    @classmethod
+    def _hex(cls, value: SecretStr | None) -> SecretStr | None:
+        if value and not _HEX_LIST.fullmatch(value.get_secret_value()):
+            raise ValueError("must be hex numbers with an even number of digits, separated by commas")
+        return value or None
+
+    @field_validator("imgproxy_presets", mode="before")
+    @classmethod
+    def _imgproxy_presets_by_name(cls, value: object) -> object:
+        return [f"{name}={options}" for name, options in value.items()] if isinstance(value, dict) else value
+
+    @field_validator("imgproxy_presets")
+    @classmethod
+    def _imgproxy_presets(cls, value: list[str]) -> list[str]:
+        # imgproxy allows spaces around the equals sign, and a list has been split at them.
+        presets = re.sub(r"\s*=\s*", "=", "\n".join(value)).splitlines()
+        ImgproxyConfig(presets=tuple(presets))
+        return presets
+
+    @model_validator(mode="after")
+    def _a_salt_for_each_key(self) -> Self:
+        if len(keys := _from_hex(self.imgproxy_key)) != len(salts := _from_hex(self.imgproxy_salt)):
+            raise WrongConfiguration("IMGPROXY_SALT", f"give one for each of IMGPROXY_KEY: {len(keys)}, not {len(salts)}")
+        return self
+
+    @model_validator(mode="after")
+    def _keys_apart(self) -> Self:
+        """Two origins that fill the same keys would show each other's pictures."""
+        owned = [self._source(name) for name, given in self.sources.items() if given.owner and given.origin]
+        for outer, inner in permutations(owned, 2):
+            is_within = outer.owner == inner.owner and inner.key_prefix.startswith(outer.key_prefix)
+            if is_within and inner.origin != f"{outer.origin}{inner.key_prefix.removeprefix(outer.key_prefix)}":
+                raise WrongConfiguration("SOURCES", f"{inner.name}: key_prefix: overlaps with that of {outer.name}; choose another")
+        return self
 
     @cached_property
     def named_sources(self) -> dict[str, Source]:
-        return {
-            name: Source(
-                name=name,
-                owner=given.owner or f"source:{name}",
-                key_prefix=f"{name}/" if given.key_prefix is None else given.key_prefix,
-                origin=given.origin,
-                public=given.public,
-                host=given.host,
-                max_age_seconds=given.max_age,
-                fallback=given.fallback,
-                widths=tuple(sorted(given.widths)),
-                new_per_minute=given.new_per_minute,
-                imgix_token=given.imgix_token.get_secret_value() if given.imgix_token else None,
-            )
-            for name, given in self.sources.items()
-        }
+        return {name: self._source(name) for name in self.sources}
+
+    @cached_property
+    def imgproxy(self) -> ImgproxyConfig:
+        return ImgproxyConfig(
+            keys=tuple(zip(_from_hex(self.imgproxy_key), _from_hex(self.imgproxy_salt), strict=True)),
+            signature_size=self.imgproxy_signature_size,
+            base_url=self.imgproxy_base_url or "",
+            presets=tuple(self.imgproxy_presets),
+            auto_webp=self.imgproxy_auto_webp,
+            auto_avif=self.imgproxy_auto_avif,
+            quality=self.imgproxy_quality,
+        )
+
+    @cached_property
+    def thumbor(self) -> ThumborConfig:
+        key = self.thumbor_security_key
+        return ThumborConfig(key=key.get_secret_value().encode() if key else None, auto_webp=self.thumbor_auto_webp)
+
+    def _source(self, name: str) -> Source:
+        given = self.sources[name]
+        return Source(
+            name=name,
+            owner=self._subject_of(given.owner) if given.owner else f"source:{name}",
+            key_prefix=f"{name}/" if given.key_prefix is None else given.key_prefix,
+            origin=given.address,
+            public=given.public,
+            host=given.host,
+            max_age_seconds=given.max_age,
+            fallback=given.fallback,
+            widths=given.widths,
+            new_per_minute=given.new_per_minute,
+            imgix_token=given.imgix_token.get_secret_value() if given.imgix_token else None,
+        )
+
+    def _subject_of(self, owner: str) -> str:
+        return owner
+
+    def _check_hosts(self, own_url: str) -> None:
+        """Raises WrongConfiguration unless each host has one use. `own_url`: the gateway's address."""
+        own = urlsplit(own_url).hostname
+        uses = dict.fromkeys(("localhost", "127.0.0.1") if own in ("localhost", "127.0.0.1") else (own,), "the API (PUBLIC_URL)")
+        for variable, field, user, host in (
+            ("IMGPROXY_HOST", "", "imgproxy's URLs", self.imgproxy_host),
+            ("THUMBOR_HOST", "", "thumbor's URLs", self.thumbor_host),
+            *(("SOURCES", f"{name}: host: ", f"the source {name}", given.host) for name, given in self.sources.items()),
+        ):
+            if host and uses.setdefault(host, user) != user:
+                raise WrongConfiguration(variable, f"{field}{host} already serves {uses[host]}; choose another host")
+        for name, given in self.sources.items():
+            origin = urlsplit(given.address or "")
+            if origin.scheme in ("http", "https") and origin.netloc in uses.keys() - {own, "localhost", "127.0.0.1"}:
+                problem = f"{origin.netloc} is a host of this service, which would ask itself; name the server that has the files"
+                raise WrongConfiguration("SOURCES", f"{name}: origin: {problem}")
+
+
+def _from_hex(value: SecretStr | None) -> list[bytes]:
+    return [bytes.fromhex(item) for item in value.get_secret_value().split(",")] if value else []

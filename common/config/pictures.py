@@ -2,8 +2,9 @@
 
 import re
 from functools import cached_property
+from typing import Any
 
-from pydantic import BaseModel, Field, field_validator
+from pydantic import BaseModel, Field, field_validator, model_validator
 
 from common.domain.processing import Processing, parse
 from common.errors import InvalidProcessing
@@ -14,6 +15,9 @@ _PRESET_NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     max_upload_bytes: int = Field(10_485_760, ge=1, description="largest picture file that is accepted")
+    max_file_bytes: int = Field(
+        52_428_800, ge=1, description="largest file that a source fetches; if only MAX_UPLOAD_BYTES is set, the same as that"
+    )
     max_pixels: int = Field(8192 * 6144, ge=1, description="maximum pixels (width × height) of an upload or a result")
     max_frames: int = Field(300, ge=1, description="maximum frames of an animation")
     max_total_pixels: int = Field(200_000_000, ge=1, description="maximum pixels of all frames of an animation together")
@@ -25,6 +29,11 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     presets: dict[str, str] = Field({}, description="names for processings, as in thumb=resize:200x200; clients write @name")
     presets_only: bool = Field(False, description="refuse every processing that is not a preset; uploads may still name none")
     keep_copyright: bool = Field(False, description="new results keep the original's author and copyright, but no other metadata")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _one_limit_for_files(cls, values: dict[str, Any]) -> dict[str, Any]:
+        return {"max_file_bytes": values["max_upload_bytes"]} | values if "max_upload_bytes" in values else values
 
     @field_validator("presets")
     @classmethod

@@ -7,10 +7,10 @@ never shows the value. With `ENVIRONMENT=production`, development passwords are 
 import re
 from datetime import datetime
 from pathlib import Path
-from typing import Any, Self, get_args
+from typing import Any, Self
 from uuid import UUID
 
-from pydantic import SecretStr, ValidationError, ValidationInfo, field_validator, model_validator
+from pydantic import ValidationError, ValidationInfo, field_validator, model_validator
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsConfigDict
 
 from common.config.broker import BrokerSettings
@@ -21,8 +21,17 @@ from common.config.general import GeneralSettings
 from common.config.links import DEVELOPMENT_LINK_KEY, LinkSettings
 from common.config.login import LoginSettings
 from common.config.origins import SourceSettings
+from common.config.own_files import has_only_own_files
 from common.config.pictures import PictureSettings
-from common.config.sources import check_authority, config_file, encoding_of, secret_files, warn_of_misspellings, warn_once
+from common.config.sources import (
+    check_authority,
+    config_file,
+    encoding_of,
+    is_secret,
+    secret_files,
+    warn_of_misspellings,
+    warn_once,
+)
 from common.config.spelling import SECONDS, understood
 from common.config.storage import StorageSettings
 from common.config.worker import WorkerSettings
@@ -35,6 +44,7 @@ DEVELOPMENT_PASSWORDS = (
     "guest:guest@",
     "minioadmin",
     DEVELOPMENT_LINK_KEY,
+    "MY_SECURE_KEY",  # thumbor's default
     "0123456789abcdef" * 2,
 )
 
@@ -115,21 +125,40 @@ class Settings(
         return self
 
     @model_validator(mode="after")
+    def _sources_apart(self) -> Self:
+        self._check_hosts(self.base_url)
+        for name, source in self.sources.items():
+            if has_only_own_files(source, self, self.embedded_dir):
+                raise WrongConfiguration("SOURCES", f"{name}: origin: this service keeps its own files there; choose another place")
+        return self
+
+    @model_validator(mode="after")
     def _warn_of_unused(self) -> Self:
         """Names the settings that were changed, and that another setting turns off."""
-        is_embedded = self.mode == "embedded"
+        is_embedded, has_bucket = self.mode == "embedded", any(source.bucket for source in self.sources.values())
         for names, is_unused, when in (
             ("oidc_.*", is_embedded, "in the embedded mode"),
             ("oidc_(?!roles_claim).*", not is_embedded and not self.oidc_issuer, "without OIDC_ISSUER"),
             ("keycloak_client_id", bool(self.oidc_issuer), "with OIDC_ISSUER"),
             ("storage_path", not is_embedded and self.storage_type != "local", "without STORAGE_TYPE=local"),
             ("kafka_.*", self.broker != "kafka", "without BROKER=kafka"),
-            ("s3_.*", self.storage_type != "s3", "with local storage"),
+            ("s3_(?!credentials).*" if has_bucket else "s3_.*", self.storage_type != "s3", "with local storage"),
         ):
             for name in sorted(self.model_fields_set):
                 if is_unused and re.fullmatch(names, name) and getattr(self, name) != Settings.model_fields[name].default:
                     warn_once(f"{name.upper()} has no effect {when}.")
         return self
+
+    def _subject_of(self, owner: str) -> str:
+        if self.mode != "embedded":
+            return owner
+        from common.adapters.dev_issuer import subject_of
+
+        return subject_of(owner) or owner
+
+    @property
+    def embedded_dir(self) -> Path | None:
+        return self.data_dir if self.mode == "embedded" else None
 
     def link(self, image_id: UUID, processing: str, expires_at: datetime | None = None) -> str:
         """Returns a link to a picture, by which anybody can see it. `processing`: its canonical text."""
@@ -144,9 +173,7 @@ class Settings(
         return int(count), int(SECONDS[window])
 
 
-SECRETS = tuple(
-    name for name, field in Settings.model_fields.items() if SecretStr in (field.annotation, *get_args(field.annotation))
-)
+SECRETS = tuple(name for name, field in Settings.model_fields.items() if is_secret(field.annotation))
 
 
 def load(**overrides: Any) -> Settings:

@@ -30,6 +30,11 @@ _OF_OTHERS = re.compile(
     r"(aws|compose|otel|kc|nginx)_.*|.*_(image|bind|cpus|password|user|db|client_secret)|(gateway|worker)(s|_memory)"
     r"|(keycloak|minio|rabbitmq|redis|postgres|kafka)(_console)?_port|tls_(cert|certificate|key)_file"
 )
+# A team that moves in brings the variables of these programs along.
+_OF_PEERS = re.compile(r"(?:imgproxy|thumbor)_.+")
+# Kubernetes sets these for each Service.
+_OF_SERVICES = re.compile(r"[a-z_]+_(?:service_(?:host|port.*)|port(?:_[0-9]+_.*)?)")
+_RENAMED = {f"imgproxy_enable_{name}_detection": f"imgproxy_auto_{name}" for name in ("webp", "avif")}
 
 logger = logging.getLogger(__name__)
 
@@ -41,13 +46,17 @@ def check_authority(variable: str, url: str) -> None:
         raise WrongConfiguration(variable, "has a malformed host or port; in a password write %2F for / and %23 for #")
 
 
+def is_secret(annotation: object) -> bool:
+    return annotation is SecretStr or any(map(is_secret, get_args(annotation)))
+
+
 def secret_files(settings_cls: type[BaseSettings], variables: PydanticBaseSettingsSource) -> InitSettingsSource:
     """Reads secrets from the files that `NAME_FILE` names, as containers mount them. Ignores a newline at the end."""
     given: Mapping[str, str | None] = variables.env_vars if isinstance(variables, EnvSettingsSource) else {}
     secrets = {}
     for name, field in settings_cls.model_fields.items():
         path = given.get(f"{name}_file")
-        if SecretStr not in (field.annotation, *get_args(field.annotation)) or not path:
+        if not path or not (is_secret(field.annotation) or name == "sources"):
             continue
         if name in given:
             raise WrongConfiguration(f"{name.upper()}_FILE", f"set this or {name.upper()}, not both")
@@ -82,8 +91,19 @@ def warn_of_misspellings(
         warn_once(f"{name} in .env or the shell has no effect, because docker-compose.prod.yml sets it. Remove it.")
     for source, place, likeness in ((environment, "the environment", 0.9 if overridden is None else 0.75), (dotenv, ".env", 0.75)):
         for name in source.env_vars if isinstance(source, EnvSettingsSource) else ():
-            if not {name, name.removesuffix("_file")} & known and not _OF_OTHERS.fullmatch(name):
+            if {name, name.removesuffix("_file")} & known or _OF_OTHERS.fullmatch(name):
+                continue
+            if _OF_PEERS.fullmatch(name):
+                _warn_of_peers_setting(name, known, place)
+            else:
                 _name_nearest(name, known, place, likeness)
+
+
+def _warn_of_peers_setting(name: str, known: frozenset[str], place: str) -> None:
+    if not _OF_SERVICES.fullmatch(name):
+        nearest = get_close_matches(_RENAMED.get(name, name), known, 1, 0.92)
+        advice = f"Did you mean {nearest[0].upper()}?" if nearest else "See docs/guides/move.md."
+        warn_once(f"{name.upper()} in {place} is not a setting of this service and has no effect. {advice}")
 
 
 @cache
@@ -118,6 +138,9 @@ def config_file(settings_cls: type[BaseSettings], dotenv: PydanticBaseSettingsSo
     values: dict[str, object] = {}
     for key, value in (_read_yaml(found[0]) if found else {}).items():
         name = str(key).lower().replace("-", "_")
+        if name not in settings_cls.model_fields and _OF_PEERS.fullmatch(name):
+            _warn_of_peers_setting(name, frozenset(settings_cls.model_fields), str(found[0]))
+            continue
         if name not in settings_cls.model_fields:
             nearest = get_close_matches(name, settings_cls.model_fields, 1)
             advice = f"did you mean {nearest[0]}?" if nearest else "see config.example.yaml"

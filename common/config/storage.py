@@ -98,15 +98,19 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
         return {role: (name, f"{prefix}{role}/" if is_one or name != role else prefix) for role, name in buckets.items()}
 
     @property
+    def is_aws(self) -> bool:
+        return bool(_AWS.fullmatch(self.minio_endpoint))
+
+    @property
     def uses_minio_keys(self) -> bool:
         if self.storage_type != "s3" or self.s3_credentials == "aws":
             return False
         has_keys = self.minio_access_key.get_secret_value() != DEVELOPMENT_KEY
-        return self.s3_credentials == "keys" or has_keys or not _AWS.fullmatch(self.minio_endpoint)
+        return self.s3_credentials == "keys" or has_keys or not self.is_aws
 
     @property
     def s3_region(self) -> str:
-        if "minio_region" in self.model_fields_set or (self.uses_minio_keys and not _AWS.fullmatch(self.minio_endpoint)):
+        if "minio_region" in self.model_fields_set or (self.uses_minio_keys and not self.is_aws):
             return self.minio_region
         in_endpoint = _AWS_REGION.search(self.minio_endpoint)
         return in_endpoint[1] if in_endpoint else os.getenv("AWS_REGION") or os.getenv("AWS_DEFAULT_REGION") or DEFAULT_REGION

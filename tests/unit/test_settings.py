@@ -44,6 +44,8 @@ def test_every_secret_can_be_a_file(name: str, empty_folder: Path, monkeypatch: 
         name, "0a" * 16
     )
     (empty_folder / "secret").write_text(f"{value}\n")
+    if partner := {"imgproxy_key": "IMGPROXY_SALT", "imgproxy_salt": "IMGPROXY_KEY"}.get(name):
+        monkeypatch.setenv(partner, "0b")
     monkeypatch.setenv(f"{name.upper()}_FILE", str(empty_folder / "secret"))
 
     assert getattr(load(), name).get_secret_value() == value
