@@ -1,0 +1,152 @@
+"""Gives each picture one spelling, so that all requests for it share a rendition, whatever their dialect.
+
+Stored renditions are found by these spellings. A change here shows the same pictures, but they are all rendered once more.
+"""
+
+from dataclasses import replace
+from decimal import Decimal
+from fractions import Fraction
+
+from common.dialects import Original
+from common.domain.arguments import CENTER, POSITIONS
+from common.domain.processing import Processing
+from common.domain.quality import LOSSY
+from common.domain.steps import (
+    Brightness,
+    Contrast,
+    Corners,
+    Crop,
+    Fit,
+    Flip,
+    Grayscale,
+    Margin,
+    Mirror,
+    Pad,
+    Resize,
+    Rotate,
+    Saturation,
+    Step,
+    Trim,
+)
+from common.formats import Format, Size
+
+_MIDDLE = CENTER[0]
+_WHITE = "ffffff"
+
+
+def canonical(processing: Processing, original: Original, *, picks_format: bool = False) -> Processing:
+    """Returns the one spelling of what the processing makes of this picture. Raises InvalidProcessing if a step doesn't fit it.
+
+    `picks_format`: the format is chosen afterwards, so all stays that matters in any format."""
+    steps = _steps(processing, original.size)
+    output = processing.output_format(original.kind)
+    shows_background = original.kind is not Format.JPEG or any(step.adds_alpha for step in steps)
+    plain = replace(
+        processing,
+        steps=steps,
+        background=processing.background if shows_background else None,
+        format=None if output is Processing().output_format(original.kind) else output,
+        first_frame=processing.first_frame and original.frames > 1,
+    )
+    return plain if picks_format else _for_format(plain, output, original.kind)
+
+
+def _for_format(processing: Processing, output: Format, given: Format) -> Processing:
+    is_lossy, is_white_anyway = output in LOSSY, output in (Format.JPEG, Format.BMP)
+    return replace(
+        processing,
+        background=None if is_white_anyway and processing.background == _WHITE else processing.background,
+        quality=processing.quality if is_lossy and processing.quality != Processing().output_quality(output) else None,
+        max_bytes=processing.max_bytes if is_lossy else None,
+        first_frame=processing.first_frame and output.keeps_frames_of(given),
+    )
+
+
+def _steps(processing: Processing, size: Size) -> tuple[Step, ...]:
+    kept: list[Step] = []
+    for index, (step, after) in enumerate(processing.sizes(size)):
+        if isinstance(step, Trim):
+            # Only the worker learns the size that is left.
+            return (*kept, *processing.steps[index:])
+        if not _does_nothing(step, size, after):
+            _append(kept, _spelt(step, size, after))
+        size = after
+    return tuple(kept)
+
+
+def _does_nothing(step: Step, before: Size, after: Size) -> bool:
+    match step:
+        case Resize() | Crop() | Pad() | Margin():
+            return after == before
+        case Brightness() | Contrast() | Saturation():
+            return not step.amount
+        case Corners():
+            return not step.adds_alpha
+    return False
+
+
+def _spelt(step: Step, before: Size, after: Size) -> Step:
+    match step:
+        case Resize():
+            return _resize(step, before, after)
+        case Pad():
+            return _canvas(before, after, *step.offset(before))
+        case Margin():
+            return _canvas(before, after, step.left, step.top)
+    return step
+
+
+def _resize(step: Resize, before: Size, after: Size) -> Resize:
+    width, height = after
+    across, down = Fraction(width, before[0]), Fraction(height, before[1])
+    if step.fit is Fit.FILL and across != down:
+        kept = min(1, across / down), min(1, down / across)
+        focus = step.focus and (_place(step.focus[0], kept[0]), _place(step.focus[1], kept[1]))
+        return Resize(width=width, height=height, fit=Fit.FILL, focus=focus)
+    shortest = (each for each in (Resize(width=width), Resize(height=height)) if each.size_after(before) == after)
+    return next(shortest, Resize(width=width, height=height, fit=Fit.STRETCH))
+
+
+def _place(focus: Decimal, kept: Fraction | int) -> Decimal:
+    """Returns the focus on one axis, of which the fraction `kept` stays. Near an edge, the part that stays can't move further."""
+    if kept == 1:
+        return _MIDDLE
+    return Decimal(0) if 2 * Fraction(focus) < kept else Decimal(1) if 2 * (1 - Fraction(focus)) < kept else focus
+
+
+def _canvas(before: Size, after: Size, left: int, top: int) -> Pad | Margin:
+    """Returns a pad if a named position puts the picture there."""
+    for position in POSITIONS.values():
+        if (pad := Pad(width=after[0], height=after[1], position=position)).offset(before) == (left, top):
+            return pad
+    return Margin(top=top, right=after[0] - before[0] - left, bottom=after[1] - before[1] - top, left=left)
+
+
+def _append(kept: list[Step], step: Step) -> None:
+    """Adds a step, or merges it into the last ones."""
+    match kept[-1:], step:
+        case [Crop() as outer], Crop():
+            kept[-1] = replace(step, x=outer.x + step.x, y=outer.y + step.y)
+        case [Grayscale()], Grayscale():
+            pass
+        case _, Rotate() | Flip() | Mirror():
+            turns: list[Step] = [step]
+            while kept and isinstance(kept[-1], Rotate | Flip | Mirror):
+                turns.insert(0, kept.pop())
+            kept += _turned(turns)
+        case _:
+            kept.append(step)
+
+
+def _turned(turns: list[Step]) -> list[Step]:
+    """Returns the fewest steps that turn and mirror a picture as these do."""
+    is_mirrored, degrees = False, 0
+    for step in turns:
+        if isinstance(step, Rotate):
+            degrees = (degrees + step.degrees) % 360
+        else:
+            # A flip is a mirror and half a turn. A mirror reverses the turns before it.
+            is_mirrored, degrees = not is_mirrored, (180 * isinstance(step, Flip) - degrees) % 360
+    if is_mirrored and degrees == 180:
+        return [Flip()]
+    return [*([Mirror()] if is_mirrored else []), *([Rotate(degrees=degrees)] if degrees else [])]

@@ -1,0 +1,273 @@
+"""Reads imgix's parameters, which are also ours, and checks imgix's signatures. docs/reference/parameters.md lists them."""
+
+import hashlib
+import hmac
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import UTC, datetime
+from fractions import Fraction
+from functools import partial
+
+from common.dialects import Original, UnsupportedOptions, Wanted
+from common.dialects.imgix_names import is_ignored, is_refused
+from common.dialects.imgix_query import Query, number_in
+from common.dialects.imgix_steps import CUTS, PADS, Layout, Length, Span, steps_for, thousandths
+from common.domain.arguments import CENTER, POSITIONS, Point
+from common.domain.link import parse_linked
+from common.domain.processing import MAX_STEPS, MAX_TEXT, Effort, Processing, resolve
+from common.domain.steps import Blur, Brightness, Contrast, Flip, Grayscale, Mirror, Pixelate, Saturation, Sharpen, Step, Trim
+from common.errors import InvalidParameter, InvalidProcessing
+from common.formats import Format
+
+# The quality that `auto=compress` stands for.
+COMPRESSED_QUALITY = 45
+# imgix doesn't say what its numbers measure, so these are estimates: `blur` for a sigma of 1 pixel, and `sharp` for an amount of 1.
+BLUR_PER_SIGMA, SHARP_PER_AMOUNT = 5, 20
+
+_FORMATS = {kind.label: kind for kind in Format if kind.is_written} | {
+    "jpg": Format.JPEG,
+    "pjpg": Format.JPEG,
+    "png8": Format.PNG,
+    "png32": Format.PNG,
+    "tif": Format.TIFF,
+}
+_OTHER_FORMATS = ("jp2", "jxr", "jxl", "mp4", "webm", "json", "blurhash", "spritesheet")
+_FITS = ("clip", "max", "crop", "min", "scale", "fill", "fillmax")
+_NEAREST_FITS = {"clamp": "fill", "facearea": "crop"}
+_SUBJECTS = ("faces", "entropy", "edges", "auto")
+_CROPS = ("top", "bottom", "left", "right", "center", "centre", "middle", "focalpoint", *_SUBJECTS)
+_FLIPS: dict[str, tuple[Step, ...]] = {"h": (Mirror(),), "v": (Flip(),), "hv": (Mirror(), Flip()), "vh": (Mirror(), Flip())}
+_STARTS = {"left": 0, "center": 1, "right": 2}, {"top": 0, "middle": 1, "center": 1, "bottom": 2}
+_USUAL_RADIUS = Length(Fraction(1, 5), is_relative=True)
+
+
+def is_signed(token: str, signature: str, path_and_query: str) -> bool:
+    """Returns whether the signature is imgix's: the MD5 of token, path and query, as they were sent and without `s`."""
+    digest = hashlib.md5((token + path_and_query).encode(errors="surrogatepass")).hexdigest()  # noqa: S324 (imgix's choice)
+    return signature.isascii() and hmac.compare_digest(digest, signature.lower())
+
+
+def parse(query: str, presets: Mapping[str, Processing]) -> Wanted:
+    """Takes the query as it was sent, without the signature. Raises InvalidParameter."""
+    given = Query(query)
+    _refuse_unsupported(given.rest)
+    ignored = [name for name, value in given.rest.items() if value and is_ignored(name, value)]
+    layout = _layout(given, ignored)
+    auto = given.words("auto")
+    ignored += [f"auto={word}" for word in ("enhance", "redeye", "true") if word in auto]
+    preset, steps = given.text("preset"), given.text("steps")
+    before, (after, picks_format) = _preset(preset, presets), _own_steps(steps)
+    if layout.needs_size and any(isinstance(step, Trim) for step in before.steps):
+        raise InvalidParameter("preset", "trims the picture, so it can't go with parameters that need its size; leave those out")
+    asked = _output(given, layout, ignored)
+    picks_format = (picks_format or "format" in auto) and not (asked.format or after.format)
+    output = _merged(_merged(before, after), asked)
+    output = replace(
+        output,
+        format=None if picks_format else output.format,
+        quality=output.quality or (COMPRESSED_QUALITY if "compress" in auto else None),
+    )
+    adds_steps = layout.needs_size or layout.flips or layout.degrees or layout.filters or steps
+    return Wanted(
+        processing=partial(_processing, before.steps, layout, after.steps, output),
+        auto_formats=frozenset((Format.AVIF, Format.WEBP) if picks_format else ()),
+        expires_at=_expiry(given),
+        is_attachment="dl" in given.rest,
+        filename=given.text("dl") or None,
+        is_preset=bool(preset) and not (adds_steps or asked.background or asked.first_frame),
+        signed_only=("steps",) if steps else (),
+        ignored=tuple(ignored),
+    )
+
+
+def _processing(
+    before: tuple[Step, ...], layout: Layout, after: tuple[Step, ...], output: Processing, original: Original
+) -> Processing:
+    """A preset's steps come first, and those of `steps` last."""
+    size = [original.size, *(size for _, size in Processing(steps=before).sizes(original.size))][-1]
+    processing = replace(output, steps=(*before, *steps_for(layout, size, None if before else original.focus), *after))
+    # Workers parse the text, with a format that may be picked later.
+    text = replace(processing, format=Format.AVIF).canonical if before or after else ""
+    if len(text) > MAX_TEXT or text.count("|") >= MAX_STEPS:
+        raise InvalidParameter("steps" if after else "preset", f"may make {MAX_STEPS} steps with the other parameters; use fewer")
+    return processing
+
+
+def _refuse_unsupported(given: Mapping[str, str]) -> None:
+    names = []
+    for name, value in given.items():
+        match name, value.lower():
+            case (_, "") | ("mask", "corners") | ("mask-bg", _):
+                pass
+            case "fm", kind if kind in _OTHER_FORMATS:
+                names.append(f"fm={kind}")
+            case "frame", frames if re.fullmatch("[0-9,-]+", frames) and number_in(frames) not in (0, 1):
+                names.append("frame other than 1")
+            case _ if is_refused(name, value):
+                names.append("".join(char if char.isprintable() else "?" for char in name[:40]))
+    if names:
+        raise UnsupportedOptions(names)
+
+
+def _layout(given: Query, ignored: list[str]) -> Layout:
+    """Adds to `ignored` what is only approximated."""
+    fit, crops = _fit(given, ignored), given.words("crop")
+    asks_for_face, fit = fit == "facearea", _NEAREST_FITS.get(fit, fit)
+    if not {*crops} <= {*_CROPS}:
+        raise InvalidParameter("crop", "takes top, bottom, left, right, faces, entropy, edges or focalpoint, as in crop=top,left")
+    ratio, zoom = _ratio(given), given.number("fp-z", 0, 100, "2") or Fraction(1)
+    return Layout(
+        rect=_rect(given),
+        width=_side(given, "w"),
+        height=_side(given, "h"),
+        dpr=given.number("dpr", 0, 10, "2") or Fraction(1),
+        ratio=ratio if fit in (*CUTS, *PADS) else None,
+        fit=fit,
+        position=_position(given, crops),
+        # The subject is always found, so what follows it in the list is never needed.
+        finds_subject=asks_for_face or any(word in _SUBJECTS for word in crops[:1]),
+        zoom=zoom if fit in CUTS and crops[:1] == ["focalpoint"] else Fraction(1),
+        flips=_FLIPS.get(given.choice("flip", _FLIPS), ()),
+        degrees=_degrees(given),
+        pivots=given.choice("rot-type", ("straighten", "pivot")) == "pivot",
+        filters=_filters(given),
+        radii=_radii(given),
+    )
+
+
+def _fit(given: Query, ignored: list[str]) -> str:
+    """A second word is imgix's fallback for `facearea`."""
+    words = given.words("fit") or ["clip"]
+    if not {*words} <= {*_FITS, *_NEAREST_FITS}:
+        raise InvalidParameter("fit", f"takes one of {', '.join(_FITS)}")
+    ignored += [f"fit={words[0]}"] if words[0] in _NEAREST_FITS else []
+    return words[0]
+
+
+def _length(text: str) -> Length | None:
+    """Between 0 and 1, a number is a fraction of a side. So is 1.0, but 1 is a pixel."""
+    number = number_in(text)
+    return None if number is None else Length(number, is_relative=0 < number < 1 or (number == 1 and "." in text))
+
+
+def _side(given: Query, name: str) -> Length | None:
+    length = _length(given.text(name).lower() or "0")
+    if length is None or length.number < 0:
+        raise InvalidParameter(name, f"takes pixels, or a fraction of the original, as in {name}=400 or {name}=0.5")
+    return length if length.number else None
+
+
+def _ratio(given: Query) -> Fraction | None:
+    if not (text := given.text("ar").lower()):
+        return None
+    across, down, *more = [*map(number_in, re.split(" *[:x,/] *", text, maxsplit=2)), Fraction(1)]
+    if len(more) > 1 or not (across and down and down > 0 and Fraction(1, 10_000) <= across / down <= 10_000):
+        raise InvalidParameter("ar", "takes the ratio of width to height, as in ar=16:9")
+    return across / down
+
+
+def _rect(given: Query) -> tuple[Span, Span] | None:
+    if not (words := given.words("rect")):
+        return None
+    spans = []
+    for starts, start, length in zip(_STARTS, words, words[2:], strict=False):
+        at, size = Fraction(starts[start], 2) if start in starts else _length(start), _length("1.0" if length == "full" else length)
+        if at is not None and size and size.number > 0:
+            spans.append(Span(at, size))
+    if len(words) != 4 or len(spans) != 2:
+        raise InvalidParameter("rect", "takes x, y, width and height, as in rect=10,20,400,300 or rect=center,top,0.5,full")
+    return spans[0], spans[1]
+
+
+def _position(given: Query, crops: list[str]) -> Point | None:
+    x, y = given.number("fp-x", 0, 1, "0.3"), given.number("fp-y", 0, 1, "0.7")
+    if crops[:1] == ["focalpoint"]:
+        if x is None and y is None:
+            return None
+        return CENTER[0] if x is None else thousandths(x), CENTER[1] if y is None else thousandths(y)
+    sides = [next((word for word in crops if word in axis), "") for axis in (("top", "bottom"), ("left", "right"))]
+    return POSITIONS["-".join(filter(None, sides)) or "center"] if crops else None
+
+
+def _degrees(given: Query) -> int:
+    """Returns the angle clockwise. imgix turns anticlockwise."""
+    angle = given.number("rot", -360, 360, "90") or 0
+    if angle % 90:
+        raise InvalidParameter("rot", "takes a right angle: 0, 90, 180 or 270")
+    return int(-angle % 360)
+
+
+def _filters(given: Query) -> tuple[Step, ...]:
+    steps: list[Step] = []
+    for name, step in ("bri", Brightness), ("con", Contrast), ("sat", Saturation):
+        if amount := thousandths(given.number(name, -100, 100, "20") or Fraction(0)):
+            steps.append(Grayscale() if (name, amount) == ("sat", -100) else step(amount=amount))
+    least = Fraction(1, 10)
+    if sharp := given.number("sharp", 0, 100, "20"):
+        steps.append(Sharpen(amount=thousandths(max(least, sharp / SHARP_PER_AMOUNT))))
+    if blur := given.number("blur", 0, 2000, "50"):
+        steps.append(Blur(amount=thousandths(min(max(least, blur / BLUR_PER_SIGMA), Fraction(100)))))
+    if (side := round(given.number("px", 0, 1000, "10") or 0)) > 1:
+        steps.append(Pixelate(side=side))
+    return tuple(steps)
+
+
+def _radii(given: Query) -> tuple[Length, ...]:
+    words, is_masked = given.words("corner-radius"), given.text("mask").lower() == "corners"
+    radii = [radius for radius in map(_length, words) if radius and radius.number >= 0]
+    if len(radii) != len(words) or len(radii) not in (0, 1, 4):
+        raise InvalidParameter("corner-radius", "takes one radius, or four from the top left on, as in corner-radius=20,20,0,0")
+    if any(radius.number for radius in radii):
+        return tuple(radii * (4 // len(radii)))
+    return (_USUAL_RADIUS,) * 4 if is_masked and len(radii) < 4 else ()
+
+
+def _output(given: Query, layout: Layout, ignored: list[str]) -> Processing:
+    if (fill := given.text("fill").lower()) in ("blur", "gen", "generative", "gradient"):
+        ignored.append(f"fill={fill}")
+    fill_colour, colour, mask_colour = given.colour("fill-color"), given.colour("bg"), given.colour("mask-bg")
+    quality = given.number("q", 0, 100, "75")
+    return Processing(
+        background=(fill_colour if layout.fit in PADS else None) or colour or (mask_colour if layout.radii else None),
+        format=_FORMATS.get(given.choice("fm", _FORMATS)),
+        quality=None if quality is None else max(1, round(quality)),
+        first_frame=given.choice("frame", ("0", "1")) == "1",
+    )
+
+
+def _preset(name: str, presets: Mapping[str, Processing]) -> Processing:
+    try:
+        return resolve(f"@{name.removeprefix('@')}", presets, presets_only=True) if name else Processing()
+    except InvalidProcessing:
+        raise InvalidParameter("preset", f"takes a preset's name; the presets are: {', '.join(presets) or 'none'}") from None
+
+
+def _own_steps(text: str) -> tuple[Processing, bool]:
+    """Returns the processing of `steps`, and whether it has `format:auto`."""
+    if len(text) > MAX_TEXT:
+        raise InvalidParameter("steps", f"may have {MAX_TEXT} characters")
+    try:
+        return parse_linked(text) if text else (Processing(), False)
+    except InvalidProcessing as error:
+        raise InvalidParameter("steps", error.detail) from None
+
+
+def _merged(first: Processing, second: Processing) -> Processing:
+    """Returns an output without steps, in which the second processing overrides the first."""
+    return Processing(
+        background=second.background or first.background,
+        format=second.format or first.format,
+        quality=second.quality or first.quality,
+        effort=first.effort if second.effort is Effort.NORMAL else second.effort,
+        first_frame=second.first_frame or first.first_frame,
+        max_bytes=second.max_bytes or first.max_bytes,
+    )
+
+
+def _expiry(given: Query) -> datetime | None:
+    if not (text := given.text("expires")):
+        return None
+    if not re.fullmatch(r"[0-9]{1,11}(\.[0-9]{1,9})?", text):
+        raise InvalidParameter("expires", "takes the seconds since 1970, as in expires=1893456000")
+    return datetime.fromtimestamp(int(text.partition(".")[0]), UTC)

@@ -1,0 +1,50 @@
+"""The names of imgix's parameters: their aliases, and what becomes of those that this service lacks.
+
+Source: imgix's list of parameters (the npm package imgix-url-params, 11.36).
+"""
+
+import re
+
+ALIASES = {
+    "width": "w",
+    "height": "h",
+    "f": "fit",
+    "fillcolor": "fill-color",
+    "maskbg": "mask-bg",
+    "rottype": "rot-type",
+    "rott": "rot-type",
+}
+
+# These draw on the picture or hide a part of it. A name that only begins alike, such as `market`, isn't one of them.
+_REFUSED = re.compile(
+    r"""
+      (mark|txt|blend|mask|border|object-removal|(bg|background)-(remove|removal|replace))(-.*)?
+    | mark(align|alpha|base|fit|h|pad|scale|tile|w|x|y) | m(a|alph|b|f|h|p|s|tile|w|x|y)?
+    | txt(align|clip|clr|color|fit|font|lead|line|lineclr|linecolor|pad|shad|size|track|width|x|y) | t(a|c|cl|f|l|p|sh|sz|t)?
+    | blend(align|alpha|clr|color|crop|fit|h|mode|pad|size|w|x|y) | b(a|alph|c|f|h|m|p|s|w|x|y)?
+    | face-(blur|pixel|pixelate) | (lp|license-plate)-blur | fp-debug
+    """,
+    re.VERBOSE | re.DOTALL,
+)
+# These change the look or the file, and the picture is still right without them.
+_IGNORED = re.compile(
+    r"""
+      exp | gam | high | hue | inv(ert)? | shad | usm(rad)? | vib | nrs? | duotone(-alpha)? | htn | mono(chrome)? | sepia
+    | or(ient)? | (min|max)-(w|h|width|height) | pad(-(left|right|top|bottom))? | trim(-?(alpha|color|md|pad|sd|tol))?
+    | fill-(gen|generative|gradient|max)(-.*)? | grid-(colors|size) | transparency | faces | face(index|pad) | upscale(-fallback)?
+    | ch | chromasub | colorquant | cs | dpi | iptc | jpe?g-progressive | lossless | palette | colors | prefix
+    | fps | interval | loop | reverse | skip | page | (pdf-)?annotation | rasterize-bypass | svg-sanitize | video-.*
+    """,
+    re.VERBOSE | re.DOTALL,
+)
+_SWITCHED_OFF = ("0", "false")
+# Their value is a text or an address, so even `0` is drawn.
+_DRAW_ANY_VALUE = ("txt", "t", "mark", "m", "blend", "b")
+
+
+def is_refused(name: str, value: str) -> bool:
+    return _REFUSED.fullmatch(name) is not None and (name in _DRAW_ANY_VALUE or value.lower() not in _SWITCHED_OFF)
+
+
+def is_ignored(name: str, value: str) -> bool:
+    return _IGNORED.fullmatch(name) is not None and value.lower() not in _SWITCHED_OFF

@@ -1,0 +1,87 @@
+"""Reads a query in imgix's spelling: its names, and values such as numbers, words and colours."""
+
+import re
+from base64 import b64decode
+from collections.abc import Collection
+from fractions import Fraction
+from urllib.parse import unquote, unquote_plus
+
+from common.dialects.colour_names import NAMED_COLOURS
+from common.dialects.imgix_names import ALIASES
+from common.errors import InvalidParameter
+
+MAX_QUERY = 8_192
+MAX_PARAMETERS = 100
+
+# Browsers compute these numbers, so they may look like 0.30000000000000004 or 1e-7.
+_NUMBER = re.compile(r"[+-]?([0-9]{1,12}(\.[0-9]{0,24})?|\.[0-9]{1,24})(e-[0-9]{1,2})?")
+_COLOUR = re.compile(r"#?([0-9a-f]{3,4}|[0-9a-f]{6}|[0-9a-f]{8})")
+
+
+def number_in(text: str) -> Fraction | None:
+    return Fraction(text) if _NUMBER.fullmatch(text) else None
+
+
+class Query:
+    """The parameters by their standard names, decoded. Of a repeated name the last value counts, but those of `auto` add up.
+
+    Each method takes its parameter out of `rest`. An empty value counts as none. All raise InvalidParameter."""
+
+    def __init__(self, query: str) -> None:
+        if len(query) > MAX_QUERY or query.count("&") >= MAX_PARAMETERS:
+            raise InvalidParameter("query", f"may have {MAX_QUERY} characters and {MAX_PARAMETERS} parameters")
+        self.rest: dict[str, str] = {}
+        for pair in query.split("&"):
+            name, value = _decoded(pair)
+            self.rest[name] = f"{self.rest[name]},{value}" if name == "auto" and name in self.rest else value
+
+    def text(self, name: str) -> str:
+        return self.rest.pop(name, "")
+
+    def words(self, name: str) -> list[str]:
+        """Returns the items of a list with commas, in lower case."""
+        return [word for item in self.text(name).lower().split(",") if (word := item.strip())]
+
+    def choice(self, name: str, allowed: Collection[str]) -> str:
+        if (word := self.text(name).lower()) and word not in allowed:
+            raise InvalidParameter(name, f"takes one of {', '.join(allowed)}")
+        return word
+
+    def number(self, name: str, least: int, most: int, example: str) -> Fraction | None:
+        if not (text := self.text(name).lower()):
+            return None
+        if (number := number_in(text)) is None or not least <= number <= most:
+            raise InvalidParameter(name, f"takes a number from {least} to {most}, as in {name}={example}")
+        return number
+
+    def colour(self, name: str) -> str | None:
+        """Returns RRGGBB, or None for a transparent colour. A background is opaque, so a translucent colour is mixed with white."""
+        text = self.text(name).lower()
+        if text in ("", "transparent"):
+            return None
+        if not (found := _COLOUR.fullmatch(NAMED_COLOURS.get(text, text))):
+            raise InvalidParameter(
+                name, f"takes a colour's name, or RGB, ARGB, RRGGBB or AARRGGBB, as in {name}=white or {name}=ff8800"
+            )
+        digits = found[1] if len(found[1]) > 4 else "".join(digit * 2 for digit in found[1])
+        alpha, *levels = bytes.fromhex(digits.rjust(8, "f"))
+        return bytes(255 - round((255 - level) * alpha / 255) for level in levels).hex() if alpha else None
+
+
+def _decoded(pair: str) -> tuple[str, str]:
+    encoded_name, _, encoded = pair.partition("=")
+    name = unquote_plus(encoded_name).strip().lower()
+    # In `steps`, a plus belongs to a crop.
+    value = unquote(encoded) if name == "steps" else unquote_plus(encoded)
+    if name.endswith("64"):
+        name, value = name.removesuffix("64"), _from_base64(value)
+    return ALIASES.get(name, name), value.strip()
+
+
+def _from_base64(value: str) -> str:
+    """Returns a text that no parameter takes if the value isn't base64, so that a name which isn't imgix's raises no error."""
+    digits = value.replace(" ", "+").rstrip("=")
+    try:
+        return b64decode(digits + "=" * (-len(digits) % 4), altchars="-_", validate=True).decode()
+    except ValueError:
+        return "\N{REPLACEMENT CHARACTER}"

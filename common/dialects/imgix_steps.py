@@ -1,0 +1,151 @@
+"""Turns imgix's parameters into steps for one picture.
+
+Whatever their order in the URL, the picture is cut to `rect`, resized, flipped, turned, filtered, padded, and gets its corners.
+"""
+
+from dataclasses import dataclass
+from decimal import Decimal
+from fractions import Fraction
+from typing import NamedTuple
+
+from common.domain.arguments import CENTER, MAX_SIDE, Point, plain
+from common.domain.steps import Corners, Crop, Fit, Pad, Resize, Rotate, Step
+from common.formats import Size
+
+CUTS, PADS, NEVER_ENLARGES = ("crop", "min"), ("fill", "fillmax"), ("max", "min", "fillmax")
+_HALF = Fraction(1, 2)
+
+
+class Length(NamedTuple):
+    """In pixels, or as a fraction of a side."""
+
+    number: Fraction
+    is_relative: bool = False
+
+    def of(self, side: int) -> Fraction:
+        return self.number * side if self.is_relative else self.number
+
+
+class Span(NamedTuple):
+    """One axis of `rect`. A `start` that is no Length is the fraction of the free room that lies before the span."""
+
+    start: Length | Fraction
+    length: Length
+
+    def within(self, side: int) -> tuple[int, int]:
+        """Returns the start and the length in pixels, moved inside the side."""
+        length = min(_pixels(self.length.of(side)), side)
+        start = self.start.of(side) if isinstance(self.start, Length) else self.start * (side - length)
+        return min(max(int(start), 0), side - length), length
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Layout:
+    """What the parameters say, without the output.
+
+    `position`: what a crop keeps, if the URL says so; `finds_subject` overrides it. `degrees`: clockwise. `pivots`: the picture's
+    outline turns with it. `radii`: four, or none."""
+
+    rect: tuple[Span, Span] | None
+    width: Length | None
+    height: Length | None
+    dpr: Fraction
+    ratio: Fraction | None
+    fit: str
+    position: Point | None
+    finds_subject: bool
+    zoom: Fraction
+    flips: tuple[Step, ...]
+    degrees: int
+    pivots: bool
+    filters: tuple[Step, ...]
+    radii: tuple[Length, ...]
+
+    @property
+    def needs_size(self) -> bool:
+        """Whether there are steps that depend on the size of the picture."""
+        return bool(self.rect or self.width or self.height or self.ratio or self.zoom > 1 or self.degrees % 180 or self.radii)
+
+
+def steps_for(layout: Layout, size: Size, focus: Point | None) -> list[Step]:
+    """Returns the steps for a picture of that size, whose own `focus` counts if the URL names no position."""
+    steps: list[Step] = []
+    if layout.rect:
+        (x, width), (y, height) = layout.rect[0].within(size[0]), layout.rect[1].within(size[1])
+        steps.append(crop := Crop(width=width, height=height, x=x, y=y))
+        focus, size = focus and _focus_in(crop, size, focus), (width, height)
+    focus = layout.position or focus or CENTER
+    is_sideways = layout.degrees % 180 != 0
+    box = _box(layout, size[::-1] if is_sideways and layout.pivots else size)
+    if layout.zoom > 1:
+        steps.append(crop := _zoomed(size, focus, layout.zoom))
+        focus, size, box = _focus_in(crop, size, focus), (crop.width, crop.height), box if any(box) else size
+    if resize := _resize(layout, size, box, None if layout.finds_subject else focus):
+        steps.append(resize)
+        size = resize.size_after(size)
+    steps += [*layout.flips, *([Rotate(degrees=layout.degrees)] if layout.degrees else []), *layout.filters]
+    size = size[::-1] if is_sideways else size
+    if layout.fit in PADS and box[0] and box[1]:
+        size = box[0], box[1]
+        steps.append(Pad(width=size[0], height=size[1]))
+    if layout.radii:
+        radii = (radius.of(min(size)) * (1 if radius.is_relative else layout.dpr) for radius in layout.radii)
+        steps.append(Corners(radii=tuple(min(round(radius), min(size) // 2, MAX_SIDE) for radius in radii)))
+    return steps
+
+
+def thousandths(number: Fraction) -> Decimal:
+    """Rounds to the three decimals that steps take."""
+    return Decimal(plain(Decimal(round(number * 1000)) / 1000))
+
+
+def _box(layout: Layout, size: Size) -> tuple[int | None, int | None]:
+    """Returns the width and the height that are asked for, in pixels."""
+    width = layout.width.of(size[0]) * layout.dpr if layout.width else None
+    height = layout.height.of(size[1]) * layout.dpr if layout.height else None
+    if ratio := layout.ratio:
+        if width or height:
+            width = min(side for side in (width, height and height * ratio) if side)
+        else:
+            width = (max if layout.fit in PADS else min)(Fraction(size[0]), size[1] * ratio)
+        height = width / ratio
+    pixels = _pixels(width) if width else None, _pixels(height) if height else None
+    if layout.fit == "fillmax" and not all(pixels) and ((pixels[0] or 0) > size[0] or (pixels[1] or 0) > size[1]):
+        return Resize(width=pixels[0], height=pixels[1]).size_after(size)
+    return pixels
+
+
+def _resize(layout: Layout, size: Size, box: tuple[int | None, int | None], focus: Point | None) -> Resize | None:
+    """The box is that of the result, and the resize comes before the picture is turned."""
+    is_sideways = layout.degrees % 180 != 0
+    width, height = box[::-1] if is_sideways and layout.pivots else box
+    down = layout.fit in NEVER_ENLARGES
+    if width and height and layout.fit in CUTS:
+        resize = Resize(width=width, height=height, fit=Fit.FILL, focus=focus, down=down)
+    elif width and height and layout.fit == "scale":
+        resize = Resize(width=width, height=height, fit=Fit.STRETCH)
+    else:
+        resize = Resize(width=width, height=height, down=down)
+    if is_sideways and not layout.pivots:
+        # The result has the size that it would have unturned, and the turned picture covers it.
+        height, width = resize.size_after(size) if width or height else size
+        return Resize(width=width, height=height, fit=Fit.FILL, focus=focus if layout.fit in CUTS else CENTER)
+    return resize if width or height else None
+
+
+def _zoomed(size: Size, focus: Point, zoom: Fraction) -> Crop:
+    (x, width), (y, height) = (
+        Span(Length(Fraction(at) * side - side / zoom / 2), Length(side / zoom)).within(side)
+        for side, at in zip(size, focus, strict=True)
+    )
+    return Crop(width=width, height=height, x=x, y=y)
+
+
+def _focus_in(crop: Crop, size: Size, focus: Point) -> Point:
+    """Returns where a point of the picture lies in a part of it, or the nearest point there."""
+    x, y = (Fraction(focus[0]) * size[0] - crop.x) / crop.width, (Fraction(focus[1]) * size[1] - crop.y) / crop.height
+    return thousandths(min(max(x, Fraction(0)), Fraction(1))), thousandths(min(max(y, Fraction(0)), Fraction(1)))
+
+
+def _pixels(length: Fraction) -> int:
+    return max(1, int(length + _HALF))
