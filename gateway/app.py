@@ -16,6 +16,7 @@ from common.config.settings import Settings
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
 from common.usecases.check_dependencies import Dependencies
+from gateway.answers.paths import PathImages
 from gateway.answers.reading import add_read
 from gateway.http.shortcut import Shortcut
 from gateway.middleware import RequestRecord, middleware
@@ -30,6 +31,7 @@ from gateway.routes.listing import listing_router
 from gateway.routes.page import add_page
 from gateway.routes.processing import processing_router
 from gateway.routes.renditions import renditions_router
+from gateway.routes.sources import show_by_path, sources_router
 from gateway.routes.tickets import by_ticket_router, tickets_router
 from gateway.routes.uploads import uploads_router
 from gateway.routes.webhooks import webhooks_router
@@ -56,6 +58,7 @@ ROUTERS = (
     processing_router,
     events_router,
     webhooks_router,
+    sources_router,
 )
 
 
@@ -75,7 +78,11 @@ def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None
 
     `issuer`: the embedded mode's token issuer, which answers at Keycloak's addresses. `stopping`: set when the server stops."""
     routes = [route for make in ROUTERS for route in make().routes]
-    link_route = next(route for route in routes if isinstance(route, APIRoute) and route.endpoint is show_picture)
+    pictures = [
+        route
+        for route in routes
+        if isinstance(route, APIRoute) and route.endpoint in (show_picture, show_by_path) and route.methods == {"GET"}
+    ]
     app = _Api(
         title="Image processor",
         version=version("image-processor"),
@@ -85,11 +92,12 @@ def create_app(settings: Settings, ports: Ports, issuer: DevIssuer | None = None
         redoc_url=None,
         responses=DOCUMENTED,
         redirect_slashes=False,
-        middleware=[*middleware(settings), Middleware(Shortcut, link_route)],
+        middleware=[*middleware(settings), Middleware(Shortcut, pictures)],
         # The middleware does these. FastAPI would look for their providers in every request.
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     app.state.gateway = Gateway(settings, ports, stopping)
+    app.state.paths = PathImages(app.state.gateway)
     app.state.dependencies = Dependencies(ports, judges_tokens=True)
     install_problems(app)
     # With `include_router`, FastAPI would search each router on the way, and the right one twice.

@@ -14,6 +14,7 @@ from gateway.http.spool import MemoryBudget
 
 DEADLINE_SECONDS = 30.0
 MAX_DOWNLOADS = 1000
+MAX_FETCHES = 64
 MAX_STREAMS = 2000
 # For work that takes milliseconds, and little memory while it waits.
 LONG_QUEUE = 10_000
@@ -146,6 +147,8 @@ class Limits:
         uploads = settings.max_concurrent_uploads
         # The client decides how long these take. A waiting upload has up to 0.8 MB of its body in buffers.
         self.uploads = Limit("uploads", uploads, 2 * uploads, on_refusal=UPLOADS_SHED.inc)
+        # Each source is an account, so a slow origin takes nothing from uploads.
+        self.fetches = Limit("fetches from origins", MAX_FETCHES, LONG_QUEUE)
         self.memory = MemoryBudget(FILES_IN_MEMORY_BYTES)
         self.downloads = Limit("downloads", MAX_DOWNLOADS, 2 * MAX_DOWNLOADS)
         self.waits = Limit("waits", settings.max_concurrent_waits, 0)

@@ -6,6 +6,7 @@ This is plain ASGI, so that bodies are streamed. Logs and metrics never contain 
 import asyncio
 import re
 import time
+from collections.abc import Container
 from contextlib import AbstractContextManager
 from functools import cache, lru_cache
 from http import HTTPStatus
@@ -22,16 +23,17 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from common.config.settings import Settings
+from common.dialects.site import IMGPROXY, THUMBOR
 from common.domain.ids import uuid7
-from common.domain.link import PREFIX
 from common.domain.ticket import TICKET_PREFIX
 from common.errors import HeadersTooLarge, ImageProcessorError, Unavailable
 from common.observability.probes import PROBES
 from common.observability.telemetry import HTTP_REQUESTS, HTTP_SECONDS, log
 from common.observability.tracing import NO_SPAN, Span, is_tracing, mark_failed, span
 from gateway.http.any_origin import AnyOrigin
+from gateway.http.hosts import HostRoots, host_name
 from gateway.http.loopback import LOOPBACK_ORIGIN, wrong_host
-from gateway.problems import METHODS, drop_traceback, internal_problem, problem_of
+from gateway.problems import METHODS, PICTURES, drop_traceback, internal_problem, problem_of
 
 MAX_HEADERS = 100
 MAX_HEADER_BYTES = 32 * 1024
@@ -46,19 +48,21 @@ MAX_REPEATED_BYTES = 1024
 _NO_SNIFFING = b"x-content-type-options", b"nosniff"
 _REQUEST_ID = re.compile(rb"[A-Za-z0-9._-]{1,128}")
 # No id is that long. It may be a link's signature, or a token in the wrong place, which must not be logged.
-# A ticket is left out also if it was cut short.
-_LONG_SEGMENT = re.compile(rf"[^/]{{43,}}|(?<={TICKET_PREFIX})[^/]+")
+# A ticket, and a signature of imgproxy or thumbor, is left out however short it is.
+_LONG_SEGMENT = re.compile(rf"[^/]{{43,}}|(?:(?<={TICKET_PREFIX})|(?<=^{IMGPROXY})|(?<=^{THUMBOR}))[^/]+")
 
 
 def middleware(settings: Settings) -> list[Middleware]:
     """The outermost comes first. CORS is outside everything that answers with an error, so that pages can read the errors too."""
     is_embedded = settings.mode == "embedded"
     cors = [Middleware(Cors, **_cors(settings.cors_origins, is_embedded))] if settings.cors_origins else []
+    hosts = settings.site.hosts
     return [
         Middleware(RequestRecord),
+        *([Middleware(HostRoots, hosts, "/health")] if hosts else []),
         Middleware(AnyOrigin, TICKET_PREFIX),
         *cors,
-        Middleware(Guard, loopback_only=is_embedded),
+        Middleware(Guard, loopback_only=is_embedded, picture_hosts=hosts),
     ]
 
 
@@ -76,8 +80,8 @@ def _cors(origins: list[str], is_embedded: bool) -> dict[str, Any]:
 
 class Cors(CORSMiddleware):
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Leaves out links and tickets, which are for every origin. Caches couldn't share links that depend on the origin."""
-        is_open = scope["type"] == "http" and scope["path"].startswith((PREFIX, TICKET_PREFIX))
+        """Leaves out pictures and tickets, which are for every origin. Caches couldn't share pictures that depend on the origin."""
+        is_open = scope["type"] == "http" and scope["path"].startswith((*PICTURES, TICKET_PREFIX))
         await (self.app if is_open else super().__call__)(scope, receive, send)
 
     def preflight_response(self, request_headers: Headers) -> Response:
@@ -171,15 +175,17 @@ class Guard:
     """Refuses requests whose headers are too long, or whose host is wrong in the embedded mode, before anything parses them.
     Answers unexpected errors with a 500, and logs their traceback."""
 
-    def __init__(self, app: ASGIApp, *, loopback_only: bool) -> None:
+    def __init__(self, app: ASGIApp, *, loopback_only: bool, picture_hosts: Container[str] = ()) -> None:
         self._app = app
         self._loopback_only = loopback_only
+        self._picture_hosts = picture_hosts
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
-        refusal = _too_long(scope) or (wrong_host(scope) if self._loopback_only else None)
+        checks_host = self._loopback_only and host_name(scope) not in self._picture_hosts
+        refusal = _too_long(scope) or (wrong_host(scope) if checks_host else None)
         if refusal is not None:
             await problem_of(scope, refusal)(scope, receive, send)
             return

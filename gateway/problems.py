@@ -17,6 +17,7 @@ from starlette.exceptions import HTTPException
 from starlette.routing import Match
 from starlette.types import Scope
 
+from common.dialects.site import PREFIXES
 from common.domain.link import PREFIX
 from common.errors import (
     AddressRefused,
@@ -67,6 +68,8 @@ from gateway.answers.schemas import FieldError, Problem
 
 MEDIA_TYPE = "application/problem+json"
 ANY_ORIGIN = {"Access-Control-Allow-Origin": "*"}
+# Where anybody may see pictures, from pages of any origin.
+PICTURES = PREFIX, *PREFIXES
 UNAVAILABLE_SECONDS = "5"
 METHODS = ("DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE")
 # A path that is refused for its length would take milliseconds to quote.
@@ -186,7 +189,7 @@ def problem(
         errors=list(errors) if errors else None,
     )
     # Pages of any origin show linked pictures, and caches in front keep what is gone from asking again and again.
-    is_link = scope["path"].startswith(PREFIX)
+    is_link = scope["path"].startswith(PICTURES)
     kept = "public, max-age=60" if is_link and kind.status in (404, 410) else "no-store"
     return Response(
         content.model_dump_json(exclude_none=True),
@@ -227,7 +230,7 @@ def _headers(scope: Scope, error: ImageProcessorError) -> dict[str, str]:
                 "RateLimit-Reset": str(error.reset_seconds),
                 "RateLimit-Policy": f"{error.limit};w={error.window_seconds}",
             }
-        case Unavailable():
+        case Unavailable() | OriginFailed():
             return {"Retry-After": UNAVAILABLE_SECONDS}
         case _:
             return {}

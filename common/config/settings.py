@@ -6,6 +6,7 @@ never shows the value. With `ENVIRONMENT=production`, development passwords are 
 
 import re
 from datetime import datetime
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Self
 from uuid import UUID
@@ -35,6 +36,7 @@ from common.config.sources import (
 from common.config.spelling import SECONDS, understood
 from common.config.storage import StorageSettings
 from common.config.worker import WorkerSettings
+from common.dialects.site import Site
 from common.domain.link import link_path
 from common.errors import WrongConfiguration
 
@@ -159,6 +161,19 @@ class Settings(
     @property
     def embedded_dir(self) -> Path | None:
         return self.data_dir if self.mode == "embedded" else None
+
+    @cached_property
+    def site(self) -> Site:
+        return Site(
+            sources=self.named_sources,
+            presets=self.named_processings,
+            presets_only=self.presets_only,
+            link_keys=self.signing_keys,
+            imgproxy=self.imgproxy,
+            thumbor=self.thumbor,
+            imgproxy_host=self.imgproxy_host,
+            thumbor_host=self.thumbor_host,
+        )
 
     def link(self, image_id: UUID, processing: str, expires_at: datetime | None = None) -> str:
         """Returns a link to a picture, by which anybody can see it. `processing`: its canonical text."""

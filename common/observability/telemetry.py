@@ -88,6 +88,15 @@ SWEEPS = _from_zero(
     Counter("image_processor_sweeps_total", "Runs of the sweeper by how they ended", ["result"]), "done", "doubtful", "unavailable"
 )
 ROWS_WITHOUT_OBJECT = _system_wide("image_processor_rows_without_object", "Final images whose objects are gone, at the last sweep")
+SOURCE_FETCHES = Counter(
+    "image_processor_source_fetches_total", "First fetches from origins by how they ended", ["source", "result"]
+)
+SOURCE_REVALIDATIONS = Counter(
+    "image_processor_source_revalidations_total", "Requests to origins about stale copies by how they ended", ["source", "result"]
+)
+SOURCE_EVICTIONS = Counter(
+    "image_processor_source_evictions_total", "Sizes that were deleted to make room for new ones", ["source"]
+)
 RATE_LIMITED = Counter("image_processor_rate_limited_total", "Requests refused because they were over their caller's rate")
 RATE_UNKNOWN = Counter("image_processor_rate_unknown_total", "Requests let through because the rate could not be looked up")
 UPLOADS_SHED = Counter("image_processor_uploads_shed_total", "Uploads refused because too many were under way")

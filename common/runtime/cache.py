@@ -50,12 +50,21 @@ class Cache(Generic[Key, Value]):
             expires_at = time.monotonic() + self._max_age_seconds
             value = await read()
             entry = _Entry(value, self._size_of(value), expires_at, invalidated, subscription.pop_all())
-        self._evict(key)
+        self._add(key, entry)
+        return value
+
+    def put(self, key: Key, value: Value, changes: AbstractContextManager[asyncio.Event] | None = None) -> None:
+        """Caches a value that was read already. A change between that read and this call goes unnoticed until the entry expires."""
+        subscription = ExitStack()
+        invalidated = subscription.enter_context(changes) if changes else asyncio.Event()
+        self._add(key, _Entry(value, self._size_of(value), time.monotonic() + self._max_age_seconds, invalidated, subscription))
+
+    def _add(self, key: Key, entry: _Entry[Value]) -> None:
+        self.discard(key)
         self._entries[key] = entry
         self._size_bytes += entry.size_bytes
         while self._size_bytes > self._max_bytes:
-            self._evict(next(iter(self._entries)))
-        return value
+            self.discard(next(iter(self._entries)))
 
     async def wait_until_stale(self, key: Key, value: Value) -> None:
         """Returns when `get` no longer returns this value: it has expired, or was invalidated, evicted or replaced."""
@@ -65,7 +74,7 @@ class Cache(Generic[Key, Value]):
                 async with asyncio.timeout(entry.expires_at - time.monotonic()):
                     await entry.invalidated.wait()
 
-    def _evict(self, key: Key) -> None:
+    def discard(self, key: Key) -> None:
         if entry := self._entries.pop(key, None):
             self._size_bytes -= entry.size_bytes
             entry.subscription.close()

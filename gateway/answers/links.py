@@ -1,4 +1,4 @@
-"""Finds the picture that a link shows, and adds its rendition on the first request.
+"""Finds the picture that a link or a source shows, and adds its rendition on the first request.
 
 Links are public, so thousands of clients may request the same picture at once. A cache holds recent rows and small pictures. On a
 miss, concurrent requests share one query, and then one wait for the worker. The query runs to its end even if its clients leave,
@@ -6,28 +6,30 @@ so the picture is made anyway.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import cast
+from typing import NamedTuple, cast
 from uuid import UUID
 
-from starlette.requests import ClientDisconnect, Request
+from starlette.requests import Request
 
 from common.domain.image import Priority, Upload
 from common.domain.link import Link
 from common.domain.processing import Processing, parse
 from common.domain.rendition import AskedBy, FailureCode, Rendition
-from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded, Unavailable
+from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded, RateLimited, Unavailable
+from common.formats import Format
+from common.observability.telemetry import RATE_UNKNOWN, SOURCE_EVICTIONS, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.status_cache import CACHED_SECONDS
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, further_rendition
-from gateway.answers.auto_format import Choice, choices, is_photo
-from gateway.http.streaming import disconnected
+from gateway.answers.auto_format import MODERN, Choice, choices, is_photo
+from gateway.answers.shared_tasks import waiting_client
 from gateway.limits import Limits
 
 LONGEST_WAIT_SECONDS = 20.0
@@ -39,8 +41,16 @@ OVERHEAD_BYTES = 8192
 # The account that the limits charge until the image's owner is known.
 VISITORS = "visitors"
 
-Key = tuple[UUID, Processing | Choice | None]
-"""An image's id, and the processing of one of its renditions. None stands for the upload."""
+
+class Asker(NamedTuple):
+    """A request to a source, whose sizes may be evicted. Unsigned ones spend the source's budget."""
+
+    source: str
+    is_signed: bool
+
+
+Key = tuple[UUID, Processing | Choice | None, Asker | None]
+"""An image's id, the processing of one of its renditions (None: the upload), and who asks (None: a link)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,57 +81,46 @@ class LinkedPictures:
 
         Raises ImageNotFound, InvalidProcessing, TooManyRenditions, QuotaExceeded, and Unavailable if it takes too long."""
         if not link.picks_format:
-            return await self._final_picture(request, (link.image_id, link.steps))
-        if (first := self._cache.get((link.image_id, None))) is None:
-            async with self._client(request) as wait_for:
-                first = await wait_for(self._queries, (link.image_id, None))
+            return await self._final_picture(request, (link.image_id, link.steps, None))
+        if (first := self._cache.get((link.image_id, None, None))) is None:
+            async with waiting_client(request, self._stopping, LONGEST_WAIT_SECONDS) as client:
+                first = await client.wait_for(self._queries, (link.image_id, None, None))
+        return await self._best_format(request, cast(Upload, first.upload), link.steps, MODERN, None)
+
+    async def find_for_source(
+        self, request: Request, upload: Upload, steps: Processing, auto_formats: frozenset[Format], asker: Asker
+    ) -> Picture:
+        """Does what `find` does. A client gets one of `auto_formats` if it names it. Also raises RateLimited."""
+        if auto_formats:
+            return await self._best_format(request, upload, steps, auto_formats, asker)
+        return await self._final_picture(request, (upload.id, steps, asker))
+
+    async def _best_format(
+        self, request: Request, upload: Upload, steps: Processing, formats: Collection[Format], asker: Asker | None
+    ) -> Picture:
         accept = ",".join(request.headers.getlist("Accept"))
-        best, *others = choices(link.steps, cast(Upload, first.upload), accept, self._policy)
+        if withheld := [kind for kind in MODERN if kind not in formats]:
+            accept = ",".join(part for part in accept.lower().split(",") if not any(kind in part for kind in withheld))
+        best, *others = choices(steps, upload, accept, self._policy)
         # Once a watermark is deleted, no new format can be made. But the client may accept one that is stored.
-        while link.steps.marks and others:
+        while steps.marks and others:
             with suppress(InvalidProcessing):
-                picture = await self._final_picture(request, (link.image_id, best))
+                picture = await self._final_picture(request, (upload.id, best, asker))
                 if (failure := picture.rendition.failure) is None or failure.code is not FailureCode.SOURCE_MISSING:
                     return picture
             best = others.pop(0)
-        return await self._final_picture(request, (link.image_id, best))
+        return await self._final_picture(request, (upload.id, best, asker))
 
     async def _final_picture(self, request: Request, key: Key) -> Picture:
         picture = self._cache.get(key)
         if picture and picture.is_final:
             return picture
-        async with self._client(request) as wait_for:
-            picture = picture or await wait_for(self._queries, key)
+        async with waiting_client(request, self._stopping, LONGEST_WAIT_SECONDS) as client:
+            picture = picture or await client.wait_for(self._queries, key)
             if picture.is_final:
                 return picture
             async with self._limits.waits.slot(visitors_of(picture.rendition.owner)):
-                return await wait_for(self._waits, key)
-
-    @asynccontextmanager
-    async def _client(self, request: Request) -> AsyncIterator[Callable[[Coalescer[Key, Picture], Key], Awaitable[Picture]]]:
-        """Yields a function that waits for a shared task on this client's behalf. All its calls have one deadline.
-
-        It raises ClientDisconnect if the client leaves, and Unavailable at the deadline or when the gateway stops."""
-        now = asyncio.get_running_loop().time
-        deadline = now() + LONGEST_WAIT_SECONDS
-        gone, stopping = asyncio.create_task(disconnected(request.receive)), asyncio.create_task(self._stopping.wait())
-
-        async def wait_for(coalescer: Coalescer[Key, Picture], key: Key) -> Picture:
-            with coalescer.join(key) as task:
-                await asyncio.wait([task, gone, stopping], timeout=deadline - now(), return_when=asyncio.FIRST_COMPLETED)
-                if task.done():
-                    return task.result()
-            if gone.done():
-                raise ClientDisconnect
-            advice = "The picture is still being made; try again in a few seconds."
-            raise Unavailable("workers", "a linked picture isn't ready", advice)
-
-        try:
-            yield wait_for
-        finally:
-            gone.cancel()
-            stopping.cancel()
-            await asyncio.wait([gone, stopping])
+                return await client.wait_for(self._waits, key)
 
     async def _wait_until_final(self, key: Key) -> Picture:
         """Repeats the query whenever the image changes. The clients wake only once, when this returns."""
@@ -136,7 +135,7 @@ class LinkedPictures:
         return await self._cache.load(key, partial(self._query, key), self._ports.notifier.subscribe(key[0]))
 
     async def _query(self, key: Key) -> Picture:
-        image_id, steps = key
+        image_id, steps, asker = key
         if steps is None:
             return await self._query_upload(image_id)
         stale = self._cache.get_stale(key)
@@ -144,7 +143,9 @@ class LinkedPictures:
             steps = parse(stale.rendition.processing) if stale else await self._choose(image_id, steps)
         async with self._limits.reads.slot(VISITORS):
             rendition = await self._ports.images.rendition(image_id, steps.canonical)
-        rendition = rendition or await self._add_rendition(image_id, steps)
+        # A link keeps a size that a source has asked for from being evicted.
+        if rendition is None or (rendition.by_source and asker is None):
+            rendition = await self._add_rendition(image_id, steps, asker)
         if stale and stale.rendition.result == rendition.result:
             return Picture(rendition, stale.body)
         return Picture(rendition, await self._read_if_small(rendition))
@@ -158,7 +159,7 @@ class LinkedPictures:
         return Picture(job.rendition, upload=replace(job.upload, names={}, tags=(), metadata={}))
 
     async def _upload(self, image_id: UUID) -> Upload:
-        return cast(Upload, (await self._get((image_id, None))).upload)
+        return cast(Upload, (await self._get((image_id, None, None))).upload)
 
     async def _choose(self, image_id: UUID, choice: Choice) -> Processing:
         if choice.legacy:
@@ -172,13 +173,16 @@ class LinkedPictures:
         async with self._limits.transfers.slot(visitors_of(upload.owner)):
             return choice.for_photo if await is_photo(self._ports, upload) else choice.usual
 
-    async def _add_rendition(self, image_id: UUID, steps: Processing) -> Rendition:
+    async def _add_rendition(self, image_id: UUID, steps: Processing, asker: Asker | None) -> Rendition:
         upload = await self._upload(image_id)
+        if asker and not asker.is_signed:
+            await spend_budget(self._ports, asker.source)
+        on_eviction = SOURCE_EVICTIONS.labels(asker.source).inc if asker else None
         try:
             # This can take seconds while the broker is unavailable, so it must not hold a slot that stored pictures need.
             async with self._limits.changes.slot(visitors_of(upload.owner)):
-                job = further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK)
-                return await add_rendition(self._ports, job, None, self._policy)
+                job = further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK, by_source=asker is not None)
+                return await add_rendition(self._ports, job, None, self._policy, on_eviction)
         except QuotaExceeded as error:
             error.detail = "The image's owner has no room left for another picture."  # visitors needn't know the quota
             raise
@@ -197,3 +201,15 @@ class LinkedPictures:
 def visitors_of(owner: str) -> str:
     """Returns the account that the limits charge for requests to this owner's links."""
     return f"visitors of {owner}"
+
+
+async def spend_budget(ports: Ports, source: str) -> None:
+    """Counts a fetch or a new size that an unsigned request causes. Raises RateLimited. Admits all while Redis is unavailable."""
+    try:
+        await ports.budgets[source].admit(f"source {source}")
+    except RateLimited as error:
+        error.detail = f"This source makes {error.limit} new pictures a minute; try again in {error.reset_seconds} seconds."
+        raise
+    except Unavailable as error:
+        RATE_UNKNOWN.inc()
+        log.debug("budget not looked up", reason=error.reason)

@@ -28,12 +28,12 @@ def kept_name(sent: str | None, content_type: str) -> str:
     return name
 
 
-def content_disposition(name: str, content_type: str) -> str:
+def content_disposition(name: str, content_type: str, *, is_attachment: bool = False) -> str:
     """Returns the header's value (RFC 6266), with the name in ASCII and in UTF-8 (RFC 8187)."""
     fitting = _fitting(name, content_type)
     ascii_only = "".join(char if " " <= char <= "~" and char not in '"\\%' else "_" for char in fitting)
     extended = quote(fitting, safe="!#$&+-.^_`|~")
-    return f"inline; filename=\"{ascii_only}\"; filename*=UTF-8''{extended}"
+    return f"{'attachment' if is_attachment else 'inline'}; filename=\"{ascii_only}\"; filename*=UTF-8''{extended}"
 
 
 def _fitting(name: str, content_type: str) -> str:

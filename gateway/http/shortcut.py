@@ -1,4 +1,6 @@
-"""Calls one frequent, cheap route directly, without FastAPI's router and dependency resolution."""
+"""Calls frequent, cheap routes directly, without FastAPI's router and dependency resolution."""
+
+from collections.abc import Sequence
 
 from fastapi import Request
 from fastapi.routing import APIRoute
@@ -6,23 +8,27 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 
 class Shortcut:
-    """The innermost middleware. The route's endpoint takes only the request, and returns a response.
+    """The innermost middleware. Each route's endpoint takes only the request, and returns a response.
 
     Errors go to the application's exception handlers, which must be asynchronous."""
 
-    def __init__(self, app: ASGIApp, route: APIRoute) -> None:
-        if route.dependant.dependencies:
-            raise TypeError(f"{route.path} has dependencies, which a shortcut would skip")
-        self._app, self._route, self._methods = app, route, route.methods or set()
+    def __init__(self, app: ASGIApp, routes: Sequence[APIRoute]) -> None:
+        for route in routes:
+            if route.dependant.dependencies:
+                raise TypeError(f"{route.path} has dependencies, which a shortcut would skip")
+        self._app, self._routes = app, routes
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope.get("method") not in self._methods or not self._route.path_regex.match(scope["path"]):
+        for route in self._routes:
+            if scope.get("method") in (route.methods or ()) and route.path_regex.match(scope["path"]):
+                break
+        else:
             await self._app(scope, receive, send)
             return
-        scope["route"] = self._route
+        scope["route"] = route
         request = Request(scope, receive, send)
         try:
-            response = await self._route.endpoint(request)
+            response = await route.endpoint(request)
         except Exception as error:
             handlers = request.app.exception_handlers
             handler = next((handlers[kind] for kind in type(error).__mro__ if kind in handlers), None)

@@ -19,7 +19,7 @@ from fastapi import Header, Request
 from common.config.settings import Settings
 from common.domain.cost import MarkSizes
 from common.domain.ids import uuid7
-from common.domain.image import DEFAULT_NAME, NO_PROCESSING, Image, Priority, Upload
+from common.domain.image import DEFAULT_NAME, NO_PROCESSING, Image, OriginCopy, Priority, Upload
 from common.domain.labels import checked_key, checked_tags, parsed_metadata
 from common.domain.principal import Principal
 from common.domain.processing import Processing
@@ -62,13 +62,16 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Terms:
-    """What an upload asks for. `renditions`: by name, in their order."""
+    """What an upload asks for. `renditions`: by name, in their order. `copy`: set if a source has fetched the file.
+    `replace`: the image may take its key from one with other bytes."""
 
     renditions: dict[str, Processing]
     priority: Priority
     tags: tuple[str, ...] = ()
     metadata: dict[str, Any] = field(default_factory=dict)
     key: str | None = None
+    replace: bool = False
+    copy: OriginCopy | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -193,8 +196,9 @@ def _checked_image(
     size, names = header.upright_size, terms.renditions
     # Two names for the same processing share a rendition.
     expected = {steps.canonical: expected_bytes(steps, header.kind, size, header.frames, policy, marks) for steps in names.values()}
+    image_id = uuid7()
     upload = Upload(
-        id=uuid7(),
+        id=image_id,
         owner=owner,
         filename=kept_name(file.filename, header.kind),
         content_type=header.kind.value,
@@ -209,6 +213,9 @@ def _checked_image(
         tags=terms.tags,
         metadata=terms.metadata,
         key=terms.key,
+        copy=terms.copy,
+        # The store finds out which image it replaces.
+        replaces=image_id if terms.replace else None,
     )
     return Image.new(upload, expected, terms.priority, datetime.now(UTC))
 

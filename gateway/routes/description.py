@@ -38,6 +38,8 @@ OWN = {
     "make_link_": "invalid-processing",
     "check_processing_": "invalid-processing",
     "show_picture_": f"invalid-link link-expired processing-failed unavailable {_ONE_MORE}",
+    "show_by_path_": "invalid-link link-expired validation invalid-processing too-large unsupported-media-type rate-limited "
+    "processing-failed too-many-renditions origin-failed unavailable",
     "read_events_": "events-expired",
     "create_api_v1_webhooks": "quota-exceeded",
 }
@@ -67,6 +69,7 @@ OF_STATUS = {
     "409": ["Retry-After"],
     "416": ["Content-Range"],
     "429": ["Retry-After", *(name for name in HEADERS if name.startswith("RateLimit"))],
+    "502": ["Retry-After"],
     "503": ["Retry-After"],
 }
 # Generators of TypeScript join an operation's successful responses into one type, and have no field of "resource or string". So

@@ -1,6 +1,5 @@
 """Links, by which anybody can see a picture: making one, and following one."""
 
-import time
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 
@@ -8,20 +7,19 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.link import PREFIX, Link, asks_for_auto, canonical_linked, is_signed, parse_linked, without_end
-from common.errors import InvalidLink, LinkExpired
+from common.errors import InvalidLink
 from common.formats import Format
 from common.usecases.add_rendition import check_with_marks, expected_bytes
 from common.usecases.fetch_content import content_of
-from gateway.answers.downloads import download
-from gateway.answers.links import visitors_of
-from gateway.answers.reading import add_read, head_of, json_response
+from gateway.answers.pictures import picture_response, public_headers, seconds_left
+from gateway.answers.reading import add_read, json_response
 from gateway.auth import Caller
 from gateway.http.bodies import describes_json, json_body
 from gateway.inputs.parameters import ImageId, image_id_of
 from gateway.inputs.renditions import DESCRIBED, resolved
-from gateway.problems import ANY_ORIGIN, DOCUMENTED
+from gateway.problems import DOCUMENTED
 from gateway.routes.images import BYTES, IMAGE
-from gateway.state import Gateway, InGateway, gateway_of
+from gateway.state import InGateway, gateway_of
 
 # A century.
 LONGEST_SECONDS = 36_525 * 86_400
@@ -101,16 +99,10 @@ async def show_picture(request: Request) -> Response:
     gateway = await gateway_of(request)
     # The server has removed the percent-encoding, which proxies may change.
     link = _verified_link(gateway.settings.signing_keys, request.scope["path"])
-    _seconds_left(link.expires_at)
+    seconds_left(link.expires_at)
     picture = await gateway.links.find(request, link)
-    headers = _headers(gateway, link)
-    content = content_of(picture.rendition)
-    status, headers, part = head_of(request, content, headers)
-    if status == 304 or request.method == "HEAD":
-        return Response(status_code=status, headers=headers)
-    if picture.body is not None:
-        return Response(picture.body[part.start : part.stop] if part else picture.body, status, headers)
-    return await download(gateway, visitors_of(content.owner), content, part, headers)
+    headers = public_headers(gateway.settings.link_max_age, link.expires_at, picks_format=link.picks_format, is_immutable=True)
+    return await picture_response(request, gateway, content_of(picture.rendition), picture.body, headers)
 
 
 @lru_cache(maxsize=512)
@@ -123,22 +115,5 @@ def _verified_link(keys: tuple[bytes, ...], path: str) -> Link:
         raise InvalidLink("The link's signature is wrong. A link can't be changed; make another one instead.")
     given_id, _, steps = signed.partition("/")
     text, expires_at = without_end(steps)
-    _seconds_left(expires_at)
+    seconds_left(expires_at)
     return Link(image_id_of(given_id), *parse_linked(text), expires_at)
-
-
-def _headers(gateway: Gateway, link: Link) -> dict[str, str]:
-    """Raises LinkExpired."""
-    seconds, left = gateway.settings.link_max_age, _seconds_left(link.expires_at)
-    kept = f"public, max-age={seconds if left is None else min(seconds, left)}, immutable"
-    return {"Cache-Control": kept, **ANY_ORIGIN, **({"Vary": "Accept"} if link.picks_format else {})}
-
-
-def _seconds_left(expires_at: datetime | None) -> int | None:
-    """Raises LinkExpired."""
-    if expires_at is None:
-        return None
-    left = expires_at.timestamp() - time.time()
-    if left <= 0:
-        raise LinkExpired("The link has ended. Ask whoever made it for another one.")
-    return int(left)

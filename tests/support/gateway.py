@@ -20,6 +20,7 @@ from common.errors import Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
+from gateway.answers.paths import PathImages
 from gateway.app import create_app
 from gateway.state import Gateway
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeImageStore, FakeTokenVerifier
@@ -54,7 +55,8 @@ def _app(settings: Settings, ports: Ports) -> FastAPI:
         made = create_app(settings, ports)
         _apps.append((settings, made))
     app = copy(made)
-    app.state = State({"gateway": Gateway(settings, ports), "dependencies": Dependencies(ports, judges_tokens=True)})
+    gateway = Gateway(settings, ports)
+    app.state = State({"gateway": gateway, "paths": PathImages(gateway), "dependencies": Dependencies(ports, judges_tokens=True)})
     return app
 
 

@@ -36,6 +36,10 @@ OPEN = {
     # signed links
     "/i/{signature}/{id}/{steps}",
     "/i/{link}",
+    # pictures by path
+    "/s/{source}/{path}",
+    "/imgproxy/{url}",
+    "/thumbor/{url}",
     # tickets
     "/t/{secret}",
     "/t/{secret}/images/{id}",

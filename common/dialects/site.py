@@ -1,0 +1,116 @@
+"""Reads the URL of a picture by path: which source and path it means, what it asks for, and whether it is signed."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from urllib.parse import unquote
+
+from common.dialects import Original, Wanted, imgix, imgproxy, thumbor
+from common.dialects.bounds import bounded, check_unsigned
+from common.dialects.canonical import canonical
+from common.domain.link import is_signed
+from common.domain.processing import Processing
+from common.domain.source import NO_PICTURE, PREFIX, Source, decoded_path, locate
+from common.errors import ImageNotFound, InvalidLink
+
+IMGPROXY, THUMBOR = "/imgproxy/", "/thumbor/"
+PREFIXES = PREFIX, IMGPROXY, THUMBOR
+# What URLs of imgproxy and thumbor have in place of a signature.
+UNSIGNED = ("unsafe", "insecure", "_")
+# Mail programs and social networks append these to a finished URL.
+_SIGNATURE = re.compile(r"(?:^|&)s=([^&]*)(?:&(?:utm_[a-z]+|fbclid|gclid)=[^&]*)*\Z")
+_WRONG = "The URL's signature is wrong. A signed URL can't be changed; sign another one instead."
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Visit:
+    """A request that a source allows. `path` is decoded."""
+
+    source: Source
+    path: str
+    wanted: Wanted
+    is_signed: bool
+
+    def processing(self, original: Original) -> Processing:
+        """Returns the one spelling of what is made of this picture. Raises InvalidProcessing and InvalidParameter."""
+        steps = self.wanted.processing(original)
+        if not (self.is_signed or self.wanted.is_preset):
+            steps = bounded(steps, original, self.source.widths)
+        return canonical(steps, original, picks_format=bool(self.wanted.auto_formats))
+
+
+@dataclass(frozen=True, kw_only=True, eq=False)
+class Site:
+    """The settings that decide what a URL means."""
+
+    sources: Mapping[str, Source]
+    presets: Mapping[str, Processing]
+    presets_only: bool
+    link_keys: tuple[bytes, ...]
+    imgproxy: imgproxy.Config
+    thumbor: thumbor.Config
+    imgproxy_host: str | None
+    thumbor_host: str | None
+
+    @cached_property
+    def hosts(self) -> dict[str, str]:
+        """The host names that serve pictures at their root, each with the prefix that its root stands for."""
+        roots = {source.host: f"{PREFIX}{source.name}/" for source in self.sources.values()}
+        roots |= {self.imgproxy_host: IMGPROXY, self.thumbor_host: THUMBOR}
+        return {host: prefix for host, prefix in roots.items() if host}
+
+    def visit(self, path: str, query: str) -> Visit:
+        """Takes the path, from one of PREFIXES on, and the query as they were sent. Checks a signature before it parses the rest.
+
+        Raises ImageNotFound, InvalidLink, InvalidParameter and InvalidProcessing."""
+        visit = self._by_parameters(path, query) if path.startswith(PREFIX) else self._by_address(path)
+        if not visit.is_signed:
+            _check_public(visit.source)
+            check_unsigned(visit.wanted)
+            if self.presets_only and not visit.wanted.is_preset:
+                raise InvalidLink("Without a signature, only presets are allowed here. Name a preset, or sign the URL.")
+        return visit
+
+    def _by_parameters(self, path: str, query: str) -> Visit:
+        name, _, within = path.removeprefix(PREFIX).partition("/")
+        if (source := self.sources.get(name)) is None:
+            raise ImageNotFound("There is no source with this name. Check the name after /s/, and the setting SOURCES.")
+        if given := _SIGNATURE.search(query):
+            query = query[: given.start()]
+            self._check_signature(source, given[1], f"/{within}?{query}" if query else f"/{within}")
+        elif "&s=" in f"&{query}":
+            raise InvalidLink("The signature `s` must be the last parameter. A signed URL can't be changed.")
+        else:
+            _check_public(source)
+        return Visit(source, decoded_path(within), imgix.parse(query, self.presets), is_signed=given is not None)
+
+    def _check_signature(self, source: Source, signature: str, within: str) -> None:
+        """imgix's clients sign the path from their host's root, which may or may not be the source's."""
+        whole, token = f"{PREFIX}{source.name}{within}", source.imgix_token
+        is_imgix = token is not None and any(imgix.is_signed(token, signature, signed) for signed in (within, whole))
+        if not (is_imgix or is_signed(self.link_keys, signature, whole)):
+            raise InvalidLink(_WRONG)
+
+    def _by_address(self, path: str) -> Visit:
+        if path.startswith(IMGPROXY):
+            signature, _, rest = path.removeprefix(IMGPROXY).partition("/")
+            # Without a key, imgproxy takes any text in that place.
+            has_signature = bool(self.imgproxy.keys) and signature not in UNSIGNED
+            if has_signature and not imgproxy.is_signed(self.imgproxy, signature, f"/{rest}"):
+                raise InvalidLink(_WRONG)
+            wanted = imgproxy.parse(f"/{rest}", self.imgproxy)
+        elif path.startswith(THUMBOR):
+            signature, _, rest = path.removeprefix(THUMBOR).partition("/")
+            has_signature = signature not in UNSIGNED
+            if has_signature and not thumbor.is_signed(self.thumbor, unquote(signature), rest):
+                raise InvalidLink(_WRONG)
+            wanted = thumbor.parse(rest, self.thumbor)
+        else:
+            raise ImageNotFound(NO_PICTURE)
+        return Visit(*locate(self.sources.values(), wanted.address), wanted, has_signature)
+
+
+def _check_public(source: Source) -> None:
+    if not source.public:
+        raise InvalidLink("This source isn't public, so its URLs need a signature.")

@@ -1,0 +1,62 @@
+"""The response with a picture that anybody may see and cache, by a link or by its path."""
+
+import time
+from collections.abc import Mapping
+from datetime import datetime
+
+from fastapi import Request, Response
+
+from common.errors import LinkExpired
+from common.usecases.fetch_content import Content
+from gateway.answers.downloads import download
+from gateway.answers.links import visitors_of
+from gateway.answers.reading import head_of
+from gateway.problems import ANY_ORIGIN
+from gateway.state import Gateway
+
+
+async def picture_response(
+    request: Request,
+    gateway: Gateway,
+    content: Content,
+    body: bytes | None,
+    headers: Mapping[str, str],
+    *,
+    as_missing: bool = False,
+) -> Response:
+    """`body`: the picture, if it is in memory. `as_missing`: send all of it with the status 404, whatever the conditions."""
+    if as_missing:
+        status, part = 404, None
+        headers = {**headers, "Content-Type": content.content_type, "Content-Length": str(content.size_bytes)}
+    else:
+        status, headers, part = head_of(request, content, headers)
+    if status == 304 or request.method == "HEAD":
+        return Response(status_code=status, headers=headers)
+    if body is not None:
+        return Response(body[part.start : part.stop] if part else body, status, headers)
+    response = await download(gateway, visitors_of(content.owner), content, part, headers)
+    response.status_code = status
+    return response
+
+
+def public_headers(
+    max_age_seconds: int, expires_at: datetime | None, *, picks_format: bool, is_immutable: bool = False
+) -> dict[str, str]:
+    """Raises LinkExpired."""
+    left = seconds_left(expires_at)
+    kept = f"public, max-age={max_age_seconds if left is None else min(max_age_seconds, left)}"
+    return {
+        "Cache-Control": f"{kept}, immutable" if is_immutable else kept,
+        **ANY_ORIGIN,
+        **({"Vary": "Accept"} if picks_format else {}),
+    }
+
+
+def seconds_left(expires_at: datetime | None) -> int | None:
+    """Raises LinkExpired."""
+    if expires_at is None:
+        return None
+    left = expires_at.timestamp() - time.time()
+    if left <= 0:
+        raise LinkExpired("The link has ended. Ask whoever made it for another one.")
+    return int(left)

@@ -1,0 +1,329 @@
+"""Pictures by path, on fakes: fetching, revalidation, signatures, budgets and hosts. The dialects have tests of their own."""
+
+import asyncio
+import hashlib
+from contextlib import asynccontextmanager
+from datetime import timedelta
+from unittest.mock import patch
+
+import pytest
+from prometheus_client import REGISTRY
+from structlog.testing import capture_logs
+
+from common.adapters.rates import WindowRateLimiter
+from common.config.settings import DEVELOPMENT_LINK_KEY
+from common.domain.job import RetryPolicy
+from common.domain.link import link_path, signature_of
+from common.domain.message import decode
+from common.domain.rendition import FailureCode
+from common.errors import PictureRefused, RateLimited
+from common.usecases.claim_job import JobSlots
+from common.usecases.process_job import ProcessPolicy, process_job
+from gateway.answers import paths
+from tests.support.fakes import FakeRenderer
+from tests.support.gateway import ALICE, running, slug
+from tests.support.origins import FakeOrigin
+from tests.support.pictures import photo_jpeg
+from tests.support.polling import eventually
+
+KEY = bytes.fromhex(DEVELOPMENT_LINK_KEY)
+OLD, NEW, DAMAGED = photo_jpeg(64, 48), photo_jpeg(60, 40), photo_jpeg(50, 30)
+CAT = "/s/shop/cat.jpg"
+
+
+def made(original, processing):
+    return f"{hashlib.sha256(original).hexdigest()[:8]} {processing}"
+
+
+class TellingRenderer(FakeRenderer):
+    async def render(self, source, target, processing, owner, marks=(), shared=None):
+        if source == DAMAGED:
+            raise PictureRefused(FailureCode.CORRUPT_IMAGE, "The file is damaged.")
+        self.content = made(source, processing.canonical).encode()
+        return await super().render(source, target, processing, owner)
+
+
+async def work(world):
+    policy = ProcessPolicy(lease=timedelta(minutes=1), retry=RetryPolicy(), stale_after=timedelta(minutes=10))
+    async for delivery in world.queue.deliveries(1):
+        job = decode(delivery.body, delivery.request_id, delivery.priority)
+        await process_job(world.ports, TellingRenderer(), policy, job, JobSlots(1))
+        await delivery.ack()
+
+
+@asynccontextmanager
+async def shop(settings=None, **fields):
+    source = {"origin": "http://127.0.0.1:9/media/", "public": True, "owner": "alice"} | fields
+    async with running(sources={"shop": source}, **(settings or {})) as world:
+        world.origin = world.ports.origins["shop"] = FakeOrigin()
+        world.origin.files["cat.jpg"] = OLD
+        world.ports.budgets["shop"] = WindowRateLimiter(600, 60)
+        worker = asyncio.create_task(work(world))
+        try:
+            yield world
+        finally:
+            worker.cancel()
+            await asyncio.wait([worker])
+
+
+def signed(url):
+    return f"{url}{'&' if '?' in url else '?'}s={signature_of(KEY, url)}"
+
+
+async def shown(world, url=f"{CAT}?w=32"):
+    response = await world.http.get(url)
+    assert response.status_code == 200, response.text
+    return response.text
+
+
+async def images(world):
+    return (await world.get("/api/v1/images")).json()["items"]
+
+
+def counted(name, **labels):
+    return REGISTRY.get_sample_value(f"image_processor_source_{name}_total", {"source": "shop", **labels}) or 0
+
+
+async def test_first_requests_in_many_sizes_share_one_fetch_and_one_image():
+    async with shop() as world:
+        before = counted("fetches", result="stored")
+        urls = [f"{CAT}?w={width}" for width in (10, 20, 30)] * 5 + [signed(f"{CAT}?w=10")]
+        responses = await asyncio.gather(*map(world.http.get, urls))
+
+        assert {each.text for each in responses} == {made(OLD, f"resize:{width}") for width in (10, 20, 30)}
+        assert world.origin.opened == ["cat.jpg"]
+        assert [(image["key"], image["filename"]) for image in await images(world)] == [("shop/cat.jpg", "cat.jpg")]
+        assert counted("fetches", result="stored") == before + 1
+
+
+async def test_headers_are_those_of_links_with_the_sources_max_age():
+    async with shop(max_age=120, settings={"cors_origins": ["https://app.example.com"]}) as world:
+        response = await world.http.get(f"{CAT}?w=32&auto=format&dl=Köln.jpg", headers={"Origin": "https://other.example.com"})
+        again = await world.http.get(response.url, headers={"If-None-Match": response.headers["ETag"]})
+
+        assert response.headers["Cache-Control"] == "public, max-age=120"
+        assert (response.headers["Vary"], response.headers["Access-Control-Allow-Origin"]) == ("Accept", "*")
+        assert response.headers["Content-Disposition"].startswith('attachment; filename="K_ln.jpg"')
+        assert again.status_code == 304
+
+
+async def test_missing_and_unreadable_files_are_remembered_but_an_upload_shows_at_once():
+    async with shop() as world:
+        world.origin.files["text.jpg"] = b"<html>"
+        for _ in range(2):
+            assert slug(await world.http.get("/s/shop/dog.jpg")) == (404, "not-found")
+            assert slug(await world.http.get("/s/shop/text.jpg")) == (415, "unsupported-media-type")
+        await world.uploaded(content=NEW, key="shop/dog.jpg", processing="none")
+
+        assert world.origin.opened == ["dog.jpg", "text.jpg"]
+        assert await shown(world, "/s/shop/dog.jpg?w=32") == made(NEW, "resize:32")
+
+
+async def test_refusals_of_the_origins_files():
+    async with shop(settings={"max_file_bytes": len(OLD), "max_upload_bytes": len(OLD)}) as world:
+        world.origin.files |= {"large.jpg": OLD + b"0", "damaged.jpg": DAMAGED}
+        assert slug(await world.http.get("/s/shop/large.jpg")) == (413, "too-large")
+        assert slug(await world.http.get("/s/shop/damaged.jpg")) == (415, "unsupported-media-type")
+
+        world.origin.failing = True
+        failed = await world.http.get(CAT)
+        assert (slug(failed), failed.headers["Cache-Control"]) == ((502, "origin-failed"), "no-store")
+        world.origin.failing = False
+        assert await shown(world) == made(OLD, "resize:32")
+
+
+async def test_fresh_copy_is_shown_without_asking_and_deleting_it_purges():
+    async with shop() as world:
+        await shown(world)
+        world.origin.files["cat.jpg"] = NEW
+        assert await shown(world, f"{CAT}?w=16") == made(OLD, "resize:16")
+
+        await world.get("/api/v1/images/{}", (await images(world))[0]["id"], "DELETE")
+        assert await shown(world) == made(NEW, "resize:32")
+
+
+async def test_stale_copy_follows_its_origin():
+    async with shop(max_age=0) as world:
+        await shown(world)
+        first = await images(world)
+        assert await shown(world) == made(OLD, "resize:32")
+        assert (len(world.origin.opened), await images(world)) == (2, first)
+
+        world.origin.files["cat.jpg"] = DAMAGED
+        assert await shown(world) == made(OLD, "resize:32")
+        world.origin.files["cat.jpg"] = b"<html>"
+        assert await shown(world) == made(OLD, "resize:32")
+        world.origin.files["cat.jpg"] = NEW
+        assert await shown(world) == made(NEW, "resize:32")
+        assert [image["width"] for image in await images(world)] == [60]
+
+        del world.origin.files["cat.jpg"]
+        assert slug(await world.http.get(CAT)) == (404, "not-found")
+        assert await images(world) == []
+
+
+async def test_stale_copy_is_shown_while_the_origin_fails():
+    async with shop(max_age=0) as world:
+        await shown(world)
+        world.origin.failing = True
+
+        assert await shown(world, f"{CAT}?w=16") == made(OLD, "resize:16")
+
+
+async def test_slow_revalidation_goes_on_after_the_copy_is_shown():
+    async with shop(max_age=0) as world:
+        await shown(world)
+        world.origin.files["cat.jpg"], responds, at_once = NEW, asyncio.Event(), world.origin.open
+
+        @asynccontextmanager
+        async def slowly(path, validator=""):
+            await responds.wait()
+            async with at_once(path, validator) as opened:
+                yield opened
+
+        async def is_replaced():
+            return [image["width"] for image in await images(world)] == [60]
+
+        with patch.object(world.origin, "open", slowly), patch.object(paths, "REVALIDATION_SECONDS", 0):
+            assert await shown(world) == made(OLD, "resize:32")
+            responds.set()
+            await eventually(is_replaced, "the new copy")
+
+
+async def test_upload_wins_and_is_never_replaced_or_deleted():
+    async with shop(max_age=0) as world:
+        await shown(world)
+        await world.uploaded(content=NEW, key="shop/cat.jpg", processing="none")
+        world.origin.files.clear()
+
+        assert await shown(world) == made(NEW, "resize:32")
+        assert world.origin.opened == ["cat.jpg"]
+
+
+async def test_source_without_origin_shows_only_its_owners_keys():
+    async with shop(origin=None, owner="bob") as world:
+        await world.uploaded(key="shop/cat.jpg")
+
+        assert slug(await world.http.get(CAT)) == (404, "not-found")
+        assert world.origin.opened == []
+
+
+@pytest.mark.parametrize("path", ["a/%2e%2e/cat.jpg", "a%2Fcat.jpg", "a%5Ccat.jpg", "/cat.jpg", "", "cat%00.jpg", "%ff", "a" * 508])
+async def test_path_that_could_leave_the_source_reaches_no_origin(path):
+    async with shop() as world:
+        assert (await world.http.get(f"/s/shop/{path}")).status_code == 404
+        assert world.origin.opened == []
+
+
+async def test_fallback_has_the_asked_size_and_status_404():
+    async with shop(fallback="cat.jpg") as world:
+        response = await world.http.get("/s/shop/dog.jpg?w=32", headers={"If-None-Match": "*", "Range": "bytes=0-1"})
+
+        assert (response.status_code, response.text) == (404, made(OLD, "resize:32"))
+        assert response.headers["Cache-Control"] == "public, max-age=60"
+
+
+async def test_private_source_needs_the_right_signature():
+    async with shop(public=False, imgix_token="FOO123bar") as world:
+        good = signed(f"{CAT}?w=128&flip=h")
+        for url in (CAT, f"{CAT}?w=x", good.replace("128", "129"), f"{good}&w=1", good.replace("cat", "dog"), f"{CAT}?s="):
+            assert slug(await world.http.get(url)) == (403, "invalid-link")
+        assert slug(await world.http.get(signed(f"{CAT}?expires=1000"))) == (410, "link-expired")
+        assert world.origin.opened == []
+
+        world.origin.files["users/1.png"] = OLD
+        for url in (
+            good,
+            f"{good}&utm_source=mail",
+            signed(CAT),
+            "/s/shop/users/1.png?w=400&h=300&s=c7b86f666a832434dd38577e38cf86d1",
+        ):
+            await shown(world, url)
+        assert "resize:128" in await shown(world, good)
+
+
+async def test_unsigned_requests_are_bounded():
+    async with shop(widths=[16, 32, 128], settings={"presets": {"gray": "grayscale"}}) as world:
+        assert slug(await world.http.get(f"{CAT}?blur=50")) == (403, "invalid-link")
+        assert slug(await world.http.get(f"{CAT}?w=wide")) == (422, "validation")
+        assert world.origin.opened == []
+
+        assert await shown(world, f"{CAT}?w=17") == made(OLD, "resize:32")
+        assert await shown(world, f"{CAT}?w=100") == await shown(world, CAT)
+        assert await shown(world, f"{CAT}?preset=gray") == made(OLD, "grayscale")
+
+
+async def test_presets_only_applies_to_unsigned_requests():
+    async with shop(settings={"presets": {"gray": "grayscale"}, "presets_only": True}) as world:
+        assert slug(await world.http.get(f"{CAT}?w=32")) == (403, "invalid-link")
+        await shown(world, f"{CAT}?preset=gray")
+        await shown(world, signed(f"{CAT}?w=32"))
+
+
+async def test_budget_refuses_only_new_unsigned_work():
+    async with shop() as world:
+        with patch.object(world.ports.budgets["shop"], "admit") as admit:
+            await asyncio.gather(*(shown(world) for _ in range(5)))
+            assert admit.await_count == 2
+
+            admit.side_effect = RateLimited(2, 60, 30)
+            assert slug(await world.http.get(f"{CAT}?w=16")) == (429, "rate-limited")
+            assert slug(await world.http.get("/s/shop/dog.jpg")) == (429, "rate-limited")
+            await shown(world)
+            await shown(world, signed(f"{CAT}?w=16"))
+            await shown(world, f"{CAT}?w=16")
+
+
+async def test_new_size_evicts_the_oldest_that_no_link_uses():
+    async with shop(settings={"max_renditions": 2}) as world:
+        before = counted("evictions")
+        await shown(world, f"{CAT}?w=10")
+        image_id = (await world.images.by_key("alice", "shop/cat.jpg")).id
+        await shown(world, link_path(KEY, image_id, "resize:10"))
+        for width in (11, 12, 13):
+            await shown(world, f"{CAT}?w={width}")
+
+        assert [width for width in range(10, 14) if await world.images.rendition(image_id, f"resize:{width}")] == [10, 13]
+        assert counted("evictions") == before + 2
+
+
+async def test_dialects_share_a_rendition_and_keep_signatures_out_of_the_log():
+    async with shop(settings={"thumbor_security_key": "key", "imgproxy_key": "6b6579", "imgproxy_salt": "73616c74"}) as world:
+        address = "127.0.0.1:9/media/cat.jpg"
+        urls = (
+            f"{CAT}?w=32&q=80",
+            f"/thumbor/unsafe/32x0/filters:quality(80)/{address}",
+            f"/imgproxy/insecure/w:32/plain/http://{address}",
+        )
+        assert len({await shown(world, url) for url in urls}) == 1
+
+        assert slug(await world.http.get("/thumbor/unsafe/127.0.0.1:9/private/cat.jpg")) == (404, "not-found")
+        with capture_logs() as lines:
+            assert slug(await world.http.get(f"/thumbor/secret/{address}")) == (403, "invalid-link")
+            assert slug(await world.http.get(f"/imgproxy/secret/plain/http://{address}")) == (403, "invalid-link")
+        assert "secret" not in repr(lines)
+
+
+async def test_unsigned_dialects_need_a_public_source():
+    async with shop(public=False) as world:
+        for url in ("/thumbor/unsafe/127.0.0.1:9/media/cat.jpg", "/imgproxy/any/plain/http://127.0.0.1:9/media/cat.jpg"):
+            assert slug(await world.http.get(url)) == (403, "invalid-link")
+
+
+async def test_imgproxy_offers_only_the_formats_that_are_turned_on():
+    async with shop(settings={"imgproxy_auto_webp": True}) as world:
+        url = "/imgproxy/_/w:32/plain/http://127.0.0.1:9/media/cat.jpg"
+        assert "format:webp" in (await world.http.get(url, headers={"Accept": "image/avif,image/webp,*/*"})).text
+
+
+async def test_host_serves_its_source_and_nothing_else():
+    async with shop(host="img.example.com", settings={"mode": "embedded", "thumbor_host": "t.example.com"}) as world:
+
+        async def status(path, host="IMG.example.com:443"):
+            return (await world.http.get(path, headers={"Host": host, **ALICE})).status_code
+
+        assert await status("/cat.jpg?w=32") == await status("/health") == 200
+        assert await status(signed(f"{CAT}?flip=h").removeprefix("/s/shop")) == 200
+        assert await status("/unsafe/32x0/127.0.0.1:9/media/cat.jpg", "t.example.com") == 200
+        assert {await status(path) for path in ("/", "/api/v1/images", "/metrics", "/health/ready", CAT)} == {404}
+        assert await status(CAT, "other.example.com") == 421
