@@ -17,6 +17,7 @@ from starlette.exceptions import HTTPException
 from starlette.routing import Match
 from starlette.types import Scope
 
+from common.dialects import UnsupportedOptions
 from common.dialects.site import PREFIXES
 from common.domain.link import PREFIX
 from common.errors import (
@@ -105,6 +106,7 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     BadMultipart: Kind(400, "bad-multipart", "Malformed upload"),
     InvalidParameter: VALIDATION,
     AddressRefused: VALIDATION,
+    UnsupportedOptions: VALIDATION,
     InvalidProcessing: Kind(422, "invalid-processing", "Invalid processing"),
     UnsupportedMedia: Kind(415, "unsupported-media-type", "Unsupported media type"),
     TooLarge: Kind(413, "too-large", "Too large"),

@@ -44,6 +44,7 @@ CONTRACT = {
     (422, "invalid-processing"),
     (422, "validation"),
     (500, "internal"),
+    (502, "origin-failed"),
     (503, "unavailable"),
 }
 
