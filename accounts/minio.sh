@@ -13,7 +13,9 @@ policy() {
     rest=${SOURCES:-}
     while [ "$rest" != "${rest#*[sS]3://}" ]; do
         rest=${rest#*[sS]3://}
-        place=${rest%%\"*}
+        # JSON, or NAME=ORIGIN with commas between.
+        case $SOURCES in *'{'*) place=${rest%%\"*} ;; *) place=${rest%%[\"\',\;[:cntrl:]]*} ;; esac
+        place=${place%"${place##*[! ]}"}
         place=${place%/}
         printf ',{"Effect":"Allow","Action":["s3:ListBucket","s3:GetBucketLocation"],"Resource":["arn:aws:s3:::%s"]}' "${place%%/*}"
         printf ',{"Effect":"Allow","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::%s/*"]}' "$place"

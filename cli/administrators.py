@@ -1,7 +1,5 @@
 """The administrators' credentials, which only `image-processor accounts` reads."""
 
-from urllib.parse import unquote
-
 from pydantic import SecretStr
 from pydantic_settings import BaseSettings, DotEnvSettingsSource, EnvSettingsSource, SettingsConfigDict
 
@@ -62,7 +60,8 @@ def open_accounts(settings: Settings) -> dict[str, Accounts]:
         admin = Login(secret("minio_admin_access_key"), secret("minio_admin_secret_key"))
         app = Login(settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value())
         places = ["/".join(place) for place in settings.s3_locations.values()]
-        origins = [source.origin or "" for source in settings.named_sources.values()]
-        read = [unquote(origin.removeprefix("s3://")) for origin in origins if origin.startswith("s3://")]
+        read = [
+            "/".join(each.bucket) for each in settings.sources.values() if each.bucket and not (each.endpoint or each.access_key)
+        ]
         found["MinIO"] = MinioAccounts(settings.minio_endpoint, settings.minio_region, admin, app, places, *limits, read)
     return found

@@ -39,26 +39,27 @@ def by_script(name, sources, admin, folder):
     admin.policy_set(f"image-processor-{name}", user=name)
 
 
-@pytest.mark.parametrize("make", [by_command, by_script])
-def test_the_account_reads_an_origin_and_nothing_beside_it(settings, tmp_path, make):
+@pytest.mark.parametrize(("make", "as_json"), [(by_command, True), (by_script, True), (by_script, False)])
+def test_the_account_reads_an_origin_and_nothing_beside_it(settings, tmp_path, make, as_json):
     require_services(settings)
     name, store = f"made{uuid4().hex[:12]}", object_store(settings)
     bucket = f"{name}-shop"
-    sources = {"a": {"origin": f"s3://{bucket}/a, b/"}, "b": {"origin": "https://b.test/"}, "c": {"origin": f"s3://{bucket}/c"}}
+    sources = {"a": {"origin": f"s3://{bucket}/a b/"}, "b": {"origin": "https://b.test/"}, "c": {"origin": f"s3://{bucket}/c"}}
+    pairs = f"a=s3://{bucket}/a b/ , b=https://b.test/\nc=s3://{bucket}/c\n"
     admin = MinioAdmin(endpoint=settings.minio_endpoint, credentials=StaticProvider("minioadmin", "minioadmin"), secure=False)
     with ExitStack() as cleanup:
         for each in (name, bucket):
             store.make_bucket(each)
             cleanup.callback(store.remove_bucket, each)
-        for key in ("a, b/1", "c/1", "cc/1"):
+        for key in ("a b/1", "c/1", "cc/1"):
             store.put_object(bucket, key, io.BytesIO(b"1"), 1)
             cleanup.callback(store.remove_object, bucket, key)
-        make(name, json.dumps(sources, indent=2), admin, tmp_path)
+        make(name, json.dumps(sources, indent=2) if as_json else pairs, admin, tmp_path)
         cleanup.callback(admin.policy_remove, f"image-processor-{name}")
         cleanup.callback(admin.user_remove, name)
         account = Minio(settings.minio_endpoint, name, SECRET, secure=False, region=settings.minio_region)
 
-        assert [account.stat_object(bucket, key).size for key in ("a, b/1", "c/1")] == [1, 1]
+        assert [account.stat_object(bucket, key).size for key in ("a b/1", "c/1")] == [1, 1]
         with pytest.raises(S3Error, match="NoSuchKey"):
             account.stat_object(bucket, "c/2")
         with pytest.raises(S3Error, match="AccessDenied"):
