@@ -73,7 +73,8 @@ def _refuse(names: Sequence[str]) -> None:
 
 def _tightened(processing: Processing, original: Size) -> list[Step]:
     """Gives a pad that is too large the least size of its shape that holds the picture, so that the empty room shrinks first."""
-    steps, before = [], original
+    steps: list[Step] = []
+    before = original
     for index, (step, after) in enumerate(processing.sizes(original)):
         is_cut_later = any(isinstance(later, Crop) for later in processing.steps[index:])
         if isinstance(step, Pad) and _canvas_scale(_fractions(after), original) < 1 and not is_cut_later:

@@ -100,14 +100,14 @@ def _resize(step: Resize, before: Size, after: Size) -> Resize:
     width, height = after
     across, down = Fraction(width, before[0]), Fraction(height, before[1])
     if step.fit is Fit.FILL and across != down:
-        kept = min(1, across / down), min(1, down / across)
+        kept = min(Fraction(1), across / down), min(Fraction(1), down / across)
         focus = step.focus and (_place(step.focus[0], kept[0]), _place(step.focus[1], kept[1]))
         return Resize(width=width, height=height, fit=Fit.FILL, focus=focus)
     shortest = (each for each in (Resize(width=width), Resize(height=height)) if each.size_after(before) == after)
     return next(shortest, Resize(width=width, height=height, fit=Fit.STRETCH))
 
 
-def _place(focus: Decimal, kept: Fraction | int) -> Decimal:
+def _place(focus: Decimal, kept: Fraction) -> Decimal:
     """Returns the focus on one axis, of which the fraction `kept` stays. Near an edge, the part that stays can't move further."""
     if kept == 1:
         return _MIDDLE

@@ -202,7 +202,7 @@ def _filters(given: Query) -> tuple[Step, ...]:
     steps: list[Step] = []
     for name, step in ("bri", Brightness), ("con", Contrast), ("sat", Saturation):
         if amount := thousandths(given.number(name, -100, 100, "20") or Fraction(0)):
-            steps.append(Grayscale() if (name, amount) == ("sat", -100) else step(amount=amount))
+            steps.append(Grayscale() if step is Saturation and amount == -100 else step(amount=amount))
     least = Fraction(1, 10)
     if sharp := given.number("sharp", 0, 100, "20"):
         steps.append(Sharpen(amount=thousandths(max(least, sharp / SHARP_PER_AMOUNT))))
