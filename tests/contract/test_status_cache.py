@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from decimal import Decimal
 from uuid import UUID
 
 import pytest
@@ -11,7 +12,7 @@ from redis.asyncio import Redis
 
 from common.adapters.memory import MemoryStatusCache
 from common.adapters.redis import RedisClient, RedisStatusCache
-from common.domain.image import Image
+from common.domain.image import Image, OriginCopy
 from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
 from common.ports.status_cache import CACHED_SECONDS, StatusCache
 from tests.support.builders import image
@@ -54,6 +55,13 @@ def in_memory() -> Cache:
 def versions(*numbers: int) -> list[Image]:
     first = image()
     return [replace(first, version=number, width=number) for number in numbers]
+
+
+async def test_an_entry_keeps_focus_copy_and_replacement(cache: Cache) -> None:
+    copy = OriginCopy(validator='W/"1"', checked_at=datetime.now(UTC))
+    put = image(focus=(Decimal("0.3"), Decimal(1)), copy=copy, replaces=image().id, wanted_key="a", processing="none")
+    await cache.port.put(put)
+    assert await cache.port.get(put.id) == put
 
 
 async def test_an_image_that_was_never_put_is_unknown(cache: Cache) -> None:

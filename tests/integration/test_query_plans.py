@@ -21,11 +21,11 @@ from common.adapters.sql.migrate import upgrade
 from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey
 from common.domain.job import Account
-from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
+from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
 from common.domain.webhook import Webhook
 from common.ports.event_log import BEGINNING
 from common.ports.image_store import NEXT_TURNS
-from tests.support.builders import image, job, several
+from tests.support.builders import image, job, rendition_of, several
 from tests.support.databases import execute, opened, postgres_database, recorded
 
 pytestmark = pytest.mark.slow
@@ -203,7 +203,34 @@ async def test_a_page_of_an_owner_reads_that_ones_index(large: str, before: UUID
 async def test_what_an_owner_has_stored_is_read_from_the_index_alone(large: str) -> None:
     [found] = await explained(large, lambda store: store.usage("owner-8"))
     assert "Index Only Scan using images_sizes" in found.plan
+    assert "Index Only Scan using images_of_sources" in found.plan
     assert found.rows_read == 500
+
+
+async def test_keys_and_replacements_are_found_by_their_indexes(empty: str) -> None:
+    await execute(empty, _MANY_ROWS.replace("100000", "20000").replace("n % 200", "0"))
+    await execute(empty, "UPDATE images SET key = id::text")
+    await execute(empty, "VACUUM ANALYZE images")
+    upload = job(id=id_of(500), owner="owner-0")
+
+    async def evict(store: SqlImageStore) -> None:
+        for width in (1, 2):
+            await store.add_rendition(rendition_of(upload, f"resize:{width}", asked_by=AskedBy.LINK, by_source=True), None, HOUR, 2)
+
+    [by_key] = await explained(empty, lambda store: store.by_key("owner-0", str(upload.id)))
+    [ended] = await explained(empty, lambda store: store.finish_replacements(100))
+    async with opened(empty, 1) as store:
+        ran = recorded(store)
+        await evict(store)
+    [evicting] = [each for each in ran if each[0].startswith("UPDATE") and "ORDER BY" in each[0]]
+    connection = await asyncpg.connect(empty)
+    async with connection.transaction():
+        evicted = await _explain(connection, "evicting", *evicting)
+    await connection.close()
+
+    assert ("using images_key" in by_key.plan, by_key.rows_read) == (True, 1)
+    assert ("images_replacing" in ended.plan, ended.rows_read) == (True, 0)
+    assert evicted.rows_read <= 5, evicted.plan
 
 
 @pytest.mark.parametrize("before", [None, uuid7()], ids=["first", "later"])

@@ -110,7 +110,7 @@ class SqlKeys(SqlClaims, SqlListing):
         changed = []
         if holder is not None:
             accepted = await connection.execute(select(_C.id, _ACCEPTED_AT).where(_C.id.in_([image_id, holder.id])))
-            times = dict(accepted.tuples().all())
+            times = {row[0]: row[1] for row in accepted}
             is_later = times[image_id] > times[holder.id]
             if not keys.takes_key(image, holder, is_later=is_later):
                 if is_later and keys.confirms(image, holder):

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
+from common.domain.job import PROOF
 from common.formats import Limits
 from gateway.inputs.inspection import inspect
 from tests.support.hostile_files import riff_chunk, tiff, webp, webp_canvas, webp_frame, webp_picture
@@ -108,3 +109,13 @@ def test_frames_that_are_missing_are_missed(tmp_path: Path) -> None:
     assert image(tmp_path, whole[:control]).size == (800, 591)
     for cut in (whole[: control + 5], whole[: control + 8], whole[: control + 12], animated[: -len(frames[0])]):
         refusal(tmp_path, cut)
+
+
+def test_the_proof_of_a_replacement_reads_the_last_frame(tmp_path):
+    whole = _saved("PNG", 3)
+    assert render(tmp_path, whole, PROOF)[0].thumbhash
+    last = whole.rindex(b"fdAT")
+    (length,) = struct.unpack_from(">I", whole, last - 4)
+    damaged = whole[: last - 4] + chunk(b"fdAT", whole[last + 4 : last + 8] + bytes(length - 4)) + chunk(b"IEND")
+    render(tmp_path, damaged, "format:jpeg")
+    refusal(tmp_path, damaged, PROOF)

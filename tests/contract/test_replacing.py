@@ -1,0 +1,310 @@
+"""Who gets a key: uploads, the copies of sources, and images that replace others."""
+
+import asyncio
+from dataclasses import replace
+from datetime import UTC, datetime
+from decimal import Decimal
+from itertools import permutations
+
+import pytest
+from sqlalchemy import select
+
+from common.adapters.sql.rows import EVENTS
+from common.domain.change import Change
+from common.domain.ids import uuid7
+from common.domain.image import IdempotencyKey, Image, OriginCopy, Priority, Usage
+from common.domain.rendition import AskedBy, ImageStatus
+from common.errors import QuotaExceeded
+from tests.support.builders import job, rendition_of
+from tests.support.image_stores import FAILURE, HOUR, RESULT, due
+
+KEY = "shop/red.jpg"
+COPY = OriginCopy(validator='"1"', checked_at=datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC))
+TWO = ("resize:10", "resize:20")
+on_sql = pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True)
+on_postgres = pytest.mark.parametrize("images", ["postgres"], indirect=True)
+
+
+def new(content, *processings, **changes):
+    upload = job(sha256=content.ljust(64, "0"), key=KEY, **changes).upload
+    return Image.new(upload, dict.fromkeys(processings, 100), Priority.NORMAL, datetime.now(UTC))
+
+
+async def add(images, content, *processings, **changes):
+    return await images.add(new(content, *processings, **changes), HOUR)
+
+
+async def replacing(images, content, *processings, **changes):
+    return await add(images, content, *processings, replaces=uuid7(), **changes)
+
+
+async def end(images, row, *, well=True):
+    """Returns the job as it ended, and the images that this affected."""
+    held, affected = await images.claim(row.id, HOUR), []
+    if well:
+        return await images.complete(held.id, held.fence, RESULT, affected), affected
+    return await images.fail(held.id, held.fence, FAILURE, HOUR, None, affected), affected
+
+
+async def holder(images):
+    return (await images.by_key("alice", KEY)).id
+
+
+async def deleted(images):
+    return {each.id for each in await due(images, deleted=True)}
+
+
+async def test_by_key_finds_the_owners_image_with_all_of_its_upload(images):
+    focus = (Decimal("0.3"), Decimal(1))
+    copy = await add(images, "a", copy=COPY, focus=focus, tags=("red",))
+    found = await images.by_key("alice", KEY)
+    assert (found.id, found.copy, found.focus, found.tags) == (copy.id, COPY, focus, ("red",))
+    assert await images.by_key("bob", KEY) is None
+    await images.mark_deleted(copy.id, None, HOUR)
+    assert await images.by_key("alice", KEY) is None
+
+
+async def test_mark_checked_keeps_the_version_and_leaves_uploads_alone(images):
+    copy, upload = await add(images, "a", copy=COPY), await add(images, "a", owner="bob")
+    later = OriginCopy(validator="", checked_at=COPY.checked_at + HOUR)
+    for each in (copy, upload):
+        await images.mark_checked(each.id, later)
+    found = await images.get(copy.id)
+    assert (found.copy, found.version) == (later, copy.version)
+    assert (await images.get(upload.id)).copy is None
+
+
+@pytest.mark.parametrize(
+    ("held_by", "replaces"), [(None, None), (COPY, None), (None, uuid7())], ids=["upload", "copy", "replacing"]
+)
+async def test_a_copy_yields_to_the_holder(images, held_by, replaces):
+    first, second = await add(images, "a", copy=held_by), new("b", copy=COPY, replaces=replaces)
+    assert (await images.add(second, HOUR)).id == first.id
+    assert await images.get(second.id) is None
+
+
+@pytest.mark.parametrize(("content", "replaces"), [("a", None), ("b", None), ("b", uuid7())], ids=["same", "other", "replacing"])
+async def test_an_upload_wins_over_a_copy_at_once(images, content, replaces):
+    copy, affected = await add(images, "a", *TWO, copy=COPY), []
+    upload = await images.add(new(content, replaces=replaces), HOUR, affected=affected)
+    assert (upload.key, upload.replaces, upload.status) == (KEY, None, ImageStatus.COMPLETED)
+    assert await holder(images) == upload.id != copy.id
+    assert [(each.id, each.deleted, each.version > copy.version) for each in affected] == [(copy.id, True, True)]
+    assert await deleted(images) == {each.id for each in copy.renditions}
+
+
+async def test_a_refused_upload_leaves_the_copy(images):
+    copy, affected = await add(images, "a", copy=COPY), []
+    with pytest.raises(QuotaExceeded):
+        await images.add(new("b"), HOUR, None, 1, affected=affected)
+    assert (await holder(images), affected) == (copy.id, [])
+
+
+async def test_replacing_with_a_free_key_or_the_same_bytes_is_an_ordinary_upload(images):
+    first = await replacing(images, "a")
+    assert (first.key, first.replaces, first.status) == (KEY, None, ImageStatus.COMPLETED)
+    assert (await images.get(first.id)).replaces is None
+    assert (await replacing(images, "a")).id == first.id
+
+
+async def test_a_replacement_without_renditions_waits_and_then_gets_the_key(images):
+    old = await add(images, "a")
+    image = await replacing(images, "b")
+    for seen in (image, await images.get(image.id)):
+        assert (seen.key, seen.replaces, seen.status) == (None, old.id, ImageStatus.UPLOADED)
+        assert (seen.processing, seen.renditions, seen.completed_at) == ("none", (), None)
+    held, affected = await images.claim_next(HOUR), []
+    assert (held.id, await holder(images)) == (image.id, old.id)
+
+    done = await images.complete(held.id, held.fence, RESULT, affected)
+
+    now, before = await images.get(image.id), await images.get(old.id)
+    assert (done.upload.key, done.result, done.version) == (KEY, None, now.version)
+    assert (now.key, now.replaces, now.status, now.renditions) == (KEY, old.id, ImageStatus.COMPLETED, ())
+    assert (before.key, before.version, affected) == (None, old.version + 1, [before])
+
+
+@pytest.mark.parametrize("last", [0, 1])
+async def test_the_key_passes_with_the_last_rendition_of_the_upload(images, last):
+    old, image = await add(images, "a"), await replacing(images, "b", *TWO)
+    await images.add_rendition(rendition_of(image, "resize:30", asked_by=AskedBy.LINK), None, HOUR, 10)
+    await end(images, image.renditions[1 - last])
+    assert await holder(images) == old.id
+    await end(images, image.renditions[last])
+    assert await holder(images) == image.id
+
+
+async def test_a_late_worker_passes_no_key_on(images):
+    old, image = await add(images, "a"), await replacing(images, "b")
+    held = await images.claim(image.id, HOUR)
+    assert await images.complete(held.id, held.fence - 1, RESULT) is None
+    await images.mark_deleted(image.id, None, HOUR)
+    assert await images.complete(held.id, held.fence, RESULT) is None
+    assert await holder(images) == old.id
+
+
+@pytest.mark.parametrize("own", [{}, {"tags": ("new",)}, {"metadata": {"b": 2}}], ids=["nothing", "tags", "metadata"])
+async def test_a_replacement_inherits_the_labels_that_it_lacks(images, own):
+    old, image = await add(images, "a", metadata={"a": 1}), await replacing(images, "b", **own)
+    await images.change(old.id, None, Change(tags=("old",)))
+    await end(images, image)
+    found = await images.get(image.id)
+    assert {"tags": found.tags, "metadata": found.metadata} == {"tags": ("old",), "metadata": {"a": 1}} | own
+    assert image.id in [each.id for each in await images.page(owner="alice", status=None, before=None, limit=9, tags=found.tags)]
+
+
+@pytest.mark.parametrize("is_overtaken", [False, True])
+async def test_a_failed_replacement_changes_nothing_until_it_is_retried(images, is_overtaken):
+    old, image = await add(images, "a"), await replacing(images, "b")
+    assert (await end(images, image, well=False))[1] == []
+    failed = await images.get(image.id)
+    assert (failed.status, failed.failure, await holder(images)) == (ImageStatus.FAILED, FAILURE, old.id)
+    winner = image
+    if is_overtaken:
+        await end(images, winner := await replacing(images, "c"))
+    await images.retry_failed(image.id)
+    await end(images, image)
+    assert await holder(images) == winner.id
+
+
+@pytest.mark.parametrize("copy", [None, COPY], ids=["uploads", "copies"])
+async def test_the_one_accepted_last_ends_with_the_key(images, copy):
+    await add(images, "f", copy=copy)
+    for number, order in enumerate(permutations(range(3))):
+        # The gateways' clocks disagree.
+        made = [new(f"{number}{letter}", copy=copy, replaces=uuid7()) for letter in "abc"][::-1]
+        for each in made:
+            await images.add(each, HOUR)
+        for place in order:
+            await end(images, made[place])
+        assert await holder(images) == made[-1].id
+        left = [each.id for each in made if await images.get(each.id)]
+        assert left == [each.id for each in (made[-1:] if copy else made)]
+
+
+async def test_sending_the_holders_bytes_again_overtakes_a_replacement(images):
+    old, image = await add(images, "a"), await replacing(images, "b")
+    await replacing(images, "a")
+    await end(images, image)
+    assert await holder(images) == old.id
+
+
+@pytest.mark.parametrize(
+    ("mine", "meanwhile", "gets_key"),
+    [(None, None, True), (None, {}, False), (None, {"copy": COPY}, True), (COPY, None, True), (COPY, {}, False)],
+    ids=["free", "later upload", "later copy", "copy, free", "copy, upload"],
+)
+async def test_after_the_holder_was_deleted(images, mine, meanwhile, gets_key):
+    old, image = await add(images, "a", copy=mine), await replacing(images, "b", copy=mine)
+    await images.mark_deleted(old.id, None, HOUR)
+    other = None if meanwhile is None else await add(images, "c", **meanwhile)
+    await end(images, image)
+    winner, loser = (image, other) if gets_key else (other, image)
+    assert await holder(images) == winner.id
+    assert await deleted(images) == ({loser.id} if loser and loser.copy else set())
+
+
+@pytest.mark.parametrize("well", [True, False])
+async def test_of_a_copy_and_its_replacement_one_stays(images, well):
+    old, image = await add(images, "a", copy=COPY), await replacing(images, "b", copy=COPY)
+    ended, affected = await end(images, image, well=well)
+    await images.finish(ended.id, ended.fence)
+    stays, goes = (image, old) if well else (old, image)
+    assert (await holder(images), await deleted(images)) == (stays.id, {goes.id})
+    assert [(each.id, each.deleted) for each in affected] == [(goes.id, True)]
+
+
+async def test_a_second_copy_of_the_same_bytes_keeps_the_first(images):
+    await add(images, "a", copy=COPY)
+    first, between, second = [await replacing(images, content, copy=COPY) for content in "bcb"]
+    for each in (first, second, between):
+        await end(images, each)
+    assert await holder(images) == first.id
+
+
+async def test_idempotency_keys_find_their_images_after_the_key_has_passed(images):
+    first, second = (IdempotencyKey(text=text, fingerprint=text) for text in "12")
+    old = await images.add(new("a"), HOUR, first)
+    image = await images.add(new("b", replaces=old.id), HOUR, second)
+    assert (await images.add(new("b", replaces=old.id), HOUR, second)).id == image.id
+    await end(images, image)
+    assert (await images.add(new("a"), HOUR, first)).id == old.id
+
+
+async def test_a_copy_has_no_quota_and_takes_none(images):
+    copy = await images.add(new("a", *TWO, copy=COPY), HOUR, None, 1)
+    await end(images, copy)
+    assert await images.usage("alice") == Usage(images=1, stored_bytes=0)
+    await images.add_rendition(rendition_of(copy, "resize:30", asked_by=AskedBy.NAME, expected_bytes=7), "own", HOUR, 10)
+    assert (await images.usage("alice")).stored_bytes == 7
+
+
+@on_sql
+async def test_a_replacement_has_the_usual_events(images):
+    old = await add(images, "a", copy=COPY)
+    good, bad = await replacing(images, "b", copy=COPY), await replacing(images, "c", copy=COPY)
+    await end(images, good)
+    await end(images, bad, well=False)
+    rows = await images.execute(select(EVENTS.c.image_id, EVENTS.c.type))
+    types = {old.id: ("completed", "deleted"), good.id: ("completed",), bad.id: ("failed", "deleted")}
+    assert sorted(map(tuple, rows)) == sorted((each, f"image.{kind}") for each, kinds in types.items() for kind in kinds)
+
+
+@on_sql
+async def test_replacements_that_an_earlier_release_has_ended_are_finished(images):
+    old = await add(images, "a")
+    good, _, bad = [await replacing(images, content, "resize:10") for content in "bcd"]
+    await add(images, "a", owner="bob", copy=COPY)
+    bad_copy = await replacing(images, "b", owner="bob", copy=COPY)
+    # Its workers run these statements and nothing else.
+    columns = {"result_key": "a/1", "result_size_bytes": 1}
+    await images.execute(images._completing(), {"of_image": good.id, "of_fence": 0} | columns)
+    for each in (bad, bad_copy):
+        await images.execute(images._failing(each.id, 0, FAILURE, HOUR, None))
+
+    changed = await images.finish_replacements(10)
+
+    assert [(each.id, each.key, each.deleted) for each in changed] == [
+        (old.id, None, False),
+        (good.id, KEY, False),
+        (bad_copy.id, None, True),
+    ]
+    assert await images.finish_replacements(10) == []
+
+
+@on_postgres
+async def test_concurrent_first_requests_and_an_upload_leave_the_upload(images):
+    for number in range(5):
+        made = [replace(new(f"{each}", copy=None if each == number else COPY), key=f"{number}") for each in range(8)]
+        await asyncio.gather(*(images.add(each, HOUR) for each in made))
+        assert (await images.by_key("alice", f"{number}")).id == made[number].id
+    assert (await images.usage("alice")).images == 5
+
+
+@on_postgres
+@pytest.mark.parametrize("copy", [None, COPY], ids=["uploads", "copies"])
+async def test_concurrent_completions_leave_the_last_and_the_key_is_never_free(images, copy):
+    await add(images, "f", copy=copy)
+    made = [await replacing(images, f"{number}", *TWO, copy=copy) for number in range(6)]
+    ending = asyncio.gather(*(end(images, each) for image in reversed(made) for each in image.renditions))
+    while not ending.done():
+        assert await images.by_key("alice", KEY) is not None
+    await ending
+    assert await holder(images) == made[-1].id
+    assert (await images.usage("alice")).images == (1 if copy else 7)
+
+
+@on_postgres
+async def test_a_completion_races_with_deletion_uploads_and_new_sizes(images):
+    for number in range(8):
+        old = await add(images, "a", *TWO, copy=COPY)
+        image, upload = await replacing(images, "b", copy=COPY), new("c")
+        racers = [
+            end(images, image),
+            images.add(upload, HOUR, None, 10**9),
+            images.mark_deleted(old.id, None, HOUR),
+            images.add_rendition(rendition_of(old, "resize:30", asked_by=AskedBy.LINK), None, HOUR, 10, 10**9),
+        ]
+        await asyncio.gather(*racers[number % 4 :], *racers[: number % 4])
+        assert (await holder(images), (await images.usage("alice")).images) == (upload.id, 1)
+        await images.mark_deleted(upload.id, None, HOUR)

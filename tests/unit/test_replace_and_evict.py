@@ -1,0 +1,109 @@
+"""What workers, readers and the object store see of replacements and evictions."""
+
+import hashlib
+from datetime import timedelta
+
+import pytest
+
+from common.domain.ids import uuid7
+from common.domain.image import Image, OriginCopy, Priority
+from common.domain.job import PROOF
+from common.domain.processing import parse
+from common.domain.rendition import AskedBy, ImageStatus
+from common.errors import IdempotencyMismatch
+from common.formats import Limits
+from common.ports.blob_store import Bucket
+from common.usecases.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from common.usecases.delete_image import GRACE, finish_due_deletions
+from common.usecases.retry_failed import find_jobs
+from common.usecases.submit_upload import submit_upload
+from common.usecases.sweep import sweep
+from tests.support.builders import job
+from tests.support.world import STALE, World
+
+POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, most=1, max_stored_bytes=None, stale_after=STALE)
+
+
+@pytest.fixture
+def world(tmp_path):
+    return World(tmp_path)
+
+
+async def submit(world, content, *, is_copy=False, idempotency_key=None, **changes):
+    copy = OriginCopy(validator="1", checked_at=world.now) if is_copy else None
+    upload = job(key="a", sha256=hashlib.sha256(content).hexdigest(), size_bytes=len(content), copy=copy, **changes).upload
+    return await submit_upload(world.ports, Image.new(upload, {}, Priority.NORMAL, world.now), content, STALE, idempotency_key)
+
+
+async def assert_nothing_to_sweep(world):
+    async def go_on(seconds):
+        return True
+
+    found = await sweep(world.ports, timedelta(0), go_on, however_many=True)
+    assert (found.superfluous, found.without_object) == ([], [])
+
+
+async def test_a_worker_reads_a_replacement_and_stores_no_picture(world, monkeypatch):
+    old = await submit(world, b"old")
+    new = await submit(world, b"new", replaces=old.id)
+    assert (await world.images.get(new.id)).status is ImageStatus.QUEUED
+    render, rendered = world.renderer.render, []
+    monkeypatch.setattr(world.renderer, "render", lambda *given: rendered.append(given[2]) or render(*given))
+
+    with world.notifier.subscribe(old.id) as changed:
+        await world.work()
+        assert changed.is_set()
+
+    assert rendered == [parse(PROOF)]
+    assert [(await world.cache.get(each.id)).key for each in (old, new)] == [None, "a"]
+    assert set(world.blobs.objects) == {(Bucket.RAW, each.raw_key) for each in (old, new)}
+    await assert_nothing_to_sweep(world)
+
+
+@pytest.mark.parametrize(
+    ("content", "is_copy", "is_new_kept"), [(b"new", False, True), (b"new", True, True), (b"bad", True, False)]
+)
+async def test_nothing_is_left_of_a_copy_that_has_lost(world, content, is_copy, is_new_kept):
+    old = await submit(world, b"old", is_copy=True)
+    with world.notifier.subscribe(old.id) as changed:
+        new = await submit(world, content, is_copy=is_copy, replaces=old.id)
+        await world.work()
+        assert changed.is_set() == is_new_kept
+    kept, lost = (new, old) if is_new_kept else (old, new)
+    assert (await world.cache.get(lost.id)).deleted
+
+    await finish_due_deletions(world.ports)
+
+    assert (list(world.images.rows), list(world.blobs.objects)) == ([kept.id], [(Bucket.RAW, kept.raw_key)])
+
+
+async def test_an_operator_finds_a_failed_replacement_by_its_id(world):
+    old = await submit(world, b"old")
+    new = await submit(world, b"bad", replaces=old.id)
+    await world.work()
+    assert [(each.id, each.status) for each in await find_jobs(world.ports, new.id)] == [(new.id, ImageStatus.FAILED)]
+
+
+async def test_the_fingerprint_says_whether_an_upload_may_replace(world):
+    await submit(world, b"old")
+    new = await submit(world, b"new", idempotency_key="1", replaces=uuid7())
+    assert (await submit(world, b"new", idempotency_key="1", replaces=uuid7())).id == new.id
+    with pytest.raises(IdempotencyMismatch):
+        await submit(world, b"new", idempotency_key="1")
+
+
+async def test_an_evicted_picture_goes_after_the_grace_and_its_image_stays(world):
+    image, evictions, made = await submit(world, b"old"), [], []
+    for width in (10, 20):
+        wanted = further_rendition(image, parse(f"resize:{width}"), POLICY, Priority.HIGH, AskedBy.LINK, by_source=True)
+        made.append(await add_rendition(world.ports, wanted, None, POLICY, lambda: evictions.append(1)))
+        await world.work()
+    await finish_due_deletions(world.ports)
+    assert (len(evictions), len(world.blobs.objects)) == (1, 3)
+    await assert_nothing_to_sweep(world)
+
+    world.let_pass(GRACE)
+    await finish_due_deletions(world.ports)
+
+    assert set(world.blobs.objects) == {(Bucket.RAW, image.raw_key), (Bucket.PROCESSED, f"{made[1].id}/1")}
+    assert set(world.images.rows) == {image.id, made[1].id}
