@@ -9,6 +9,7 @@ import signal
 import sys
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
+from enum import StrEnum
 from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -222,6 +223,29 @@ def sign(
     """Print a link by which anybody can see a picture made from an image. The picture is made when the link is first used."""
     expires_at = None if expires_in is None else datetime.now(UTC) + timedelta(seconds=expires_in)
     typer.echo(settings_for(data).link(image_id, canonical_linked(steps.replace("/", "|")), expires_at))
+
+
+class Dialect(StrEnum):
+    IMGPROXY = "imgproxy"
+    THUMBOR = "thumbor"
+    IMGIX = "imgix"
+
+
+@app.command()
+def check_urls(
+    files: Annotated[list[Path], typer.Argument(metavar="FILE...", help="access logs or lists of URLs, also in gzip; - for stdin")],
+    dialect: Annotated[Dialect | None, typer.Option(help="whose URLs these are; default: each URL tells")] = None,
+) -> None:
+    """Say which share of the URLs of imgproxy, thumbor or imgix can be served, and what stands in the way. Fetches nothing.
+
+    It needs no settings. With sources and keys, it also judges origins and signatures.
+
+    Exit codes: 0 after a report, 1 if a file is damaged or there are no picture URLs, 2 for wrong options."""
+    from cli.check_urls import run_check_urls
+    from common.config.settings import load
+
+    if not run_check_urls(load().site, files, dialect):
+        raise typer.Exit(1)
 
 
 @app.command()

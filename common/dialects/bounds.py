@@ -30,12 +30,17 @@ Exact = tuple[Fraction, Fraction]
 
 def check_unsigned(wanted: Wanted) -> None:
     """Raises InvalidLink, which names what needs a signature. It needs no picture, so a refused request fetches none."""
+    _refuse(needing_signature(wanted))
+
+
+def needing_signature(wanted: Wanted) -> list[str]:
+    """Returns the options or steps that an unsigned request may not have."""
     names = [*wanted.signed_only]
     if not (names or wanted.is_preset):
         # The steps may fit the real picture, and `bounded` checks them then.
         with suppress(InvalidProcessing, InvalidParameter):
             names = _signed_only(wanted.processing(_SAMPLE))
-    _refuse(names)
+    return names
 
 
 def bounded(processing: Processing, original: Original, widths: tuple[int, ...]) -> Processing:

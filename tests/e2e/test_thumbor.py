@@ -21,7 +21,7 @@ from common.runtime.loopback import DIRECT
 from tests.support.pictures import photo
 from tests.support.polling import wait_until
 from tests.support.programs import missing
-from tests.support.stack import Process, free_port
+from tests.support.stack import Process, Stack, free_port
 from tests.support.thumbor import PICTURES, ours, random_options
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("thumbor")]
@@ -97,8 +97,10 @@ def signatures(paths):
     return json.loads(subprocess.check_output([python, "-c", SIGN, KEY], input=json.dumps(paths), text=True))
 
 
-def difference(one, other, levels):
+def difference(one, other, path):
     """Says how two files differ. It is empty if they have one format, each side within a pixel, and about the same colours."""
+    # thumbor's `saturation` goes towards a lighter gray, as docs/reference/thumbor.md says.
+    levels = 20 if "saturation" in path else 8
     with Image.open(io.BytesIO(one)) as first, Image.open(io.BytesIO(other)) as second:
         if first.format != second.format or max(abs(a - b) for a, b in zip(first.size, second.size, strict=True)) > 1:
             return f"{first.format} {first.size}, not {second.format} {second.size}"
@@ -133,12 +135,31 @@ def test_random_urls_give_thumbors_pictures(real, origin, pictures, tmp_path):
             continue
         assert response.status_code == 200, path
         compared += 1
-        # thumbor's `saturation` goes towards a lighter gray, as docs/reference/thumbor.md says.
-        if found := difference(made, response.content, 20 if "saturation" in path else 8):
+        if found := difference(made, response.content, path):
             wrong[path] = found
 
     assert not wrong, "\n".join([f"{len(wrong)} of {compared}", *(f"{path}: {found}" for path, found in wrong.items())])
     assert compared > 0.8 * SAMPLES
+
+
+def test_service_takes_thumbors_place(real, origin, tmp_path):
+    stack = Stack(
+        tmp_path, {"SOURCES": f"site=http://{origin}/", "THUMBOR_SECURITY_KEY": KEY, "THUMBOR_HOST": "thumbor.test"}, None
+    )
+    paths = [path for path, _ in random_paths(2, SAMPLES // 8, origin) if "orig" not in path and "trim" not in path]
+    paths += [f"trim/90x90/{origin}/framed.png", f"90x0/{origin}/K%C3%B6ln%20am%20Rhein.png"]
+    paths += [f"90x0/http%3A%2F%2F{origin}%2FK%25C3%25B6ln%2520am%2520Rhein.png"]
+    urls = [f"/{signature}/{path}" for signature, path in zip(signatures(paths), paths, strict=True)]
+    try:
+        stack.start()
+        for url in [*urls, urls[0].replace("=/", "%3D/")]:
+            response = stack.http.get(url, headers={"Host": "thumbor.test"})
+            assert response.status_code == 200, (url, response.text)
+            assert not difference(response.content, real.get(url).content, url), url
+        assert stack.http.get(f"/thumbor{urls[-1]}").status_code == 200
+        assert stack.http.get(f"/thumbor{urls[-1].replace('90x0', '91x0')}").status_code == 403
+    finally:
+        stack.close()
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,221 @@
+import gzip
+import io
+import json
+import random
+import sys
+
+import pytest
+
+from cli import check_urls
+from cli.access_log import LONGEST_LINE, Request, requests_in
+from cli.url_verdicts import recognised
+from common.config.settings import Settings
+from tests.support.commands import run_command
+
+# The vectors of the three services. Their keys are in KEYS.
+IMGPROXY = "/yNZ_4mMWV9m-ZTsZehnTUuRQCfFL93D5m_ZURuhVRRA/rs:fit:100/aHR0cDovLzEyNy4wLjAuMTo0MTIwMC93aWRlLmpwZw"
+THUMBOR = "/IKtORdWsPQey4ZBj6FOhXqO6LpU=/100x100/smart/filters:quality(70)/127.0.0.1:41200/wide.jpg"
+IMGIX = "/users/1.png?w=400&h=300&s=c7b86f666a832434dd38577e38cf86d1"
+KEYS = {"IMGPROXY_KEY": "6b6579", "IMGPROXY_SALT": "73616c74", "THUMBOR_SECURITY_KEY": "key"}
+SOURCES = {"SOURCES": json.dumps({"shop": {"origin": "http://127.0.0.1:41200/", "imgix_token": "FOO123bar"}})}
+CAT = Request("", "/a%20b.jpg", "w=1")
+HOSTED = CAT._replace(host="img.example.com")
+CLOUDFRONT = "2026-01-02\t03:04:05\tFRA6\t9\t192.0.2.1\tGET\timg.example.com\t/a%2520b.jpg\t200\t-\tcurl\tw=1"
+
+
+def read(content):
+    return list(requests_in(io.BufferedReader(io.BytesIO(content))))
+
+
+@pytest.fixture
+def check(tmp_path):
+    def run(lines, *options, settings=None):
+        (tmp_path / "log").write_text("\n".join(lines), encoding="utf-8")
+        return run_command("check-urls", "log", *options, environment=settings, cwd=tmp_path)
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("/a%20b.jpg?w=1", CAT),
+        ('  "https://me:secret@IMG.example.com:443/a%20b.jpg?w=1#top",', HOSTED),
+        ('192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "GET /a\\x20b.jpg?w=1 HTTP/1.1" 200 9 "http://a/b.png" "GET /c"', CAT),
+        ('192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "GET /a%20b.jpg?w=1 HTTP/2.0" 404 9', CAT._replace(has_failed=True)),
+        ('192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "POST /a.jpg HTTP/1.1" 200 9', None),
+        ("2026-01-02 03:04:05 tornado.access:INFO 200 GET /a%20b.jpg?w=1 (192.0.2.1) 3.1ms", CAT),
+        ('{"request": "GET /a%20b.jpg?w=1 HTTP/1.1", "status": 502}', CAT._replace(has_failed=True)),
+        ('{"uri": "/a%20b.jpg", "args": "w=1", "host": "img.example.com", "status": "200"}', HOSTED),
+        ('{"request": {"method": "GET", "host": "img.example.com", "uri": "/a%20b.jpg?w=1"}}', HOSTED),
+        (json.dumps({"log": '{"path": "/a%20b.jpg?w=1"}\n'}), CAT),
+        ('{"method": "PUT", "path": "/a.jpg"}', None),
+        pytest.param('{"a":' * 10_000, None, id="deep"),
+        (CLOUDFRONT, HOSTED),
+        ("#Version: 1.0\n#Fields: cs-uri-query cs-uri-stem\n\nw=1 /a%20b.jpg", CAT),
+        ("worker started", None),
+    ],
+)
+def test_line_of_a_log(text, expected):
+    assert read(text.encode()) == [expected]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_encodings_and_gzip(encoding):
+    content = f"/a%20b.jpg?w=1\r\n/{'a' * 3 * LONGEST_LINE}.jpg\r\n/a%20b.jpg?w=1".encode(encoding)
+
+    assert read(content) == read(gzip.compress(content)) == [CAT, None, CAT]
+
+
+@pytest.mark.parametrize(
+    ("target", "dialect"),
+    [
+        (IMGPROXY, "imgproxy"),
+        ("/unsafe/rs:fit:9/plain/a.jpg", "imgproxy"),
+        ("/unsafe/trim:10/plain/http://a/b.jpg", "imgproxy"),
+        ("/media/_/aHR0cDovL2EvYi5qcGc", "imgproxy"),
+        (THUMBOR, "thumbor"),
+        (THUMBOR.replace("=", "%3D"), "thumbor"),
+        ("/thumbor/unsafe/trim:top-left/9x9/a", "thumbor"),
+        ("/unsafe/http://a/b.jpg", "thumbor"),
+        (IMGIX, "imgix"),
+        ("/photo-123?auto=format", "imgix"),
+        (f"/{'a-slug-' * 6}a/plain/cat.JPG", "imgix"),
+        ("/search?q=cat.jpg", None),
+        ("/_next/image?url=%2Fa.jpg&w=64", None),
+        ("/favicon.ico", None),
+        ("/", None),
+    ],
+)
+def test_dialect_is_recognised(target, dialect):
+    url = recognised(read(target.encode())[0], Settings(_env_file=None).site, None)
+
+    assert (url and url.dialect) == dialect
+
+
+def test_report_without_settings(check):
+    marked = "/unsafe/filters:watermark(m.png,0,0,0)/a.jpg"
+    failed = '"GET /gone.jpg HTTP/1.1" 404'
+    ended = check([IMGPROXY, THUMBOR, IMGIX, "/a.jpg?blur=9", marked, marked, "/a.jpg?sepia=9", "/a.png", "/", failed])
+
+    assert ended == (
+        0,
+        """\
+5 of 8 picture URLs can be served (62.5 %).
+  thumbor: 1 of 3
+  imgix: 2 of 3
+  imgproxy: 1 of 1
+  no options: 1 of 1
+
+In the way, most frequent first:
+        2    25 %  watermark
+                     /unsafe/filters:watermark(m.png,0,0,0)/a.jpg
+        1  12.5 %  blur without a signature
+                     /a.jpg?blur=9
+
+Ignored or only approximated, so the picture may look different:
+        1  12.5 %  sepia
+                     /a.jpg?sepia=9
+
+The addresses begin with these, so your sources must cover them:
+        1  12.5 %  http://127.0.0.1:41200/
+        1  12.5 %  127.0.0.1:41200/
+
+Not counted: 1 line without a picture URL.
+Not counted: 1 picture URL that got an error in the log.
+Origins weren't judged, because SOURCES isn't set.
+imgproxy's signatures weren't judged, because IMGPROXY_KEY isn't set.
+thumbor's signatures weren't judged, because THUMBOR_SECURITY_KEY isn't set.
+imgix's signatures weren't judged, because a source's imgix_token isn't set.
+""",
+        "",
+    )
+
+
+def test_everything_is_judged_with_sources_and_keys(check):
+    ended = check([IMGPROXY, THUMBOR, IMGIX], settings=KEYS | SOURCES)
+
+    assert ended.stdout.startswith("3 of 3 ")
+    assert "judged" not in ended.stdout
+
+
+@pytest.mark.parametrize(
+    ("url", "settings", "obstacle"),
+    [
+        (THUMBOR.replace("70", "71"), KEYS, "wasn't made with THUMBOR_SECURITY_KEY"),
+        (IMGPROXY.replace("100", "101"), KEYS, "wasn't made with IMGPROXY_KEY"),
+        (IMGIX.replace("400", "401"), SOURCES, "signature is wrong"),
+        (THUMBOR, SOURCES, "THUMBOR_SECURITY_KEY isn't set"),
+        (IMGPROXY, SOURCES, "IMGPROXY_KEY isn't set"),
+        ("/unsafe/9x9/127.0.0.1:41200/a.jpg", SOURCES, "isn't public"),
+        ("/unsafe/9x9/https://me:pw@example.com/a.jpg", SOURCES, "no source has this address at https://example.com/\n"),
+        ("/insecure/pr:thumb/plain/a.jpg", {}, "IMGPROXY_PRESETS"),
+        ("/unsafe/99999x0/a.jpg", {}, "resize: beyond"),
+        ("/logo.svg?w=9", {}, "originals in SVG"),
+        ("/https%3A%2F%2Fexample.com%2Fa.jpg?w=9", {}, "a path that is a URL"),
+    ],
+)
+def test_obstacle_is_named(check, url, settings, obstacle):
+    ended = check([url], settings=settings)
+
+    assert ended.stdout.startswith("0 of 1 ")
+    assert obstacle in ended.stdout
+
+
+def test_presets_are_used(check):
+    assert check(["/insecure/pr:thumb/plain/a.jpg"], settings={"IMGPROXY_PRESETS": "thumb=w:9"}).stdout.startswith("1 of 1 ")
+
+
+def test_dialect_can_be_named(check):
+    assert "imgproxy: 1 of 1" in check(["/x/plain/a.jpg", "/health"], "--dialect", "imgproxy").stdout
+
+
+def test_prefix_of_a_proxy_is_named(check):
+    assert "/media/ → /thumbor/" in check([f"/media{THUMBOR}"], settings=KEYS).stdout
+
+
+def test_text_from_the_log_cannot_command_the_terminal(check):
+    ended = check(["/unsafe/filters:%1B[2J()/\x1b]0;a\x07\u202e/b.jpg", json.dumps({"url": "/a.jpg?txt=\ud800\x9b\n1"})])
+
+    assert ended.stdout.startswith("1 of 2 ")
+    assert ended.stdout.replace("\n", "").isprintable()
+
+
+def test_lists_are_bounded(check, monkeypatch):
+    monkeypatch.setattr(check_urls, "MOST_COUNTED", 40)
+    ended = check([f"/unsafe/filters:f{number}()/a.jpg" for number in range(100)])
+
+    assert "60    60 %  (others)" in ended.stdout
+    assert "and 11 more" in ended.stdout
+
+
+def test_standard_input(tmp_path, monkeypatch):
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BufferedReader(io.BytesIO(gzip.compress(THUMBOR.encode())))))
+
+    assert run_command("check-urls", "-", cwd=tmp_path).stdout.startswith("1 of 1 ")
+
+
+def test_files_that_cannot_be_used(check, tmp_path):
+    (tmp_path / "cut.gz").write_bytes(gzip.compress(f"{THUMBOR}\n".encode() * 1000)[:-8])
+    cut, absent, empty = (check([], *more) for more in (["cut.gz"], ["absent"], []))
+
+    assert (cut.returncode, absent.returncode, empty.returncode) == (1, 2, 1)
+    assert "cut.gz is damaged" in cut.stderr
+    assert "can be served" in cut.stdout
+    assert "absent can't be read" in absent.stderr
+    assert "no picture URLs" in empty.stdout
+
+
+def test_damaged_lines_are_all_counted(check):
+    chance = random.Random(1)
+    pieces = [*'/:?&=%"\t {}[],@é\0', "%ff", "unsafe/", "plain/", "/s/", "/s/shop/", "null", "9" * 5000]
+    lines = []
+    for line in chance.choices([IMGPROXY, THUMBOR, IMGIX, CLOUDFRONT, json.dumps({"uri": IMGIX, "status": 200})], k=1000):
+        at = chance.randrange(len(line))
+        lines.append(line[:at] + chance.choice(pieces) + line[at + chance.randrange(9) :])
+    report = check_urls.Report()
+
+    report.read(read("\n".join(lines).encode()), Settings(_env_file=None, sources=SOURCES["SOURCES"]).site, None)
+
+    assert report.urls.total() + report.failed + report.other == len(lines)
+    assert report.served.total() > 0
