@@ -77,18 +77,24 @@ def _refuse(names: Sequence[str]) -> None:
 
 
 def _tightened(processing: Processing, original: Size) -> list[Step]:
-    """Gives a pad that is too large the least size of its shape that holds the picture, so that the empty room shrinks first."""
+    """Gives a canvas that is too large the least size of its shape that holds the picture, so that the empty room shrinks first."""
     steps: list[Step] = []
     before = original
-    for index, (step, after) in enumerate(processing.sizes(original)):
-        is_cut_later = any(isinstance(later, Crop) for later in processing.steps[index:])
-        if isinstance(step, Pad) and _canvas_scale(_fractions(after), original) < 1 and not is_cut_later:
-            scale = max(Fraction(before[0], step.width), Fraction(before[1], step.height))
-            steps.append(replace(step, width=_side(step.width * scale), height=_side(step.height * scale)))
-        else:
-            steps.append(step)
+    for index, (step, _) in enumerate(processing.sizes(original)):
+        after = step.size_after(before)
+        # An enlarged picture is scaled back later, and its canvas with it.
+        back = min(_WHOLE, Fraction(original[0], before[0]), Fraction(original[1], before[1]))
+        # A later crop or resize counts on the size that was asked for.
+        is_needed = any(isinstance(later, Crop | Resize) for later in processing.steps[index:])
+        is_too_large = step.adds_alpha and _canvas_scale(_fractions(after), original) < back
+        steps.append(_tight(step, before, after) if is_too_large and not is_needed else step)
         before = steps[-1].size_after(before)
     return steps
+
+
+def _tight(step: Step, picture: Size, canvas: Size) -> Step:
+    scale = max(Fraction(picture[0], canvas[0]), Fraction(picture[1], canvas[1]))
+    return _canvas(step, picture, (_side(canvas[0] * scale), _side(canvas[1] * scale)))
 
 
 def _stages(steps: list[Step], size: Size) -> list[list[Step]]:
@@ -150,14 +156,19 @@ def _scaled(stage: list[Step], exact: list[Exact], size: Size, scale: Fraction) 
                 width, height = min(width, size[0]), min(height, size[1])
                 x, y = min(round(step.x * scale), size[0] - width), min(round(step.y * scale), size[1] - height)
                 steps.append(Crop(width=width, height=height, x=x, y=y))
-            case Pad():
-                steps.append(replace(step, width=max(width, size[0]), height=max(height, size[1])))
-            case Margin():
-                left, right = _shared(width - size[0], step.left, step.right)
-                top, bottom = _shared(height - size[1], step.top, step.bottom)
-                steps.append(Margin(top=top, right=right, bottom=bottom, left=left))
+            case _:
+                steps.append(_canvas(step, size, (width, height)))
         size = steps[-1].size_after(size)
     return steps
+
+
+def _canvas(step: Step, picture: Size, canvas: Size) -> Step:
+    """Returns the pad or margin for another size of the canvas."""
+    if isinstance(step, Margin):
+        left, right = _shared(canvas[0] - picture[0], step.left, step.right)
+        top, bottom = _shared(canvas[1] - picture[1], step.top, step.bottom)
+        return Margin(top=top, right=right, bottom=bottom, left=left)
+    return replace(step, width=max(canvas[0], picture[0]), height=max(canvas[1], picture[1])) if isinstance(step, Pad) else step
 
 
 def _shared(room: int, first: int, second: int) -> tuple[int, int]:

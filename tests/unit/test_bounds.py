@@ -67,6 +67,8 @@ def test_request_gets_its_shape_at_the_largest_size(query, expected):
 def test_margins_shrink_with_the_picture():
     assert bounded(parse("margin:10"), SMALL, ()).steps[-1] == parse("margin:10").steps[0]
     assert canonical(bounded(parse("resize:600|margin:20:0:0:40"), SMALL, ()), SMALL) == parse("pad:320x210:bottom-right")
+    assert canonical(bounded(parse("resize:3000|pad:3200x2200"), SMALL, ()), SMALL) == parse("pad:320x220")
+    assert canonical(bounded(parse("margin:0:8700:8800:0"), SMALL, ()), SMALL) == parse("pad:300x300:top")
     assert canonical(bounded(parse("margin:0:2850"), SMALL, ()), SMALL) == parse("resize:30|pad:600x20")
 
 
