@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
 
+from common.config.own_files import own_folders, own_prefixes, store_of
 from common.config.settings import Settings
 from common.domain.webhook import ANSWER_SECONDS
 from common.ports import Ports
@@ -13,6 +15,7 @@ from common.ports.blob_store import BlobStore
 from common.ports.broker import Broker, DeadLetters, QueueGauge
 from common.ports.downloader import Downloader
 from common.ports.issuer_discovery import Endpoints, IssuerDiscovery
+from common.ports.origin import Origin
 from common.ports.rate_limiter import RateLimiter
 from common.ports.token_verifier import TokenVerifier
 from common.ports.web_client import WebClient
@@ -20,6 +23,8 @@ from common.runtime.tls import trusting
 
 if TYPE_CHECKING:
     from common.adapters.dev_issuer import DevIssuer
+
+T = TypeVar("T")
 
 
 @asynccontextmanager
@@ -58,6 +63,8 @@ def _embedded(settings: Settings, issuer: DevIssuer, stack: AsyncExitStack) -> P
         webhooks=images,
         web=_web(settings, stack),
         downloader=_downloader(settings, stack) if settings.import_hosts else None,
+        origins=_origins(settings, stack),
+        budgets=_budgets(settings, _limiter_in_memory),
     )
 
 
@@ -92,6 +99,8 @@ def _distributed(settings: Settings, stack: AsyncExitStack) -> Ports:
         web=_web(settings, stack),
         downloader=_downloader(settings, stack) if settings.import_hosts else None,
         limiter=RedisRateLimiter(redis, *settings.rate) if settings.rate else None,
+        origins=_origins(settings, stack),
+        budgets=_budgets(settings, partial(RedisRateLimiter, redis)),
     )
 
 
@@ -163,6 +172,56 @@ def _downloader(settings: Settings, stack: AsyncExitStack) -> Downloader:
     downloader = HttpDownloader(settings.import_hosts, settings.import_seconds, settings.tls_ca_file)
     stack.push_async_callback(downloader.close)
     return downloader
+
+
+class _OpenedOnUse(Mapping[str, T]):
+    """Opens each value when it is first read. So a worker, which reads none, imports nothing for them."""
+
+    def __init__(self, names: Iterable[str], open_one: Callable[[str], T]) -> None:
+        self._values: dict[str, T | None] = dict.fromkeys(names)
+        self._open_one = open_one
+
+    def __getitem__(self, name: str) -> T:
+        if (value := self._values[name]) is None:
+            value = self._values[name] = self._open_one(name)
+        return value
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._values)
+
+    def __len__(self) -> int:
+        return len(self._values)
+
+
+def _budgets(settings: Settings, limiter: Callable[[int, int], RateLimiter]) -> Mapping[str, RateLimiter]:
+    public = (name for name, source in settings.sources.items() if source.public)
+    return _OpenedOnUse(public, lambda name: limiter(settings.sources[name].new_per_minute, 60))
+
+
+def _origins(settings: Settings, stack: AsyncExitStack) -> Mapping[str, Origin]:
+    return _OpenedOnUse((name for name, source in settings.sources.items() if source.origin), partial(_origin, settings, stack))
+
+
+def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
+    source, limit, ca_file = settings.sources[name], settings.import_seconds, settings.tls_ca_file
+    origin: FolderOrigin | S3Origin | WebOrigin
+    if source.folder:
+        from common.adapters.origins.folder import FolderOrigin
+
+        origin = FolderOrigin(source.folder, limit, own_folders(source, settings, settings.embedded_dir))
+    elif source.bucket:
+        from common.adapters.origins.s3 import S3Origin
+
+        store, hidden = store_of(source, settings), own_prefixes(source, settings)
+        keys = store.minio_access_key.get_secret_value(), store.minio_secret_key.get_secret_value()
+        account = keys if store.uses_minio_keys else None
+        origin = S3Origin(store.minio_endpoint, account, store.s3_region, source.bucket, limit, ca_file, hidden)
+    else:
+        from common.adapters.origins.web import WebOrigin
+
+        origin = WebOrigin(source.address or "", limit, source.login, settings.import_hosts, ca_file)
+    stack.push_async_callback(origin.close)
+    return origin
 
 
 def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:

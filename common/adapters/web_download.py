@@ -1,10 +1,11 @@
 """Fetches files for imports, through the guard in web.py. See Downloader in common/ports/downloader.py."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import aclosing, asynccontextmanager
 from http import HTTPStatus
 from string import punctuation
+from typing import NamedTuple
 from urllib.parse import quote, urljoin
 
 import httpx
@@ -16,9 +17,19 @@ from common.ports.downloader import Download
 from common.ports.web_client import Answer
 
 MOST_REDIRECTS = 5
-_REDIRECTS = (301, 302, 303, 307, 308)
+REDIRECTS = (301, 302, 303, 307, 308)
+# With `Accept: image/*`, some CDNs would convert the file.
+HEADERS = {"User-Agent": "image-processor", "Accept": "*/*", "Accept-Encoding": "identity"}
 _COMPRESSED = ("gzip", "x-gzip", "deflate", "br", "zstd", "compress")
 _ANY_PUBLIC_HOST = "*"
+
+
+class Response(NamedTuple):
+    """`url`: where the redirects have led."""
+
+    url: str
+    answer: Answer
+    body: AsyncIterator[bytes]
 
 
 class HttpDownloader(HttpWebClient):
@@ -26,21 +37,29 @@ class HttpDownloader(HttpWebClient):
 
     @asynccontextmanager
     async def open(self, url: str, owner: str) -> AsyncIterator[Download]:
+        async with self.get(url, owner) as (_, answer, body):
+            yield Download(httpx.URL(url.strip()).path.rpartition("/")[2], size_of_file(answer), body)
+
+    @asynccontextmanager
+    async def get(
+        self, url: str, owner: str, headers_for: Callable[[str], Mapping[str, str]] = lambda _: {}
+    ) -> AsyncIterator[Response]:
+        """Follows redirects, and yields the last response, whatever its status. Raises ImportFailed."""
         subject = "The address"
         try:
             async with asyncio.timeout(self._time_limit_seconds):
-                first = parsed = self._parsed(url.strip())
+                parsed = self._parsed(url.strip())
                 for _ in range(1 + MOST_REDIRECTS):
                     async with self._connected(parsed, owner) as (stream, share):
-                        await stream.write(_request(parsed))
+                        await stream.write(_request(parsed, headers_for(str(parsed))))
                         reader = AnswerReader(stream, share)
                         answer = await reader.head()
-                        if answer.status not in _REDIRECTS or "location" not in answer.headers:
+                        if answer.status not in REDIRECTS or "location" not in answer.headers:
                             async with aclosing(reader.body()) as chunks:
-                                yield Download(first.path.rpartition("/")[2], _size_of_file(answer), chunks)
+                                yield Response(str(parsed), answer, chunks)
                             return
                     subject = "The address redirects to one that"
-                    parsed = self._parsed(_target(parsed, answer.headers["location"]))
+                    parsed = self._parsed(target_of(str(parsed), answer.headers["location"]))
         except AddressRefused as error:
             raise ImportFailed(f"{subject} is not allowed: {error.message}.") from None
         except NoAnswer as error:
@@ -56,21 +75,20 @@ class HttpDownloader(HttpWebClient):
             raise AddressRefused("IMPORT_HOSTS doesn't list its host")
 
 
-def _request(url: httpx.URL) -> bytes:
-    # With `Accept: image/*`, some CDNs would convert the file.
-    headers = b"User-Agent: image-processor\r\nAccept: */*\r\nAccept-Encoding: identity\r\nConnection: close\r\n"
-    return b"GET %b HTTP/1.1\r\nHost: %b\r\n%b\r\n" % (url.raw_path, url.netloc, headers)
+def _request(url: httpx.URL, more_headers: Mapping[str, str]) -> bytes:
+    headers = "".join(f"{name}: {value}\r\n" for name, value in {**HEADERS, **more_headers, "Connection": "close"}.items())
+    return b"GET %b HTTP/1.1\r\nHost: %b\r\n%b\r\n" % (url.raw_path, url.netloc, headers.encode())
 
 
-def _target(url: httpx.URL, location: str) -> str:
+def target_of(url: str, location: str) -> str:
     try:
         # Some servers send UTF-8 as it is.
-        return urljoin(str(url), quote(location, safe=punctuation, encoding="latin-1"))
+        return urljoin(url, quote(location, safe=punctuation, encoding="latin-1"))
     except ValueError:
         raise AddressRefused("isn't an address") from None
 
 
-def _size_of_file(answer: Answer) -> int | None:
+def size_of_file(answer: Answer) -> int | None:
     """Raises ImportFailed if the answer's body isn't the file."""
     if answer.status not in (HTTPStatus.OK, HTTPStatus.NON_AUTHORITATIVE_INFORMATION):
         raise ImportFailed(f"The address responds with the status {answer.status}. Check that it works without a login.")

@@ -75,7 +75,7 @@ class OneSource(BaseModel, extra="forbid", frozen=True, defer_build=True, coerce
         if not self.address or not self.address.startswith("s3://"):
             return None
         name, _, prefix = self.address.removeprefix("s3://").partition("/")
-        return name, prefix
+        return name, unquote(prefix)
 
     @field_validator("*", mode="before")
     @classmethod
@@ -205,6 +205,7 @@ def _whole_origin(text: str) -> str:
             return _web_origin(f"{scheme.lower()}://{rest}")
         case "s3":
             bucket, *folders = rest.rstrip("/").split("/")
+            folders = [folder for encoded in folders for folder in unquote(encoded).split("/")]
             if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{2,254}", bucket) or {"", ".", ".."} & set(folders):
                 raise ValueError("must be s3://BUCKET/ or s3://BUCKET/PREFIX/; keys go in access_key and secret_key")
             return f"s3://{rest.rstrip('/')}/"

@@ -3,10 +3,12 @@
 import subprocess
 import sys
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
 
 from common.config.settings import load
+from common.errors import RateLimited
 from common.wiring import migrate, open_ports
 
 PROGRAM = """
@@ -15,12 +17,13 @@ from common import wiring
 from common.config.settings import load
 
 async def main():
-    settings = load(mode="embedded", data_dir=sys.argv[1], storage_type="local", storage_path=sys.argv[1] + "/blobs")
+    settings = load(mode="embedded", data_dir=sys.argv[1], storage_type="local", storage_path=sys.argv[1] + "/blobs",
+                    sources={"a": {"origin": "s3://bucket", "public": True}, "b": "http://localhost:1", "c": "/nowhere"})
     async with wiring.open_ports(settings, wiring.open_dev_issuer(settings)) as ports:
         await ports.blobs.check()
 
 asyncio.run(main())
-print(*sorted({"aio_pika", "minio", "redis", "limits", "fastapi", "PIL"} & set(sys.modules)))
+print(*sorted({"aio_pika", "aiohttp", "minio", "redis", "limits", "fastapi", "PIL"} & set(sys.modules)))
 """
 
 
@@ -37,6 +40,22 @@ async def test_rates_are_limited_where_that_is_set(rate: str, is_limited: bool) 
     # Given a Redis that is not there: nothing connects yet.
     async with open_ports(load(rate_limit=rate, redis_url="redis://127.0.0.1:1/0")) as ports:
         assert (ports.limiter is not None) == is_limited
+
+
+@pytest.mark.parametrize("mode", ["embedded", "distributed"])
+async def test_each_public_source_has_a_budget_also_without_a_rate_limit(mode, tmp_path, request):
+    more = {"redis_url": request.getfixturevalue("redis_url")} if mode == "distributed" else {}
+    sources = {"open": {"public": True, "new_per_minute": 2}, "closed": tmp_path / "missing"}
+    async with open_ports(load(mode=mode, data_dir=tmp_path / "data", rate_limit="off", sources=sources, **more)) as ports:
+        caller, refusals = f"source {uuid4()}", []
+        for _ in range(6):  # also enough if a new window begins meanwhile
+            try:
+                await ports.budgets["open"].admit(caller)
+            except RateLimited as refusal:
+                refusals.append(refusal)
+
+        assert (list(ports.budgets), list(ports.origins)) == (["open"], ["closed"])
+        assert 2 <= len(refusals) <= 4
 
 
 COMMAND = """

@@ -1,8 +1,11 @@
-"""An origin in memory."""
+"""An origin in memory, and a web site to be one."""
 
 import hashlib
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from email.utils import formatdate
+from types import SimpleNamespace
+from urllib.parse import unquote
 
 from common.domain.source import NO_PICTURE
 from common.errors import ImageNotFound, OriginFailed
@@ -45,3 +48,36 @@ class _Chunks:
         if (piece := next(self._pieces, None)) is None:
             raise StopAsyncIteration
         return piece
+
+
+@dataclass
+class WebSite:
+    """For `Server`. `files` and `redirects` are by decoded path. `validator`: the header that says whether a file has changed.
+    `status`: if set, that of every response."""
+
+    files: dict[str, bytes] = field(default_factory=dict)
+    redirects: dict[str, str] = field(default_factory=dict)
+    validator: str | None = "etag"
+    status: int | None = None
+    requests: list[SimpleNamespace] = field(default_factory=list)
+
+    async def __call__(self, reader, writer):
+        while True:
+            line, *lines = (await reader.readuntil(b"\r\n\r\n")).decode().strip().split("\r\n")
+            headers = {name.lower(): value for name, _, value in (each.partition(": ") for each in lines)}
+            self.requests.append(SimpleNamespace(target=line.split()[1], headers=headers))
+            status, header, body = self._response(unquote(line.split()[1].partition("?")[0]), headers)
+            writer.write(f"HTTP/1.1 {status} -\r\n{header}Content-Length: {len(body)}\r\n\r\n".encode() + body)
+            await writer.drain()
+
+    def _response(self, path, headers):
+        if path in self.redirects:
+            return 302, f"Location: {self.redirects[path]}\r\n", b""
+        if self.status or path not in self.files:
+            return self.status or 404, "", b""
+        digest = hashlib.sha256(self.files[path]).hexdigest()[:7]
+        is_etag = self.validator == "etag"
+        value = f'"{digest}"' if is_etag else formatdate(int(digest, 16), usegmt=True)
+        if headers.get("if-none-match" if is_etag else "if-modified-since") == value:
+            return 304, "", b""
+        return 200, f"{self.validator}: {value}\r\n" if self.validator else "", self.files[path]

@@ -65,10 +65,10 @@ def translated(error: Exception, region: str, timeout_seconds: float) -> BlobNot
         return BlobNotFound("The object store has no such object.")
     if isinstance(error, TimeoutError):
         return Unavailable("object store", f"timed out: the store was silent for {timeout_seconds} s")
-    return Unavailable("object store", _reason_of(error, region)[:500])
+    return Unavailable("object store", reason_of(error, region)[:500])
 
 
-def _reason_of(error: Exception, region: str) -> str:
+def reason_of(error: Exception, region: str, setting: str = "MINIO_REGION=") -> str:
     if isinstance(error, MaxRetryError) and error.reason:
         error = error.reason
     if isinstance(error, ClientConnectorError):
@@ -84,7 +84,7 @@ def _reason_of(error: Exception, region: str) -> str:
     else:
         return f"{type(error).__name__}: {error}"
     if right and right != region:
-        return f"the bucket is in the region {right}, not in {region}; set MINIO_REGION={right}"
+        return f"the bucket is in the region {right}, not in {region}; set {setting}{right}"
     return reason
 
 

@@ -1,0 +1,148 @@
+"""An origin in a folder.
+
+Each piece of a file is read by one call in a thread, which opens and closes the file itself. So a small file takes one call, and a
+caller whose time is up leaves nothing open, even if a network drive hangs.
+"""
+
+import asyncio
+import errno
+import os
+import stat
+import unicodedata
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, aclosing, asynccontextmanager, suppress
+from pathlib import Path
+from typing import NamedTuple, TypeVar
+
+from common.adapters.origins import time_limit
+from common.domain.source import NO_PICTURE
+from common.errors import ImageNotFound, OriginFailed
+from common.ports.origin import OriginFile
+
+T = TypeVar("T")
+
+PIECE_BYTES = 1024 * 1024
+# Each origin has threads of its own, so one that hangs delays no other.
+THREADS = 8
+_MISSING = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG, errno.EILSEQ)
+# With O_PATH, a folder needn't be readable. Only Linux has it.
+_FOLDER = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY | os.O_NOFOLLOW
+_FILE = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
+
+
+class _Piece(NamedTuple):
+    validator: str
+    file_bytes: int
+    content: bytes
+
+
+class FolderOrigin:
+    """`hidden`: folders whose files count as missing, by whatever name they are reached."""
+
+    def __init__(self, root: Path, time_limit_seconds: float, hidden: Collection[Path] = ()) -> None:
+        self._root = root
+        self._time_limit_seconds = time_limit_seconds
+        self._hidden = hidden
+        self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="folder")
+
+    async def close(self) -> None:
+        self._threads.shutdown(wait=False, cancel_futures=True)
+
+    @asynccontextmanager
+    async def open(self, path: str, validator: str = "") -> AsyncIterator[OriginFile | None]:
+        async with time_limit(self._time_limit_seconds):
+            first = await self._in_thread(lambda: self._read(path, 0, validator))
+            async with aclosing(self._chunks(path, first)) as chunks:
+                yield None if first.validator == validator else OriginFile(first.validator, first.file_bytes, chunks)
+
+    async def check(self) -> None:
+        async with time_limit(self._time_limit_seconds):
+            await self._in_thread(self._check_root)
+
+    async def _chunks(self, path: str, first: _Piece) -> AsyncGenerator[bytes, None]:
+        yield first.content
+        for offset in range(PIECE_BYTES, first.file_bytes, PIECE_BYTES):
+            try:
+                piece = await self._in_thread(self._read, path, offset)
+            except ImageNotFound:
+                piece = None
+            if piece is None or piece.validator != first.validator:
+                raise _changed()
+            yield piece.content
+
+    async def _in_thread(self, call: Callable[..., T], *arguments: object) -> T:
+        try:
+            return await asyncio.get_running_loop().run_in_executor(self._threads, call, *arguments)
+        except OSError as error:
+            raise OriginFailed(f"cannot read in the folder {self._root}: {error.strerror}") from error
+
+    def _check_root(self) -> None:
+        """A drive that isn't mounted leaves an empty folder. That must not delete the copies of its pictures."""
+        with os.scandir(self._root) as entries:
+            if next(entries, None) is None:
+                raise OriginFailed(f"the folder {self._root} is empty")
+
+    def _read(self, path: str, offset: int, unless: str = "") -> _Piece:
+        """Reads nothing if the file has the validator `unless`."""
+        # A Mac writes é as two characters, and browsers send one.
+        for spelling in dict.fromkeys((path, unicodedata.normalize("NFC", path), unicodedata.normalize("NFD", path))):
+            try:
+                with ExitStack() as stack:
+                    if (file := self._opened(spelling, stack)) is not None:
+                        return _piece_of(file, offset, unless)
+            except OSError as error:
+                if error.errno not in _MISSING:
+                    raise
+        self._check_root()
+        raise ImageNotFound(NO_PICTURE)
+
+    def _opened(self, path: str, stack: ExitStack) -> int | None:
+        """Returns the descriptor of a regular file within the root, or None.
+
+        It resolves the links first, and then opens each folder without following any. So a link that appears meanwhile fails."""
+        root, real = os.path.realpath(self._root), os.path.realpath(self._root / path)
+        if not real.startswith(inside := root.rstrip("/") + "/"):
+            return None
+        *folders, name = real.removeprefix(inside).split("/")
+        hidden, parent = self._hidden_now(), None
+        for folder in (root, *folders):
+            parent = os.open(folder, _FOLDER, dir_fd=parent)
+            stack.callback(os.close, parent)
+            if any(os.path.samestat(os.fstat(parent), each) for each in hidden):
+                return None
+        # Just to open a device or a pipe can have effects.
+        if not stat.S_ISREG(os.stat(name, dir_fd=parent, follow_symlinks=False).st_mode):
+            return None
+        file = os.open(name, _FILE, dir_fd=parent)
+        stack.callback(os.close, file)
+        return file
+
+    def _hidden_now(self) -> list[os.stat_result]:
+        """Names can't be compared, because a file system may ignore their case."""
+        found = []
+        for folder in self._hidden:
+            with suppress(FileNotFoundError):
+                found.append(folder.stat())
+        return found
+
+
+def _piece_of(file: int, offset: int, unless: str) -> _Piece:
+    facts = os.fstat(file)
+    if (validator := _validator(facts)) == unless:
+        return _Piece(validator, facts.st_size, b"")
+    content, wanted = b"", min(PIECE_BYTES, facts.st_size - offset)
+    while len(content) < wanted and (more := os.pread(file, wanted - len(content), offset + len(content))):
+        content += more
+    if len(content) < wanted or _validator(os.fstat(file)) != validator:
+        raise _changed()
+    return _Piece(validator, facts.st_size, content)
+
+
+def _validator(facts: os.stat_result) -> str:
+    """Without the inode, which differs between gateways that each have a copy of the folder."""
+    return f"{facts.st_mtime_ns:x}-{facts.st_size:x}"
+
+
+def _changed() -> OriginFailed:
+    return OriginFailed("the file changed while it was read")

@@ -1,0 +1,96 @@
+"""An origin in a bucket of MinIO, or of any store that speaks S3."""
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Collection
+from contextlib import aclosing, asynccontextmanager
+from http import HTTPStatus
+from pathlib import Path
+
+from aiohttp import ClientResponse
+from minio.credentials.credentials import Credentials
+from minio.helpers import BaseURL
+
+from common.adapters.minio.client import S3Client
+from common.adapters.minio.credentials import AwsCredentials
+from common.adapters.minio.failures import FAILURES, NO_OBJECT, ErrorResponse, reason_of
+from common.adapters.origins import ask_for_missing_file, time_limit
+from common.domain.source import NO_PICTURE
+from common.errors import ImageNotFound, OriginFailed, Unavailable
+from common.ports.blob_store import CHUNK_BYTES
+from common.ports.origin import OriginFile
+from common.runtime.tls import trusting_also
+
+# The others refuse a key that no object can have.
+_MISSING = (NO_OBJECT, "KeyTooLongError", "XMinioInvalidObjectName", "XMinioInvalidResourceName")
+
+
+class S3Origin:
+    def __init__(
+        self,
+        endpoint: str,
+        keys: tuple[str, str] | None,
+        region: str,
+        location: tuple[str, str],
+        time_limit_seconds: float,
+        ca_file: Path | None = None,
+        hidden: Collection[str] = (),
+    ) -> None:
+        """Without `keys`, the credentials come from AWS's chain. `location`: the bucket and the prefix. `hidden`: prefixes in the
+        bucket whose objects count as missing."""
+        self._url = BaseURL(endpoint if "://" in endpoint else f"http://{endpoint}", region)
+        self._region = region
+        self._bucket, self._prefix = location
+        self._time_limit_seconds = time_limit_seconds
+        self._hidden = tuple(prefix.casefold() for prefix in hidden)
+        self._account = Credentials(*keys) if keys else AwsCredentials(region, time_limit_seconds)
+        tls = trusting_also(ca_file) if self._url.is_https else None
+        self._client = S3Client(region, self._credentials, time_limit_seconds, tls)
+
+    async def close(self) -> None:
+        await self._client.close()
+
+    @asynccontextmanager
+    async def open(self, path: str, validator: str = "") -> AsyncIterator[OriginFile | None]:
+        async with time_limit(self._time_limit_seconds):
+            if (response := await self._get(self._prefix + path, validator)) is None:
+                yield None
+                return
+            async with response, aclosing(self._chunks(response)) as chunks:
+                # Without a length, the end couldn't be told from a broken connection.
+                if response.status != HTTPStatus.OK or response.content_length is None:
+                    raise OriginFailed(f"status {response.status} without a whole object of a known length")
+                yield OriginFile(response.headers.get("ETag", ""), response.content_length, chunks)
+
+    async def check(self) -> None:
+        await ask_for_missing_file(self)
+
+    async def _get(self, key: str, validator: str) -> ClientResponse | None:
+        # A store on a Mac or on Windows may ignore the case of keys.
+        if key.casefold().startswith(self._hidden):
+            raise ImageNotFound(NO_PICTURE)
+        url = self._url.build(method="GET", region=self._region, bucket_name=self._bucket, object_name=key)
+        try:
+            return await self._client.request("GET", url, {"If-None-Match": validator} if validator else {})
+        except Unavailable as error:
+            raise OriginFailed(error.reason) from error
+        except FAILURES as error:
+            if isinstance(error, ErrorResponse) and error.status == HTTPStatus.NOT_MODIFIED and validator:
+                return None
+            if isinstance(error, ErrorResponse) and error.code in _MISSING:
+                raise ImageNotFound(NO_PICTURE) from None
+            raise self._failure(error) from error
+
+    async def _chunks(self, response: ClientResponse) -> AsyncGenerator[bytes, None]:
+        try:
+            while chunk := await self._client.piece(response, CHUNK_BYTES):
+                yield chunk
+        except FAILURES as error:
+            raise self._failure(error) from error
+
+    async def _credentials(self) -> Credentials:
+        if isinstance(self._account, Credentials):
+            return self._account
+        return self._account.retrieve_nowait() or await asyncio.to_thread(self._account.retrieve)
+
+    def _failure(self, error: Exception) -> OriginFailed:
+        return OriginFailed(reason_of(error, self._region, "the source's region: ")[:500])

@@ -1,0 +1,313 @@
+"""The promises of Origin over every adapter, opened as the settings ask for it. Then what is special to each."""
+
+import asyncio
+import io
+import os
+import shutil
+import ssl
+import unicodedata
+from base64 import b64encode
+from contextlib import AsyncExitStack, asynccontextmanager
+from types import SimpleNamespace
+from uuid import uuid4
+
+import pytest
+import trustme
+
+from common.adapters.origins.folder import PIECE_BYTES
+from common.config.settings import load
+from common.errors import ImageNotFound, OriginFailed
+from common.wiring import _origins
+from tests.support.origins import FakeOrigin, WebSite
+from tests.support.released.record import object_store
+from tests.support.sockets import ScriptedHttp, Server, free_port, http_answer, silence
+
+LARGE = bytes(range(251)) * (2 * PIECE_BYTES // 251 + 9)
+
+
+@asynccontextmanager
+async def origin_at(source, **settings):
+    async with AsyncExitStack() as stack:
+        yield _origins(load(sources={"shop": source}, **settings), stack)["shop"]
+
+
+async def read(origin, path, validator=""):
+    """Returns the content and the validator, or None if the file hasn't changed."""
+    async with origin.open(path, validator) as file:
+        if file is None:
+            return None
+        content = b"".join([chunk async for chunk in file.chunks])
+        assert file.size_bytes in (None, len(content))
+        return content, file.validator
+
+
+async def failure(origin, path="a.jpg"):
+    with pytest.raises(OriginFailed) as error:
+        await read(origin, path)
+    return error.value.reason
+
+
+def write(path, content):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(content)
+
+
+@pytest.fixture
+async def site():
+    site = WebSite()
+    async with Server(site) as server:
+        site.url = f"http://{server.address}"
+        yield site
+
+
+@pytest.fixture
+def bucket(settings, minio_endpoint):
+    store, name = object_store(settings), f"origin-{uuid4()}"
+    store.make_bucket(name)
+
+    def remove():
+        if store.bucket_exists(name):
+            for each in store.list_objects(name, recursive=True):
+                store.remove_object(name, each.object_name)
+            store.remove_bucket(name)
+
+    yield SimpleNamespace(name=name, remove=remove, put=lambda key, data: store.put_object(name, key, io.BytesIO(data), len(data)))
+    remove()
+
+
+@pytest.fixture(params=["fake", "folder", "etag", "last-modified", "bucket"])
+async def place(request, tmp_path, site):
+    """An origin, how to `put` a file there, and how to make it `fail`."""
+    if request.param == "fake":
+        fake = FakeOrigin()
+        yield SimpleNamespace(origin=fake, put=fake.files.__setitem__, fail=lambda: setattr(fake, "failing", True))
+        return
+    if request.param == "folder":
+        address = tmp_path / "my media"
+        put, fail = lambda path, content: write(address / path, content), lambda: shutil.rmtree(address)
+    elif request.param == "bucket":
+        bucket = request.getfixturevalue("bucket")
+        address = f"s3://{bucket.name}/my%20media"
+        put, fail = lambda path, content: bucket.put(f"my media/{path}", content), bucket.remove
+    else:
+        address, site.validator = f"{site.url}/my media", request.param
+        put, fail = lambda path, data: site.files.update({f"/my media/{path}": data}), lambda: setattr(site, "status", 503)
+    async with origin_at(address) as origin:
+        yield SimpleNamespace(origin=origin, put=put, fail=fail)
+
+
+async def test_files_are_read_whole_whatever_their_names(place):
+    files = {"large.jpg": LARGE, "empty": b"", "a b/é+&=;?#.jpg": b"signs", "%2e%2e/100%.jpg": b"percent", "http:/x": b"scheme"}
+    for path, content in files.items():
+        place.put(path, content)
+
+    assert {path: (await read(place.origin, path))[0] for path in files} == files
+
+
+async def test_a_file_is_read_again_only_after_it_has_changed(place):
+    place.put("a.jpg", b"old")
+    _, validator = await read(place.origin, "a.jpg")
+
+    assert await read(place.origin, "a.jpg", validator) is None
+    place.put("a.jpg", b"newer")
+    assert (await read(place.origin, "a.jpg", validator))[0] == b"newer"
+
+
+async def test_a_file_is_missing_only_while_the_origin_is_there(place):
+    place.put("folder/a.jpg", b"content")
+
+    await place.origin.check()
+    for path in ("b.jpg", "folder", "folder/a.jpg/b.jpg", "é" * 500, " "):
+        with pytest.raises(ImageNotFound):
+            await read(place.origin, path)
+    place.fail()
+    assert await failure(place.origin, "b.jpg")
+    with pytest.raises(OriginFailed):
+        await place.origin.check()
+
+
+@pytest.mark.parametrize("error", [OSError, TimeoutError])
+async def test_an_error_of_the_reader_stays_what_it_is(place, error):
+    place.put("a.jpg", LARGE)
+
+    with pytest.raises(error):
+        async with place.origin.open("a.jpg"):
+            raise error
+
+
+def at_server(kind, address):
+    return f"http://{address}/" if kind == "web" else {"origin": "s3://bucket", "endpoint": address}
+
+
+@pytest.mark.parametrize("kind", ["web", "s3"])
+@pytest.mark.parametrize(
+    "answer",
+    [
+        http_answer("200 OK", b"half", length=8),
+        b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\nhalf\r\n",
+        http_answer("206 Partial Content", b"half"),
+        http_answer("304 Not Modified"),
+        http_answer("403 Forbidden"),
+        b"SSH-2.0\r\n\r\n",
+    ],
+)
+async def test_a_response_that_is_no_whole_file_is_a_failure(kind, answer):
+    async with Server(ScriptedHttp(answer)) as server, origin_at(at_server(kind, server.address)) as origin:
+        assert await failure(origin)
+
+
+@pytest.mark.parametrize("kind", ["web", "s3"])
+async def test_a_silent_or_absent_server_is_a_failure(kind):
+    async with Server(silence) as server, origin_at(at_server(kind, server.address), import_seconds=0.05) as origin:
+        assert "0.05 s" in await failure(origin)
+    async with origin_at(at_server(kind, address := f"127.0.0.1:{free_port()}")) as origin:
+        assert address in await failure(origin)
+
+
+async def test_the_time_limit_covers_the_reader(tmp_path):
+    write(tmp_path / "a.jpg", b"content")
+
+    async with origin_at(tmp_path, import_seconds=0.05) as origin:
+        with pytest.raises(OriginFailed):
+            async with origin.open("a.jpg"):
+                await asyncio.Event().wait()
+
+
+@pytest.mark.parametrize(("validator", "condition"), [("etag", "if-none-match"), ("last-modified", "if-modified-since")])
+async def test_a_web_origin_is_asked_conditionally_also_after_a_redirect(site, validator, condition):
+    site.files, site.redirects, site.validator = {"/m/b.jpg": b"b", "/m/c.jpg": b"c"}, {"/m/a.jpg": "b.jpg?v=1#top"}, validator
+    async with origin_at(f"{site.url}/m") as origin:
+        _, known = await read(origin, "a.jpg")
+
+        assert await read(origin, "a.jpg", known) is None
+        assert condition in site.requests[-1].headers
+        site.redirects["/m/a.jpg"] = f"{site.url}/m/c.jpg"
+        assert (await read(origin, "a.jpg", known))[0] == b"c"
+        assert condition not in site.requests[-1].headers
+
+
+async def test_a_web_origin_without_validators_is_always_read_and_410_is_missing(site):
+    site.files, site.validator = {"/a.jpg": b"a"}, None
+    async with origin_at(site.url) as origin:
+        assert await read(origin, "a.jpg") == (b"a", "")
+        site.status = 410
+        with pytest.raises(ImageNotFound):
+            await read(origin, "a.jpg")
+
+
+@pytest.mark.parametrize(
+    "target",
+    [
+        "/secret.jpg",
+        "/m",
+        "/m-old/a",
+        "../secret.jpg",
+        "%2e%2e/secret.jpg",
+        "..%2Fsecret.jpg",
+        "..;/secret.jpg",
+        "..\\secret.jpg",
+        "{url}/m/../secret.jpg",
+        "//localhost:{port}/m/b.jpg",
+        "https://127.0.0.1:{port}/m/b.jpg",
+        "//a:b@127.0.0.1:{port}/m/b.jpg",
+    ],
+)
+async def test_a_redirect_out_of_the_prefix_is_not_followed(site, target):
+    site.redirects = {"/m/a.jpg": target.format(url=site.url, port=site.url.rpartition(":")[2])}
+    async with origin_at(f"{site.url}/m") as origin:
+        assert "IMPORT_HOSTS" in await failure(origin)
+
+    assert len(site.requests) == 1
+
+
+async def test_a_redirect_goes_where_imports_may_go_but_without_the_password(site):
+    site.files, site.redirects = {"/other.jpg": b"other"}, {"/m/a.jpg": "/other.jpg", "/m/b.jpg": "/gone.jpg", "/m/c.jpg": "c.jpg"}
+    address = site.url.replace("//", "//me:hunter2%2F@") + "/m"
+    async with origin_at(address, import_hosts="127.0.0.1") as origin:
+        content, validator = await read(origin, "a.jpg")
+        sent = [request.headers.get("authorization") for request in site.requests]
+
+        assert (content, sent) == (b"other", [f"Basic {b64encode(b'me:hunter2/').decode()}", None])
+        assert await read(origin, "a.jpg", validator) is None
+        assert "if-none-match" in site.requests[-1].headers
+        with pytest.raises(ImageNotFound):
+            await read(origin, "b.jpg")
+        assert "more than 5 times" in await failure(origin, "c.jpg")
+    async with origin_at(address, import_hosts="*") as origin:
+        assert "no public address" in await failure(origin)
+
+
+async def test_a_failure_shows_no_password():
+    async with Server(ScriptedHttp(b"nonsense\r\n\r\n")) as server, origin_at(f"http://me:hunter2@{server.address}") as origin:
+        reason = await failure(origin)
+
+    assert "hunter2" not in reason
+    assert b64encode(b"me:hunter2").decode() not in reason
+
+
+async def test_a_web_origins_certificate_is_verified(tmp_path):
+    ca, tls = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    ca.issue_cert("127.0.0.1").configure_cert(tls)
+    ca.cert_pem.write_to_path(tmp_path / "ca.pem")
+    async with Server(WebSite({"/a.jpg": b"a"}), tls=tls) as server:
+        async with origin_at(f"https://{server.address}") as origin:
+            assert "CERTIFICATE_VERIFY_FAILED" in await failure(origin)
+        async with origin_at(f"https://{server.address}", tls_ca_file=tmp_path / "ca.pem") as origin:
+            assert (await read(origin, "a.jpg"))[0] == b"a"
+
+
+async def test_a_bucket_that_refuses_is_a_failure(bucket):
+    async with origin_at({"origin": f"s3://{bucket.name}", "access_key": "nobody", "secret_key": "hunter2"}) as origin:
+        assert "InvalidAccessKeyId" in await failure(origin)
+
+
+async def test_a_bucket_never_shows_the_services_own_objects(bucket):
+    for key in ("a.jpg", "raw-images/a.jpg", "processed-images/a.jpg"):
+        bucket.put(key, b"content")
+    async with origin_at(f"s3://{bucket.name}", s3_bucket_name=bucket.name) as origin:
+        assert await read(origin, "a.jpg")
+        for key in ("raw-images/a.jpg", "processed-images/a.jpg"):
+            with pytest.raises(ImageNotFound):
+                await read(origin, key)
+
+
+async def test_a_folder_shows_only_regular_files_within_it_that_are_not_the_services(tmp_path):
+    root = tmp_path / "photos"
+    for path in ("photos/in/a.jpg", "photos-old/a.jpg", "photos/data/issuer.pem", "photos/data/blobs/a.jpg"):
+        write(tmp_path / path, b"content")
+    links = {"near": "in", "far": root / "in/a.jpg", "out": "../photos-old", "out.jpg": "out/a.jpg", "loop": "loop", "own": "data"}
+    for name, target in links.items():
+        (root / name).symlink_to(target)
+    (tmp_path / "current").symlink_to(root)
+    os.mkfifo(root / "pipe")
+
+    async with origin_at(tmp_path / "current", mode="embedded", data_dir=root / "data") as origin:
+        assert await read(origin, "near/a.jpg") == await read(origin, "far") == await read(origin, "in/a.jpg")
+        for path in ("out/a.jpg", "out.jpg", "loop", "pipe", "data/issuer.pem", "data/blobs/a.jpg", "own/blobs/a.jpg"):
+            with pytest.raises(ImageNotFound):
+                await read(origin, path)
+
+
+async def test_an_empty_folder_is_a_failure_because_it_may_not_be_mounted(tmp_path):
+    async with origin_at(tmp_path) as origin:
+        assert "is empty" in await failure(origin)
+
+
+@pytest.mark.parametrize(("written", "asked"), [("NFD", "NFC"), ("NFC", "NFD")])
+async def test_a_name_is_found_in_either_unicode_form(tmp_path, written, asked):
+    write(tmp_path / unicodedata.normalize(written, "été/café.jpg"), b"content")
+
+    async with origin_at(tmp_path) as origin:
+        assert await read(origin, unicodedata.normalize(asked, "été/café.jpg"))
+
+
+@pytest.mark.parametrize("change", [lambda file: file.write_bytes(LARGE + b"more"), lambda file: file.unlink()])
+async def test_a_file_that_changes_while_it_is_read_is_a_failure(tmp_path, change):
+    write(tmp_path / "a.jpg", LARGE)
+    write(tmp_path / "b.jpg", b"")
+
+    async with origin_at(tmp_path) as origin, origin.open("a.jpg") as file:
+        await anext(file.chunks)
+        change(tmp_path / "a.jpg")
+        with pytest.raises(OriginFailed):
+            await anext(file.chunks)
