@@ -135,4 +135,4 @@ def _opened(path: Path) -> io.BufferedReader:
 
 def _share(part: int, total: int) -> str:
     """Rounds down, so that 100 % means all."""
-    return f"{part * 1000 // total / 10:g} %"
+    return "<0.1 %" if 0 < part * 1000 < total else f"{part * 1000 // total / 10:g} %"

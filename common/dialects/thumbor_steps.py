@@ -39,7 +39,7 @@ class Layout:
 
 @dataclass(slots=True)
 class _Plan:
-    """The steps so far, and the `size` after them. If the picture `is_trimmed`, that is only the most that it can be.
+    """The steps so far, and the `size` after them. While the picture `is_trimmed`, its size is unknown, and this is a stand-in.
 
     `box`: what `fill` and `upscale` aim at; a side may be 0. `background`: the colour of all that is transparent in the end."""
 
@@ -73,12 +73,14 @@ def beyond_trim(layout: Layout, filters: Filters) -> list[str]:
         return []
     names = [effect.name for effect in filters.effects]
     sides = layout.width, layout.height
-    is_turned = any(effect.name == "rotate" and effect.amount != 180 for effect in filters.effects)
+    # A crop to a box gives the filters a known size.
+    is_open = layout.fits or not all(sides) or "orig" in sides
+    is_turned = is_open and any(effect.name == "rotate" and effect.amount != 180 for effect in filters.effects)
     needs = {
         "adaptive-fit-in": layout.is_adaptive and all(sides) and layout.width != layout.height,
         "full-fit-in": layout.is_full and all(sides),
         "orig": "orig" in sides and any(side not in (0, "orig") for side in sides),
-        "proportion": "proportion" in names,
+        "proportion": is_open and "proportion" in names,
         "focal": bool(filters.focal) and not layout.fits and all(sides),
         "fill and one side": "fill" in names and layout.fits and any(sides) and not all(sides),
         "rotate and fill or upscale": is_turned and any(sides) and bool({"fill", "upscale"} & {*names[names.index("rotate") :]}),
@@ -131,6 +133,7 @@ def _cover(plan: _Plan, mode: str) -> None:
     width, height = plan.box
     if width and height:
         plan.add(f"resize:{width}x{height}:{mode}")
+        plan.is_trimmed = False
     elif not plan.is_trimmed:
         plan.scale(*_target(plan))
     elif width or height:

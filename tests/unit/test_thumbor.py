@@ -109,6 +109,7 @@ def test_address(path, address):
         ("filters:blur(0):brightness(0):contrast(0):saturation(1):rotate(360):quality(-1):blur()", ""),
         ("filters:format('JPG'):quality(0):max_bytes(9000)", "format:jpeg|quality:1|max-bytes:9000"),
         ("trim:top-left:20/fit-in/400x400/filters:fill(white)", "trim:11|resize:400x400:down|pad:400x400|background:ffffff"),
+        ("trim/80x40/filters:fill(red):proportion(0.5)", "trim:0|resize:80x40:fill|resize:40"),
         ("trim/300x0", "trim:0|resize:300"),
     ],
 )
