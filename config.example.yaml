@@ -62,7 +62,7 @@
 ## hosts from which pictures may be imported by URL, also private ones; * allows all public ones; default: none
 # import_hosts:
 
-## timeout for fetching a picture for an import, with its redirects
+## timeout for fetching a picture for an import or a source
 # import_seconds: 30
 
 # ---- Login ----

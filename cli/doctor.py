@@ -4,6 +4,7 @@ import json
 from dataclasses import asdict
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -16,6 +17,7 @@ from common.ports.blob_store import Bucket
 from common.runtime.loopback import DIRECT
 from common.runtime.tls import trusting, trusting_also
 from common.usecases.examine import Finding, Level, advice_on, examine
+from common.usecases.examine_origin import examine_origin
 from common.wiring import open_ports
 
 SECONDS = 10.0
@@ -45,6 +47,9 @@ async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
     if settings.minio_public_endpoint and settings.storage_type == "s3":
         more.append(("download URLs", lambda: examine_public_store(settings)))
     async with open_ports(settings) as ports:
+        for name, origin in ports.origins.items():
+            # It ends before the common time limit, so that it can give its own advice.
+            more.append((f"source {name}", partial(examine_origin, settings.named_sources[name], origin, SECONDS - 1)))
         found = await examine(ports, SECONDS, *more)
     for finding in found:
         _say(finding, as_json=as_json)

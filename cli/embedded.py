@@ -12,9 +12,9 @@ from common.errors import WrongConfiguration
 LOCK = "lock"
 
 
-def embedded_settings(port: int | None = None, data: Path | None = None) -> Settings:
-    """Returns settings for the embedded mode. Raises WrongConfiguration with ENVIRONMENT=production."""
-    configured = load(mode="embedded")
+def embedded_settings(port: int | None = None, data: Path | None = None, **more: object) -> Settings:
+    """Returns settings for the embedded mode. `more`: other settings. Raises WrongConfiguration with ENVIRONMENT=production."""
+    configured = load(mode="embedded", **({"data_dir": data} if data else {}))
     port, data = port or configured.gateway_port, data or configured.data_dir
     url = f"http://localhost:{port}"
     return load(
@@ -32,6 +32,7 @@ def embedded_settings(port: int | None = None, data: Path | None = None) -> Sett
         keycloak_realm="ImageProcessor",
         keycloak_client_id="api-gateway-client",
         log_level=configured.log_level if "log_level" in configured.model_fields_set else "warning",
+        **more,
     )
 
 

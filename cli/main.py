@@ -150,11 +150,16 @@ def standalone(
     out: OUT = Path("processed"),
     processing: PROCESSING = None,
     once: Annotated[bool, typer.Option("--once", help="exit when the pictures are done")] = False,
+    source: Annotated[
+        list[str] | None,
+        typer.Option(metavar="NAME=FOLDER", help="show its pictures at /s/NAME/PATH?w=400; also takes an address; repeatable"),
+    ] = None,
 ) -> None:
     """Run everything in this one process, without other services, to try it out or to develop."""
+    from cli.sources import with_sources
     from cli.standalone import embedded_settings, run_standalone
 
-    settings = embedded_settings(port, data)
+    settings = with_sources(embedded_settings(port, data), source or [])
     run("standalone", settings, lambda stop: run_standalone(settings, pictures or [], out, processing, stop, once=once))
 
 

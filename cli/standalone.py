@@ -18,6 +18,7 @@ from cli.errors import RequestFailed
 from cli.gateway import SWITCH_SECONDS
 from cli.push import push
 from cli.push.report import Report
+from cli.sources import how_to_see
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.errors import WrongConfiguration
@@ -128,5 +129,5 @@ Or use it from a terminal ({url}/docs describes the API):
   LINK=$(curl -s -H "Authorization: Bearer $TOKEN" -H "Prefer: wait=30" {url}/api/v1/images/$ID \\
     | grep -o '"url":"[^"]*' | head -n 1 | cut -d'"' -f4)
   curl -sSf "$LINK" -o result.jpg && echo "Everybody can see the picture at $LINK"
-
+{how_to_see(settings)}
 The service keeps its data in the folder {settings.data_dir}. Ctrl-C stops it.""")

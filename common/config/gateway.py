@@ -48,7 +48,7 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
         [],
         description="hosts from which pictures may be imported by URL, also private ones; * allows all public ones; default: none",
     )
-    import_seconds: float = Field(30, gt=0, le=3600, description="timeout for fetching a picture for an import, with its redirects")
+    import_seconds: float = Field(30, gt=0, le=3600, description="timeout for fetching a picture for an import or a source")
 
     @property
     def base_url(self) -> str:

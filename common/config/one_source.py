@@ -55,7 +55,7 @@ class OneSource(BaseModel, extra="forbid", frozen=True, defer_build=True, coerce
     @property
     def address(self) -> str | None:
         """The origin without a user and password."""
-        return self.origin and re.sub(r"^(https?://)[^/]*@", r"\1", self.origin.get_secret_value())
+        return re.sub(r"^(https?://)[^/]*@", r"\1", self.origin.get_secret_value()) if self.origin else None
 
     @property
     def login(self) -> tuple[str, str] | None:

@@ -90,7 +90,9 @@ class S3Origin:
     async def _credentials(self) -> Credentials:
         if isinstance(self._account, Credentials):
             return self._account
-        return self._account.retrieve_nowait() or await asyncio.to_thread(self._account.retrieve)
+        if credentials := self._account.retrieve_nowait():
+            return credentials
+        return await asyncio.to_thread(self._account.retrieve)
 
     def _failure(self, error: Exception) -> OriginFailed:
         return OriginFailed(reason_of(error, self._region, "the source's region: ")[:500])
