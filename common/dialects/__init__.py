@@ -6,8 +6,10 @@ Each has a `parse` that returns a `Wanted`. It raises InvalidParameter for all t
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Self
 
 from common.domain.arguments import Point
+from common.domain.image import Upload
 from common.domain.processing import Processing
 from common.errors import InvalidParameter
 from common.formats import Format, Size
@@ -21,6 +23,10 @@ class Original:
     size: Size
     frames: int = 1
     focus: Point | None = None
+
+    @classmethod
+    def of(cls, upload: Upload) -> Self:
+        return cls(Format(upload.content_type), (upload.width, upload.height), max(1, upload.frames), upload.focus)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)

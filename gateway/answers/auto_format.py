@@ -1,8 +1,10 @@
 """Decides which rendition a link with `format:auto` shows to a client."""
 
 from dataclasses import dataclass, replace
-from functools import lru_cache
+from functools import lru_cache, partial
 
+from common.dialects import Original
+from common.dialects.canonical import canonical
 from common.domain.image import Upload
 from common.domain.processing import Processing
 from common.domain.quality import same_look
@@ -58,6 +60,23 @@ def choices(steps: Processing, upload: Upload, accept: str, policy: RenditionPol
 
     legacy = next((_in_format(steps, kind, own) for kind in ranked(own)), None)
     return tuple(map(choice, ranked(fallback) or [fallback]))
+
+
+@lru_cache(maxsize=512)
+def source_choices(
+    steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy, offered: frozenset[Format]
+) -> tuple[Processing | Choice, ...]:
+    """Does what `choices` does, with only these of AVIF and WebP. Each is spelt as for a URL that names its format."""
+    withheld = [kind for kind in MODERN if kind not in offered]
+    accept = ",".join(part for part in accept.lower().split(",") if not any(kind in part for kind in withheld))
+    spelt = partial(canonical, original=Original.of(upload))
+
+    def respelt(choice: Processing | Choice) -> Processing | Choice:
+        if isinstance(choice, Processing):
+            return spelt(choice)
+        return Choice(spelt(choice.usual), spelt(choice.for_photo), None) if choice.for_photo else spelt(choice.usual)
+
+    return tuple(map(respelt, choices(steps, upload, accept, policy)))
 
 
 async def is_photo(ports: Ports, upload: Upload) -> bool:

@@ -6,7 +6,7 @@ so the picture is made anyway.
 """
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -28,7 +28,7 @@ from common.ports.status_cache import CACHED_SECONDS
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from common.usecases.add_rendition import RenditionPolicy, add_rendition, further_rendition
-from gateway.answers.auto_format import MODERN, Choice, choices, is_photo
+from gateway.answers.auto_format import Choice, choices, is_photo, source_choices
 from gateway.answers.shared_tasks import waiting_client
 from gateway.limits import Limits
 
@@ -85,38 +85,35 @@ class LinkedPictures:
         if (first := self._cache.get((link.image_id, None, None))) is None:
             async with waiting_client(request, self._stopping, LONGEST_WAIT_SECONDS) as client:
                 first = await client.wait_for(self._queries, (link.image_id, None, None))
-        return await self._best_format(request, cast(Upload, first.upload), link.steps, MODERN, None)
+        options = choices(link.steps, cast(Upload, first.upload), _accept(request), self._policy)
+        return await self._best_of(request, link.image_id, options if link.steps.marks else options[:1], None)
 
     async def find_for_source(
         self, request: Request, upload: Upload, steps: Processing, auto_formats: frozenset[Format], asker: Asker
     ) -> Picture:
         """Does what `find` does. A client gets one of `auto_formats` if it names it. Also raises RateLimited."""
-        if auto_formats:
-            return await self._best_format(request, upload, steps, auto_formats, asker)
-        return await self._final_picture(request, (upload.id, steps, asker))
+        if not auto_formats:
+            return await self._final_picture(request, (upload.id, steps, asker))
+        options = source_choices(steps, upload, _accept(request), self._policy, auto_formats)
+        return await self._best_of(request, upload.id, options if steps.marks else options[:1], asker)
 
-    async def _best_format(
-        self, request: Request, upload: Upload, steps: Processing, formats: Collection[Format], asker: Asker | None
+    async def _best_of(
+        self, request: Request, image_id: UUID, options: Sequence[Processing | Choice], asker: Asker | None
     ) -> Picture:
-        accept = ",".join(request.headers.getlist("Accept"))
-        if withheld := [kind for kind in MODERN if kind not in formats]:
-            accept = ",".join(part for part in accept.lower().split(",") if not any(kind in part for kind in withheld))
-        best, *others = choices(steps, upload, accept, self._policy)
-        # Once a watermark is deleted, no new format can be made. But the client may accept one that is stored.
-        while steps.marks and others:
+        """Once a watermark is deleted, no new format can be made. But the client may accept one that is stored."""
+        for option in options[:-1]:
             with suppress(InvalidProcessing):
-                picture = await self._final_picture(request, (upload.id, best, asker))
+                picture = await self._final_picture(request, (image_id, option, asker))
                 if (failure := picture.rendition.failure) is None or failure.code is not FailureCode.SOURCE_MISSING:
                     return picture
-            best = others.pop(0)
-        return await self._final_picture(request, (upload.id, best, asker))
+        return await self._final_picture(request, (image_id, options[-1], asker))
 
     async def _final_picture(self, request: Request, key: Key) -> Picture:
-        picture = self._cache.get(key)
-        if picture and picture.is_final:
-            return picture
+        cached = self._cache.get(key)
+        if cached and cached.is_final:
+            return cached
         async with waiting_client(request, self._stopping, LONGEST_WAIT_SECONDS) as client:
-            picture = picture or await client.wait_for(self._queries, key)
+            picture: Picture = cached if cached else await client.wait_for(self._queries, key)
             if picture.is_final:
                 return picture
             async with self._limits.waits.slot(visitors_of(picture.rendition.owner)):
@@ -196,6 +193,10 @@ class LinkedPictures:
                 return await self._ports.blobs.read(Bucket.PROCESSED, result.key, SMALL_BYTES)
         except BlobNotFound:
             raise ImageNotFound from None
+
+
+def _accept(request: Request) -> str:
+    return ",".join(request.headers.getlist("Accept"))
 
 
 def visitors_of(owner: str) -> str:

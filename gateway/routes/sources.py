@@ -11,7 +11,6 @@ from common.domain.processing import Processing
 from common.domain.rendition import FailureCode
 from common.domain.source import NO_PICTURE, PREFIX
 from common.errors import ImageNotFound, UnsupportedMedia
-from common.formats import Format
 from common.usecases.fetch_content import content_of
 from gateway.answers.links import Asker, Picture
 from gateway.answers.paths import MISSING_SECONDS, PathImages
@@ -94,6 +93,4 @@ _cached_visit = lru_cache(maxsize=2048)(Site.visit)
 
 @lru_cache(maxsize=512)
 def _steps(visit: Visit, upload: Upload) -> Processing:
-    return visit.processing(
-        Original(Format(upload.content_type), (upload.width, upload.height), max(1, upload.frames), upload.focus)
-    )
+    return visit.processing(Original.of(upload))

@@ -249,7 +249,7 @@ async def test_unsigned_requests_are_bounded():
         assert world.origin.opened == []
 
         assert await shown(world, f"{CAT}?w=17") == made(OLD, "resize:32")
-        assert await shown(world, f"{CAT}?w=100") == await shown(world, CAT)
+        assert await shown(world, f"{CAT}?w=100") == await shown(world, CAT) == await shown(world, f"{CAT}?auto=format&q=85")
         assert await shown(world, f"{CAT}?preset=gray") == made(OLD, "grayscale")
 
 
