@@ -72,7 +72,7 @@ def parse(path: str, config: Config) -> Wanted:
     # The gateway derives the quality of a negotiated format from the JPEG's.
     unused_qualities = ["format_quality"] if not options.quality and auto_formats & options.format_qualities.keys() else []
     return Wanted(
-        processing=partial(processing_of, options, config.quality),
+        processing=partial(processing_of, options, usual_quality=config.quality, picks_format=bool(auto_formats)),
         address=_encoded(address, _bytes(config.base_url)),
         auto_formats=auto_formats,
         expires_at=options.expires_at,

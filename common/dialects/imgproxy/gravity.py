@@ -46,7 +46,7 @@ class Axis:
         return self.anchor is not Anchor.POINT and self.offset != 0
 
     def start(self, whole: int, part: int, dpr: float) -> int:
-        """Returns the pixels before the part, which stays inside the whole. imgproxy rounds halves to even here, as `round` does."""
+        """Returns the pixels before the part, which stays inside the whole. Halves are rounded to even, as in imgproxy."""
         room = whole - part
         shift = round(self.offset * (dpr if abs(self.offset) >= 1 else whole))
         match self.anchor:

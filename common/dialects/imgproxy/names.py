@@ -27,7 +27,7 @@ IGNORED = _by_spelling(
 LACKING = _by_spelling(
     *("watermark wm", "watermark_url wmu", "watermark_text wmt", "watermark_size wms", "watermark_rotate wm_rot wmr"),
     *("watermark_shadow wmsh", "blur_areas ba", "progressive_blur pbl", "blur_detections bd", "draw_detections dd"),
-    *("colorize col", "gradient gr", "style st", "crop_objects", "co", "objects_position obj_pos op"),
+    *("colorize col", "gradient gr", "style st stl", "crop_objects c_obj", "co", "objects_position obj_pos op"),
     *("crop_aspect_ratio crop_ar car", "page pg", "pages pgs", "video_thumbnail_second vts", "video_thumbnail_keyframes vtk"),
     *("video_thumbnail_tile vtt", "video_thumbnail_animation vta", "hashsum hs", "raw", "skip_processing skp"),
 )

@@ -1,4 +1,4 @@
-"""Reads imgproxy's options and presets. A later option replaces an earlier one, but mostly keeps the arguments that it leaves out."""
+"""Reads imgproxy's options and presets. A later option replaces the arguments that it gives."""
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -4,20 +4,19 @@ from common.dialects import Original
 from common.dialects.imgproxy.geometry import Layout, Margins, box_of, layout_of, padding_of
 from common.dialects.imgproxy.gravity import Anchor, Axis, Gravity
 from common.dialects.imgproxy.options import Options
-from common.domain.processing import Processing, parse
+from common.domain.processing import MOST_BYTES, Processing, parse
 from common.formats import Format, Size
 
 # imgproxy keeps only these formats, if the URL names none.
 _KEPT = (Format.JPEG, Format.PNG, Format.GIF)
 # imgproxy's defaults. Its setting for the quality applies to the other formats.
 _QUALITIES = {Format.WEBP: 79, Format.AVIF: 63}
-_MOST_BYTES = 999_999_999
 
 
-def processing_of(options: Options, usual_quality: int, original: Original) -> Processing:
-    """Raises InvalidProcessing if a side would be too long."""
+def processing_of(options: Options, original: Original, *, usual_quality: int, picks_format: bool) -> Processing:
+    """`picks_format`: the gateway chooses the format for each client. Raises InvalidProcessing if a side would be too long."""
     steps = _steps(options, original) if options.trim is None else _steps_with_trim(options, options.trim)
-    return parse("|".join([*steps, *_output(options, usual_quality, original)]))
+    return parse("|".join([*steps, *_output(options, original, usual_quality, picks_format)]))
 
 
 def impossible_with_trim(options: Options) -> list[str]:
@@ -113,7 +112,8 @@ def _turns(options: Options) -> list[str]:
 def _filters(options: Options) -> list[str]:
     used = {
         f"blur:{min(100, options.blur):.3f}": options.blur >= 0.1,
-        f"sharpen:{min(10, options.sharpen):.3f}": options.sharpen >= 0.1,
+        # imgproxy takes a sigma. This amount comes nearest to its results on a photo, and it changes nothing below 0.5.
+        f"sharpen:{2 - 0.9 / max(0.5, options.sharpen):.2f}": options.sharpen >= 0.5,
         f"pixelate:{min(1000, options.pixelate)}": options.pixelate > 1,
     }
     return [step for step, is_used in used.items() if is_used]
@@ -123,22 +123,24 @@ def _margin(margins: Margins) -> list[str]:
     return [f"margin:{':'.join(map(str, margins))}"] if any(margins) else []
 
 
-def _output(options: Options, usual_quality: int, original: Original) -> list[str]:
+def _output(options: Options, original: Original, usual_quality: int, picks_format: bool) -> list[str]:
     moves = original.frames > 1 and options.max_animation_frames > 1
     kind = options.format or _usual_format(options, original.kind, moves)
     quality = options.quality or options.format_qualities.get(kind) or _QUALITIES.get(kind, usual_quality)
+    # For a client that names neither of these, the gateway looks into the file, and chooses between JPEG and PNG as imgproxy does.
+    is_left_open = picks_format and original.kind in (Format.WEBP, Format.AVIF) and kind is Format.PNG
     used = {
         f"background:{options.background}": options.background,
-        f"format:{kind.label}": options.format or kind is not original.kind,
+        f"format:{kind.label}": options.format or not (kind is original.kind or is_left_open),
         f"quality:{quality}": True,
         "frame:1": original.frames > 1 and not moves,
-        f"max-bytes:{options.max_bytes}": 0 < options.max_bytes <= _MOST_BYTES,
+        f"max-bytes:{options.max_bytes}": 0 < options.max_bytes <= MOST_BYTES,
     }
     return [step for step, is_used in used.items() if is_used]
 
 
 def _usual_format(options: Options, given: Format, moves: bool) -> Format:
-    """imgproxy takes the first of JPEG, PNG and GIF that loses nothing."""
+    """imgproxy takes the first of JPEG, PNG and GIF that loses nothing. A header doesn't tell us whether there is transparency."""
     if given in _KEPT:
         return given
     if moves:
