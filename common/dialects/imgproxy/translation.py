@@ -46,16 +46,16 @@ def ignored_with_trim(options: Options) -> list[str]:
 def _steps(options: Options, original: Original) -> list[str]:
     layout = layout_of(options, original.size)
     cropped, scaled, shown = map(options.turned, (layout.cropped, layout.scaled, layout.shown))
-    gravity = options.gravity or Gravity()
+    gravity, own_focus = options.gravity or Gravity(), _own_focus(options, original)
     steps = _cut(original.size, cropped, options.unturned(options.crop_gravity or gravity), 1)
     if shown != scaled and scaled != cropped and layout.keeps_shape and (shown[0] == scaled[0] or shown[1] == scaled[1]):
         # One step, so that the part which is cut off isn't scaled first.
-        focus = _own_focus(options, original) or options.unturned(_without_offsets(gravity, layout))
+        focus = own_focus or options.unturned(_without_offsets(gravity, layout))
         steps += [f"resize:{_size(shown)}:fill:{_position(focus)}", *_turns(options)]
     else:
         steps += [f"resize:{_size(scaled)}:stretch"] if scaled != cropped else []
-        if focus := _own_focus(options, original):
-            steps += [*_cut(scaled, shown, focus, 1), *_turns(options)]
+        if own_focus:
+            steps += [*_cut(scaled, shown, own_focus, 1), *_turns(options)]
         else:
             steps += [*_turns(options), *_cut(layout.scaled, layout.shown, gravity, layout.dpr)]
     return [*steps, *_filters(options), *_margin(layout.margins)]
@@ -82,7 +82,8 @@ def _own_focus(options: Options, original: Original) -> Gravity | None:
     """Returns the image's focus, if it has one and the URL doesn't say what to keep."""
     if original.focus is None or options.gravity or any(options.crop):
         return None
-    return Gravity(*(Axis(Anchor.POINT, float(at)) for at in original.focus), is_smart=False)
+    x, y = (Axis(Anchor.POINT, float(at)) for at in original.focus)
+    return Gravity(x, y)
 
 
 def _without_offsets(gravity: Gravity, layout: Layout) -> Gravity:
