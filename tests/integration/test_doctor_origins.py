@@ -1,0 +1,22 @@
+"""`doctor` has a line for each origin."""
+
+import asyncio
+import json
+
+from cli.doctor import run_doctor
+from cli.embedded import embedded_settings
+from common.wiring import migrate
+
+
+async def test_doctor_fails_for_a_missing_folder(tmp_path, capsys):
+    (tmp_path / "data").mkdir()
+    settings = embedded_settings(data=tmp_path / "data", sources={"here": tmp_path, "gone": tmp_path / "gone", "uploads": None})
+    await asyncio.to_thread(migrate, settings)
+
+    assert not await run_doctor(settings, as_json=True)
+
+    levels = {found["what"]: found["level"] for found in map(json.loads, capsys.readouterr().out.splitlines())}
+    assert {what: level for what, level in levels.items() if level != "ok" or what.startswith("source")} == {
+        "source here": "ok",
+        "source gone": "failed",
+    }
