@@ -17,12 +17,15 @@ from common.formats import Format, Size
 
 @dataclass(frozen=True, slots=True)
 class Original:
-    """What a dialect knows of a picture. `size` is upright. `focus`: the point that a crop without a position keeps."""
+    """What a dialect knows of a picture. `size` is upright. `focus`: the point that a crop without a position keeps.
+
+    `is_photo`: it is a WebP or AVIF for which a JPEG can stand in."""
 
     kind: Format
     size: Size
     frames: int = 1
     focus: Point | None = None
+    is_photo: bool = False
 
     @classmethod
     def of(cls, upload: Upload) -> Self:

@@ -89,10 +89,10 @@ class LinkedPictures:
         return await self._best_of(request, link.image_id, options if link.steps.marks else options[:1], None)
 
     async def find_for_source(
-        self, request: Request, upload: Upload, steps: Processing, auto_formats: frozenset[Format], asker: Asker
+        self, request: Request, upload: Upload, steps: Processing | Choice, auto_formats: frozenset[Format], asker: Asker
     ) -> Picture:
         """Does what `find` does. A client gets one of `auto_formats` if it names it. Also raises RateLimited."""
-        if not auto_formats:
+        if not auto_formats or isinstance(steps, Choice):
             return await self._final_picture(request, (upload.id, steps, asker))
         options = source_choices(steps, upload, _accept(request), self._policy, auto_formats)
         return await self._best_of(request, upload.id, options if steps.marks else options[:1], asker)

@@ -1,5 +1,6 @@
 """Pictures by path, for anybody: the URLs of sources, of imgproxy and of thumbor."""
 
+from dataclasses import replace
 from functools import lru_cache
 
 from fastapi import APIRouter, Request, Response
@@ -12,6 +13,7 @@ from common.domain.rendition import FailureCode
 from common.domain.source import NO_PICTURE, PREFIX
 from common.errors import ImageNotFound, UnsupportedMedia
 from common.usecases.fetch_content import content_of
+from gateway.answers.auto_format import MODERN, Choice
 from gateway.answers.links import Asker, Picture
 from gateway.answers.paths import MISSING_SECONDS, PathImages
 from gateway.answers.pictures import picture_response, public_headers, seconds_left
@@ -92,5 +94,10 @@ _cached_visit = lru_cache(maxsize=2048)(Site.visit)
 
 
 @lru_cache(maxsize=512)
-def _steps(visit: Visit, upload: Upload) -> Processing:
-    return visit.processing(Original.of(upload))
+def _steps(visit: Visit, upload: Upload) -> Processing | Choice:
+    original = Original.of(upload)
+    usual = visit.processing(original)
+    if visit.wanted.auto_formats or original.kind not in MODERN:
+        return usual
+    for_photo = visit.processing(replace(original, is_photo=True))
+    return usual if for_photo == usual else Choice(usual, for_photo, None)

@@ -4,9 +4,11 @@ import asyncio
 import hashlib
 from contextlib import asynccontextmanager
 from datetime import timedelta
+from io import BytesIO
 from unittest.mock import patch
 
 import pytest
+from PIL import Image
 from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
@@ -314,6 +316,14 @@ async def test_imgproxy_offers_only_the_formats_that_are_turned_on():
     async with shop(settings={"imgproxy_auto_webp": True}) as world:
         url = "/imgproxy/_/w:32/plain/http://127.0.0.1:9/media/cat.jpg"
         assert "format:webp" in (await world.http.get(url, headers={"Accept": "image/avif,image/webp,*/*"})).text
+
+
+async def test_imgproxy_makes_a_jpeg_of_a_webp_photo():
+    async with shop() as world:
+        for name, mode, kind in (("photo.webp", "RGB", "jpeg"), ("logo.webp", "RGBA", "png")):
+            Image.new(mode, (40, 30)).save(file := BytesIO(), "WEBP")
+            world.origin.files[name] = file.getvalue()
+            assert f"format:{kind}" in await shown(world, f"/imgproxy/_/w:32/plain/http://127.0.0.1:9/media/{name}")
 
 
 async def test_host_serves_its_source_and_nothing_else():

@@ -126,7 +126,7 @@ def _margin(margins: Margins) -> list[str]:
 
 def _output(options: Options, original: Original, usual_quality: int, picks_format: bool) -> list[str]:
     moves = original.frames > 1 and options.max_animation_frames > 1
-    kind = options.format or _usual_format(options, original.kind, moves)
+    kind = options.format or _usual_format(options, original, moves)
     quality = options.quality or options.format_qualities.get(kind) or _QUALITIES.get(kind, usual_quality)
     # For a client that names neither of these, the gateway looks into the file, and chooses between JPEG and PNG as imgproxy does.
     is_left_open = picks_format and original.kind in (Format.WEBP, Format.AVIF) and kind is Format.PNG
@@ -140,13 +140,14 @@ def _output(options: Options, original: Original, usual_quality: int, picks_form
     return [step for step, is_used in used.items() if is_used]
 
 
-def _usual_format(options: Options, given: Format, moves: bool) -> Format:
-    """imgproxy takes the first of JPEG, PNG and GIF that loses nothing. A header doesn't tell us whether there is transparency."""
-    if given in _KEPT:
-        return given
+def _usual_format(options: Options, original: Original, moves: bool) -> Format:
+    """imgproxy takes the first of JPEG, PNG and GIF that loses nothing. A TIFF's header doesn't tell us whether it is opaque."""
+    if original.kind in _KEPT:
+        return original.kind
     if moves:
         return Format.GIF
-    may_be_transparent = options.extend or any(options.padding) or given not in (Format.HEIC, Format.BMP)
+    is_opaque = original.is_photo or original.kind in (Format.HEIC, Format.BMP)
+    may_be_transparent = options.extend or any(options.padding) or not is_opaque
     return Format.PNG if may_be_transparent and not options.background else Format.JPEG
 
 
