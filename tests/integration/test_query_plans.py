@@ -155,9 +155,12 @@ OF_ONE_IMAGE: dict[str, Call] = {
 
 @pytest.mark.parametrize("call", OF_ONE_IMAGE.values(), ids=OF_ONE_IMAGE)
 async def test_what_concerns_one_image_reads_one_row(large: str, call: Call) -> None:
-    [found] = await explained(large, call)
-    assert "using images_pkey" in found.plan
-    assert found.rows_read == 1
+    statements = await explained(large, call)
+    # If these two change nothing, they ask whether the job is a replacement's.
+    assert 1 <= len(statements) <= 1 + (call in (OF_ONE_IMAGE["complete"], OF_ONE_IMAGE["fail"]))
+    for found in statements:
+        assert "using images_pkey" in found.plan
+        assert found.rows_read == 1
 
 
 async def test_an_idempotency_key_is_looked_up_by_its_owner_and_text(large: str) -> None:

@@ -16,7 +16,8 @@ from tests.support.builders import image, job, several
 from tests.support.databases import opened, postgres_database
 from tests.support.image_stores import HOUR
 
-EARLIER_IMAGES = table("images", *(column(each.name, each.type) for each in IMAGES.c if each.name not in ("turn", "cost")))
+LATER = ("turn", "cost", "copy_validator", "copy_checked_at", "replaces", "wanted_key", "accepted_at", "focus", "by_source")
+EARLIER_IMAGES = table("images", *(column(each.name, each.type) for each in IMAGES.c if each.name not in LATER))
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
@@ -34,7 +35,8 @@ async def add_as_earlier_release(connection, new):
     """That release marks a job that shares another one's message by `queued_at = due_at`."""
     now = datetime.now(UTC)
     queued = {"status": "queued", "due_at": now + HOUR, "queued_at": now if new.is_first else now + HOUR}
-    await connection.execute(EARLIER_IMAGES.insert().values(new_row(new) | queued))
+    row = {name: value for name, value in new_row(new).items() if name not in LATER}
+    await connection.execute(EARLIER_IMAGES.insert().values(row | queued))
 
 
 async def test_a_backlog_is_shared_and_later_rows_go_first(url):
