@@ -72,7 +72,7 @@ class SqlRenditions(SqlClaims):
             # Locked, too: a link's picture ends without an event, and must not do so between this and getting its name.
             row = await self._locking_rendition.one(connection, {"of_image": first.id, "of_processing": wanted.processing})
             if row is None:
-                gone = await self._make_room(connection, first, most)
+                gone = await self._evict_if_full(connection, first, most)
                 await check_quota(connection, wanted.owner, wanted.expected_bytes, max_stored_bytes)
                 await self._add.one(connection, self._new_rows([wanted], due_in)[0])
             else:
@@ -86,7 +86,7 @@ class SqlRenditions(SqlClaims):
             evicted += gone
         return job
 
-    async def _make_room(self, connection: AsyncConnection, first: Job, most: int) -> list[Job]:
+    async def _evict_if_full(self, connection: AsyncConnection, first: Job, most: int) -> list[Job]:
         """Returns the job that had to go, if any. Raises TooManyRenditions."""
         others = await connection.scalar(self._counting_further, {"of_image": first.id})
         if (0 if first.is_stand_in else 1) + (others or 0) < most:
