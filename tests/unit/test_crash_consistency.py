@@ -449,7 +449,7 @@ DEEDS = {
     "expire": Deed(
         one_that_was_kept_for_long,
         expire,
-        f"upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan "
+        f"images.finish_replacements upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan "
         "upkeep.claim_chore upkeep.forget_deliveries images.forget_tickets upkeep.claim_chore",
     ),
     "read": Deed(one_that_nobody_has_read, read, "cache.get images.get cache.put"),
@@ -550,11 +550,13 @@ PORTS: dict[str, type] = {
 ONLY_LOOK = {
     *("images.check", "blobs.check", "queue.check", "gauge.depths", "cache.check", "cache.version"),
     *("upkeep.backlog", "images.usage", "images.page", "blobs.open", "blobs.link", "notifier.subscribe"),
-    *("blobs.head", "blobs.upload_link", "images.tag_counts", "images.next_accounts"),
+    *("blobs.head", "blobs.upload_link", "images.tag_counts", "images.next_accounts", "images.by_key"),
 }
 # The job goes on whatever becomes of the first, see test_process_job.py; the second is done at a start, before anything else.
 # The third only brings forward what is due later anyway, see test_dispatch_backlog.py. The last touches no image.
 APART = {"images.renew", "images.make_all_due", "images.make_waiting_due", "blobs.allow_uploads_from"}
+# If this is lost, the origin is only asked once more.
+APART |= {"images.mark_checked"}
 
 
 def test_no_call_is_forgotten() -> None:
