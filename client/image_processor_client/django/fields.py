@@ -1,0 +1,63 @@
+"""An ImageField that knows what the service accepts, and how it shows a picture."""
+
+from typing import Any
+
+from django.core.exceptions import ValidationError
+from django.db.models import Model
+from django.db.models.fields.files import ImageField, ImageFieldFile
+
+from image_processor_client.django.storage import ImageProcessorStorage
+from image_processor_client.errors import Refused
+
+ABOUT_THE_FILE = ("too-large", "unsupported-media-type", "quota-exceeded")
+ORIENTATION, SIDEWAYS = 0x0112, (5, 6, 7, 8)
+
+
+class PictureFile(ImageFieldFile):
+    """Its size is that of the upright picture. Django's own ignores that a phone stores a portrait on its side."""
+
+    @property
+    def width(self) -> int:
+        return super().height if self._is_sideways() else super().width
+
+    @property
+    def height(self) -> int:
+        return super().width if self._is_sideways() else super().height
+
+    def _is_sideways(self) -> bool:
+        # As in Django, only projects that have an ImageField need Pillow.
+        from PIL import Image
+
+        was_closed = self.closed
+        self.open()
+        try:
+            with Image.open(self.file) as picture:
+                # Pillow already gives a TIFF's size upright.
+                return picture.format != "TIFF" and picture.getexif().get(ORIENTATION) in SIDEWAYS
+        except (OSError, ValueError, SyntaxError):
+            return False
+        finally:
+            self.seek(0)
+            if was_closed:
+                self.close()
+
+
+class PictureField(ImageField):
+    """Makes a file that the service refuses an error of the form. `width_field` and `height_field` get the upright size."""
+
+    attr_class = PictureFile
+
+    def validate(self, value: Any, model_instance: Model | None) -> None:
+        super().validate(value, model_instance)
+        # Django has no public way to tell a new file from a stored one.
+        if value and not value._committed and isinstance(self.storage, ImageProcessorStorage):
+            try:
+                self.storage.try_upload(value.file)
+            except Refused as error:
+                if error.slug in ABOUT_THE_FILE or error.status == 413:
+                    raise ValidationError(error.detail, code=error.slug) from error
+                raise
+
+    def deconstruct(self) -> Any:
+        name, path, args, kwargs = super().deconstruct()
+        return name, path.replace(f"{__name__}.", f"{__package__}."), args, kwargs

@@ -1,0 +1,196 @@
+"""A Django storage in which a file is an image, and its name is the image's key."""
+
+import json
+import os
+import threading
+from base64 import urlsafe_b64decode
+from contextlib import suppress
+from datetime import datetime
+from functools import cached_property
+from pathlib import PurePosixPath
+from typing import IO, Any, BinaryIO, TypedDict, Unpack, cast
+from uuid import uuid4
+
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+from django.core.files.base import ContentFile, File
+from django.core.files.storage import Storage
+from django.core.files.utils import validate_file_name
+from django.utils import timezone
+
+from image_processor_client.clients import Client
+from image_processor_client.errors import Refused
+from image_processor_client.files import Picture, opened
+from image_processor_client.resources import Image
+from image_processor_client.service import Login
+from image_processor_client.sources import Parameter, SourceUrls
+
+LONGEST_KEY = 512
+# A visitor waits meanwhile, and Gunicorn ends a request after 30 seconds.
+RETRY_SECONDS = 10
+_CONNECTING = threading.Lock()
+
+
+class Options(TypedDict, total=False):
+    """`url`, `login` and `max_seconds` are those of `Client`. `source_url`, `link_key` and `source` are those of `SourceUrls`.
+
+    `key_prefix`: what every key begins with. It must be the source's `key_prefix`."""
+
+    url: str
+    login: Login
+    source_url: str
+    key_prefix: str
+    link_key: str | None
+    source: str | None
+    max_seconds: float
+
+
+class ImageProcessorStorage(Storage):
+    """Keeps pictures in the service. Options that aren't given come from the setting IMAGE_PROCESSOR. Threads may share it.
+
+    All methods but `url` and `srcset` ask the service, and raise Refused and Unreachable as `Client` does."""
+
+    def __init__(self, **options: Unpack[Options]) -> None:
+        self._given = options
+        self._options = cast(Options, {**getattr(settings, "IMAGE_PROCESSOR", {}), **options})
+        if unknown := sorted(self._options.keys() - Options.__annotations__.keys()):
+            raise ImproperlyConfigured(f"The storage has no option {unknown[0]}. It has {', '.join(Options.__annotations__)}.")
+        self._prefix = self._options.get("key_prefix", "")
+        self._clients: dict[int, Client] = {}
+
+    def deconstruct(self) -> tuple[str, tuple[()], dict[str, object]]:
+        """Leaves the secrets out, because migrations are committed."""
+        kind = type(self)
+        module = __package__ if kind is ImageProcessorStorage else kind.__module__
+        return f"{module}.{kind.__name__}", (), {k: v for k, v in self._given.items() if k not in ("login", "link_key")}
+
+    @property
+    def client(self) -> Client:
+        """A forked process gets a client of its own, because it must not use its parent's connections."""
+        with _CONNECTING:
+            if os.getpid() not in self._clients:
+                max_seconds = self._options.get("max_seconds", RETRY_SECONDS)
+                self._clients[os.getpid()] = Client(self._needed("url"), self._needed("login"), max_seconds=max_seconds)
+            return self._clients[os.getpid()]
+
+    @cached_property
+    def owner(self) -> str:
+        """The account that the login belongs to. The source needs it as its `owner`."""
+        try:
+            return str(json.loads(urlsafe_b64decode(self.client.token().split(".")[1] + "=="))["sub"])
+        except (IndexError, KeyError, ValueError):
+            raise ImproperlyConfigured("The login's token must be a JWT with the claim sub.") from None
+
+    def url(self, name: str | None, *, expires_in: int | None = None, **parameters: Parameter) -> str:
+        """Returns the source's URL, without a request. The other arguments are those of `SourceUrls.url`."""
+        return self._urls.url(_normal(name or ""), expires_in=expires_in, **parameters)
+
+    def srcset(self, name: str, widths: list[int], *, expires_in: int | None = None, **parameters: Parameter) -> str:
+        """Returns the `srcset` of an `<img>`, as `SourceUrls.srcset` does."""
+        return self._urls.srcset(_normal(name), widths, expires_in=expires_in, **parameters)
+
+    def save(self, name: str | None, content: IO[Any], max_length: int | None = None) -> str:
+        """Stores the original, and returns its name. Never replaces a file. Raises Refused for a file that isn't a picture."""
+        name = content.name if name is None else name
+        with opened(_picture(content)) as (_, file):
+            # Somebody may take a name after Django has chosen it. The second choice has a random part.
+            with suppress(FileExistsError):
+                return super().save(name, file, max_length)
+            return super().save(name, file, max_length)
+
+    def _save(self, name: str, content: "File[bytes]") -> str:
+        name, mark = _normal(name), uuid4().hex
+        try:
+            image = self.client.upload(
+                cast(BinaryIO, content),
+                processing="none",
+                key=self._prefix + name,
+                filename=PurePosixPath(name).name,
+                metadata={"django_upload": mark},
+            )
+        except Refused as error:
+            if error.slug == "key-taken":
+                raise FileExistsError(name) from error
+            error.add_note(f"The file {name} was not saved.")
+            raise
+        # With the same bytes, the service returns the other image. If two rows shared it, deleting one file would delete both.
+        if image["metadata"].get("django_upload") != mark:
+            raise FileExistsError(name)
+        return name
+
+    def try_upload(self, content: IO[Any]) -> None:
+        """Raises Refused if `save` would. Only the service knows its limits, so this uploads the file and deletes it again."""
+        self.client.delete(self.client.upload(_picture(content), processing="none")["id"])
+
+    def _open(self, name: str, mode: str = "rb") -> "File[bytes]":
+        if mode not in ("r", "rb"):
+            raise ValueError(f"A stored picture can only be read, not opened with the mode {mode!r}. Use save() to store one.")
+        try:
+            return ContentFile(self.client.download(self.image(name)["id"], original=True), name)
+        except Refused as error:
+            if error.slug == "not-found":
+                raise FileNotFoundError(f"There is no picture with the name {name}.") from error
+            raise
+
+    def image(self, name: str) -> Image:
+        """Returns the service's image for a name. Raises FileNotFoundError."""
+        if (image := self._find(name)) is None:
+            raise FileNotFoundError(f"There is no picture with the name {name}.")
+        return image
+
+    def exists(self, name: str) -> bool:
+        return self._find(name) is not None
+
+    def delete(self, name: str) -> None:
+        if image := self._find(name):
+            self.client.delete(image["id"])
+
+    def size(self, name: str) -> int:
+        return self.image(name)["size_bytes"]
+
+    def get_created_time(self, name: str) -> datetime:
+        created = datetime.fromisoformat(self.image(name)["created_at"])
+        return created if settings.USE_TZ else timezone.make_naive(created, timezone.get_default_timezone())
+
+    def get_modified_time(self, name: str) -> datetime:
+        """An image's bytes never change."""
+        return self.get_created_time(name)
+
+    def get_available_name(self, name: str, max_length: int | None = None) -> str:
+        longest = LONGEST_KEY - len(self._prefix)
+        return super().get_available_name(name, min(max_length or longest, longest))
+
+    def listdir(self, path: str) -> tuple[list[str], list[str]]:
+        raise NotImplementedError("The service has no folders. Query your models, or iterate over storage.client.images().")
+
+    def _find(self, name: str) -> Image | None:
+        # The service takes an empty key for no filter.
+        if not (name := _normal(name)) or len(self._prefix + name) > LONGEST_KEY:
+            return None
+        # Without the owner, an admin would find other accounts' images.
+        return next(self.client.images(owner=self.owner, key=self._prefix + name), None)
+
+    @cached_property
+    def _urls(self) -> SourceUrls:
+        try:
+            return SourceUrls(self._needed("source_url"), self._options.get("link_key"), source=self._options.get("source"))
+        except ValueError as error:
+            raise ImproperlyConfigured(f"Check the storage's source_url, link_key and source. {error}") from None
+
+    def _needed(self, option: str) -> Any:
+        if not (value := self._options.get(option)):
+            raise ImproperlyConfigured(f'The storage needs "{option}", in the setting IMAGE_PROCESSOR or in its OPTIONS.')
+        return value
+
+
+def _normal(name: str) -> str:
+    """Returns the one spelling of a name, as a file system would. Raises SuspiciousFileOperation if it leaves the prefix."""
+    parts = PurePosixPath(str(name).replace("\\", "/").lstrip("/")).parts
+    return str(validate_file_name("/".join(parts), allow_relative_path=True)) if parts else ""
+
+
+def _picture(content: IO[Any]) -> Picture:
+    """Encodes a text file, so that the service can say what is wrong with it."""
+    if isinstance(content.read(0), str):
+        return str(content.read()).encode()
+    return cast(BinaryIO, content if isinstance(content, File) else File(content))

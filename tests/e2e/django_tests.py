@@ -1,0 +1,222 @@
+"""The tests of the project that test_django.py builds from the guide. Django's own runner runs them."""
+
+import io
+import os
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta
+from html.parser import HTMLParser
+from pathlib import Path
+from unittest.mock import patch
+from uuid import uuid4
+
+import httpx
+import pytest
+from django import forms
+from django.conf import settings
+from django.contrib.auth.models import User
+from django.core.exceptions import ImproperlyConfigured, SuspiciousFileOperation
+from django.core.files.base import ContentFile
+from django.core.files.storage import FileSystemStorage, default_storage
+from django.core.files.uploadedfile import SimpleUploadedFile
+from django.db.migrations.writer import MigrationWriter
+from django.template import Context, Template, TemplateSyntaxError
+from django.template.loader import render_to_string
+from django.test import TestCase, override_settings
+from django.utils import timezone
+from django.utils.safestring import SafeString
+from PIL import Image
+from shop.models import Plain, Product
+
+from image_processor_client import Client, ClientCredentials, Password, Refused, Unreachable
+from image_processor_client.django import ImageProcessorStorage
+
+URL = settings.IMAGE_PROCESSOR["url"]
+KEY = "646576656c6f706d656e74206b657921"
+
+
+def jpeg(width=60, height=40, orientation=1):
+    exif, file = Image.Exif(), io.BytesIO()
+    exif[0x0112] = orientation
+    Image.frombytes("L", (width, height), os.urandom(width * height)).save(file, "JPEG", exif=exif)
+    return file.getvalue()
+
+
+def shown(url):
+    return Image.open(io.BytesIO(httpx.get(url, timeout=60).raise_for_status().content)).size
+
+
+def elements(text):
+    found, parser = [], HTMLParser()
+    parser.handle_starttag = lambda tag, attributes: found.append(dict(attributes)) if tag != "style" else None
+    parser.feed(text)
+    return found
+
+
+def tag(arguments, **context):
+    return elements(Template(f"{{% load image_processor %}}{{% img {arguments} %}}").render(Context(context)))
+
+
+class Forms(TestCase):
+    def setUp(self):
+        self.client.force_login(User.objects.create_superuser("root"))
+
+    def add(self, name, content):
+        return self.client.post("/admin/shop/product/add/", {"name": 'A "red" <b>', "photo": SimpleUploadedFile(name, content)})
+
+    def test_a_portrait_from_the_admin_is_shown_by_the_template(self):
+        content = jpeg(900, 600, orientation=6)
+        assert self.add("Zoë 1.jpg", content).status_code == 302
+
+        product = Product.objects.get()
+        assert (product.photo.name, product.photo_width, product.photo_height) == ("products/Zoë_1.jpg", 600, 900)
+        stored = list(default_storage.client.images(name="Zoë"))
+        assert [(image["key"], image["renditions"]) for image in stored] == [("media/products/Zoë_1.jpg", {})]
+        assert product.photo.read() == content
+        self.assertContains(self.client.get(f"/admin/shop/product/{product.pk}/change/"), product.photo.url)
+        assert shown(product.photo.url) == (600, 900)
+        with patch.object(httpx.Client, "send", side_effect=AssertionError("a request")):
+            large, small = elements(render_to_string("product.html", {"product": Product.objects.get()}))
+        assert (large["alt"], large["width"], large["height"]) == ('A "red" <b>', "600", "900")
+        assert (small["sizes"], small["width"], small["height"], small["class"]) == ("200px", "200", "200", "thumb")
+        entries = [entry.split() for each in (large, small) for entry in each["srcset"].split(", ")]
+        sizes = {"320w": (320, 480), "600w": (600, 900), "200w": (200, 200), "400w": (400, 400)}
+        assert {width: shown(url) for url, width in entries} == sizes
+        assert shown(large["src"]) == (600, 900)
+
+    def test_a_refused_file_is_an_error_of_the_form(self):
+        portable = io.BytesIO()
+        Image.new("RGB", (8, 8)).save(portable, "PPM")
+        for name, content, code in (
+            ("a.ppm", portable.getvalue(), "unsupported-media-type"),
+            ("a.jpg", jpeg() + bytes(11 * 2**20), "too-large"),
+        ):
+            assert self.add(name, content).context["adminform"].form.has_error("photo", code)
+        assert not Product.objects.exists()
+
+    def test_a_plain_image_field_keeps_to_its_max_length(self):
+        form = forms.modelform_factory(Plain, fields=["photo"])
+        first, second = (form({}, {"photo": SimpleUploadedFile("a_long_file_name.jpg", jpeg())}).save() for _ in range(2))
+
+        assert first.photo.name == "a_long_file_name.jpg" != second.photo.name
+        assert len(second.photo.name) == 20
+        assert Plain.objects.get(pk=second.pk).photo.width == 60
+        first.photo.delete()
+        assert (default_storage.exists("a_long_file_name.jpg"), default_storage.exists(second.photo.name)) == (False, True)
+
+
+class Storage(TestCase):
+    def test_a_file_is_saved_read_and_deleted(self):
+        content, name = jpeg(), "a b/#1? 100%+é%20.jpg"
+        assert default_storage.save(name, io.BytesIO(content)) == name
+
+        with default_storage.open(name) as file:
+            assert (file.read(), default_storage.size(name)) == (content, len(content))
+        assert abs(default_storage.get_modified_time(name) - timezone.now()) < timedelta(minutes=5)
+        with override_settings(USE_TZ=False, TIME_ZONE="Asia/Tokyo"):
+            assert abs(default_storage.get_modified_time(name) - datetime.now()) < timedelta(minutes=5)  # noqa: DTZ005 - as Django's
+        assert shown(default_storage.url(name, w=30)) == (30, 20)
+        for _ in range(2):
+            default_storage.delete(name)
+        for method in (default_storage.open, default_storage.size, default_storage.get_modified_time):
+            with pytest.raises(FileNotFoundError):
+                method(name)
+
+    def test_a_private_source_takes_signed_urls_of_a_backend(self):
+        options = {"login": ClientCredentials("my-backend", "secret"), "source_url": f"{URL}/s/private", "key_prefix": "private/"}
+        storage = ImageProcessorStorage(**options, link_key=KEY)
+        name = storage.save("it's #1? 100%+é.jpg", ContentFile(jpeg()))
+
+        assert (shown(storage.url(name)), shown(storage.url(name, w=30, expires_in=600))) == ((60, 40), (30, 20))
+        assert httpx.get(ImageProcessorStorage(**options).url(name)).status_code == 403
+
+    def test_threads_that_save_under_one_name_get_a_file_each(self):
+        storage, contents = ImageProcessorStorage(), [jpeg(), jpeg()] * 4
+        with ThreadPoolExecutor(8) as threads:
+            names = list(threads.map(lambda content: storage.save("threads.jpg", ContentFile(content), 15), contents))
+
+        assert len(set(names)) == 8
+        assert max(map(len, names)) == 15
+        assert [storage.open(name).read() for name in names] == contents
+
+    def test_a_name_that_is_taken_meanwhile_is_not_shared(self):
+        content = jpeg()
+        default_storage.save("race.jpg", ContentFile(content))
+        for other in (content, jpeg()):
+            with patch.object(ImageProcessorStorage, "exists", side_effect=[False, True, False]):
+                name = default_storage.save("race.jpg", ContentFile(other))
+            assert name != "race.jpg"
+            assert default_storage.open(name).read() == other
+
+    def test_only_the_named_file_of_the_own_account_is_deleted(self):
+        name = default_storage.save("mine.jpg", ContentFile(jpeg()))
+
+        ImageProcessorStorage(login=Password("admin-user", "password")).delete(name)
+        ImageProcessorStorage(key_prefix="").delete("")
+
+        assert default_storage.exists(name)
+        with pytest.raises(SuspiciousFileOperation):
+            default_storage.delete("../private/a.jpg")
+
+    def test_a_long_name_is_cut_to_fit_a_key(self):
+        name = default_storage.save(f"{'a' * 300}/{'b' * 240}.jpg", ContentFile(jpeg()))
+
+        assert (len(f"media/{name}"), shown(default_storage.url(name))) == (512, (60, 40))
+
+    def test_mistakes_get_clear_errors(self):
+        for content in (b"%PDF-1.7", "größe;preis"):
+            with pytest.raises(Refused, match=r"(?s)415.*prices\.csv was not saved"):
+                default_storage.save("prices.csv", ContentFile(content))
+        with pytest.raises(ValueError, match="only be read"):
+            default_storage.open("a.jpg", "wb")
+        with pytest.raises(NotImplementedError, match="no folders"):
+            default_storage.listdir("")
+        with pytest.raises(ImproperlyConfigured, match="no option prefix"):
+            ImageProcessorStorage(prefix="a/")
+        with pytest.raises(ImproperlyConfigured, match="LINK_KEYS"):
+            ImageProcessorStorage(link_key="secret").url("a.jpg")
+        with override_settings(IMAGE_PROCESSOR={}), pytest.raises(ImproperlyConfigured, match='needs "url"'):
+            ImageProcessorStorage().exists("a.jpg")
+        with pytest.raises(Unreachable):
+            ImageProcessorStorage(url=os.environ["CLOSED_URL"], max_seconds=0).exists("a.jpg")
+
+    def test_a_migration_has_no_secrets(self):
+        storage = ImageProcessorStorage(login=Password("user", "password"), link_key=KEY, key_prefix="a/")
+
+        assert MigrationWriter.serialize(storage)[0] == "image_processor_client.django.ImageProcessorStorage(key_prefix='a/')"
+        assert "image_processor_client.django.PictureField(" in Path("shop/migrations/0001_initial.py").read_text()
+
+    def test_a_forked_process_has_its_own_client(self):
+        parents = default_storage.client
+        with patch("os.getpid", return_value=0):
+            assert isinstance(default_storage.client, Client)
+            assert default_storage.client is not parents
+        assert default_storage.client is parents
+
+
+class Tag(TestCase):
+    def test_text_stays_text(self):
+        text = f"\"><script>{uuid4()}&amp;'"
+        arguments = """'a.jpg' alt=text title=safe data_url="/?a&region=1&amp;b" hidden=True id=None"""
+
+        [element] = tag(arguments, text=text, safe=SafeString('<a href="x">'))
+
+        assert (element["alt"], element["title"], element["data-url"]) == (text, '<a href="x">', "/?a&region=1&b")
+        assert element.keys() == {"src", "srcset", "sizes", "alt", "title", "data-url", "hidden"}
+
+    def test_a_height_a_ratio_and_parameters(self):
+        [element] = tag("""'a.jpg' alt="" height=90 ratio="16/9" widths="160, 480" parameters="q=60" """)
+
+        assert (element["width"], element["height"], element["sizes"]) == ("160", "90", "160px")
+        assert element["src"] == f"{URL}/s/media/a.jpg?auto=format&fit=min&q=60&ar=16%3A9&w=480"
+
+    def test_no_file_and_another_storage(self):
+        file = Product(photo="a.jpg", photo_width=1, photo_height=1).photo
+        file.storage = FileSystemStorage(base_url="/files/")
+
+        assert tag("file alt=''", file=Product().photo) == tag("missing alt=''") == []
+        assert tag("file alt='' ratio=1", file=file) == [{"src": "/files/a.jpg", "alt": ""}]
+
+    def test_mistakes_get_clear_errors(self):
+        for arguments, message in (("'a.jpg'", "alt"), ("'a.jpg' alt='' width='100%'", "pixels")):
+            with pytest.raises(TemplateSyntaxError, match=message):
+                tag(arguments)

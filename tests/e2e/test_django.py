@@ -1,0 +1,67 @@
+"""A new Django project that follows docs/guides/django.md, on the embedded mode. django_tests.py has its tests."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.support.sockets import free_port
+from tests.support.stack import Stack
+
+pytestmark = pytest.mark.slow
+
+GUIDE = (Path(__file__).parents[2] / "docs/guides/django.md").read_text()
+PLAIN = "\n\nclass Plain(models.Model):\n    photo = models.ImageField(max_length=20)\n"
+ADMIN = "from django.contrib import admin\nfrom shop.models import Product\nadmin.site.register(Product)\n"
+
+
+def blocks(language):
+    return re.findall(rf"```{language}\n(.*?)```", GUIDE, re.DOTALL)
+
+
+def python(folder, *arguments, **environment):
+    command = [sys.executable, *arguments]
+    ended = subprocess.run(command, cwd=folder, env=os.environ | environment, capture_output=True, text=True, timeout=150)
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    return ended.stdout + ended.stderr
+
+
+def write_project(folder, url):
+    settings, models = blocks("python")
+    (folder / "shop/templates").mkdir(parents=True)
+    python(folder, "-m", "django", "startproject", "project", ".")
+    with (folder / "project/settings.py").open("a") as file:
+        file.write(settings.replace("http://localhost:3000", url) + 'INSTALLED_APPS += ["shop"]\n')
+    files = {"__init__.py": "", "models.py": models + PLAIN, "admin.py": ADMIN, "templates/product.html": blocks("html")[0]}
+    for name, text in files.items():
+        (folder / "shop" / name).write_text(text)
+    shutil.copy(Path(__file__).with_name("django_tests.py"), folder / "shop/tests.py")
+    python(folder, "manage.py", "makemigrations", "shop")
+
+
+def test_the_guide_works(tmp_path):
+    project = tmp_path / "django"
+    (tmp_path / "config.yaml").write_text(blocks("yaml")[0])
+    with closing(Stack(tmp_path, {}, None)) as stack:
+        stack.start()
+        write_project(project, stack.url)
+        # The guide's part for production: a backend's own account, and a source that isn't public.
+        login = "from django.conf import settings; from image_processor_client import ClientCredentials; "
+        login += "settings.IMAGE_PROCESSOR['login'] = ClientCredentials('my-backend', 'secret'); "
+        owner = python(project, "manage.py", "shell", "-v", "0", "-c", login + blocks("sh")[1].split('"')[1]).strip()
+        stack.stop()
+        (tmp_path / "config.yaml").write_text(f"{blocks('yaml')[0]}  private:\n    owner: {owner}\n")
+        stack.start()
+
+        output = python(project, "manage.py", "test", CLOSED_URL=f"http://127.0.0.1:{free_port()}")
+
+    assert re.search(r"Ran [1-9]\d+ tests", output)
+
+
+def test_the_client_does_not_import_django(tmp_path):
+    assert python(tmp_path, "-c", "import sys, image_processor_client; print('django' in sys.modules)") == "False\n"
