@@ -1,0 +1,47 @@
+"""examples/next, installed, built and seen in a browser."""
+
+import shutil
+from contextlib import contextmanager
+from pathlib import Path
+
+from playwright.sync_api import expect
+
+from tests.support.node import node_path, run_in
+from tests.support.polling import wait_until
+from tests.support.stack import Process, free_port
+
+ROOT = Path(__file__).parents[2]
+
+
+@contextmanager
+def running_next_app(folder, source_url):
+    """Yields the address of a production build. The source needs samples/sample.jpg."""
+    for part in ("client/js", "examples/next"):
+        shutil.copytree(ROOT / part, folder / part, ignore=shutil.ignore_patterns("node_modules", ".next"))
+    app, port = folder / "examples/next", free_port()
+    environment = {"NEXT_TELEMETRY_DISABLED": "1", "NEXT_PUBLIC_SOURCE_URL": source_url}
+    run_in(app, "npm", "install", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund")
+    run_in(app, "next", "build", **environment)
+    arguments = ["start", "--hostname", "127.0.0.1", "--port", str(port)]
+    server = Process(arguments, environment | {"PATH": node_path()}, app / "next.log", [app / "node_modules/.bin/next"])
+    try:
+        wait_until(lambda: "Ready" in server.log.read_text() or not server.is_running(), f"Next.js; see {server.log}", 120)
+        assert server.is_running(), server.log.read_text()
+        yield f"http://127.0.0.1:{port}"
+    finally:
+        server.stop()
+
+
+def see_the_pictures(browser, app, source_url):
+    """A screen with twice the density takes the second entry of each `srcset`. `naturalWidth` is divided by that density."""
+    for density, wide, square in ((1, 640, 256), (2, 1200, 640)):
+        page = browser.new_page(device_scale_factor=density)
+        page.goto(app, timeout=120_000)
+        for alt, width in (("A lake", wide), ("The lake in a square", square)):
+            picture = page.get_by_alt_text(alt, exact=True)
+            expect(picture).to_have_js_property("naturalWidth", width // density, timeout=60_000)
+            chosen = picture.evaluate("(img) => img.currentSrc")
+            assert chosen.startswith(f"{source_url}/sample.jpg?")
+            assert chosen.endswith(f"&w={width}")
+        expect(page.get_by_alt_text("The lake in a square")).to_have_js_property("naturalHeight", square // density)
+        page.close()
