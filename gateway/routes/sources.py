@@ -11,7 +11,7 @@ from common.domain.image import Upload
 from common.domain.processing import Processing
 from common.domain.rendition import FailureCode
 from common.domain.source import NO_PICTURE, PREFIX
-from common.errors import ImageNotFound, UnsupportedMedia
+from common.errors import ImageNotFound, Unavailable, UnsupportedMedia
 from common.usecases.fetch_content import content_of
 from gateway.answers.auto_format import MODERN, Choice
 from gateway.answers.links import Asker, Picture
@@ -76,6 +76,7 @@ async def show_by_path(request: Request) -> Response:
 async def _find(request: Request, gateway: Gateway, visit: Visit, path: str) -> Picture:
     images: PathImages = request.app.state.paths
     place, asker = Place(visit.source, path), Asker(visit.source.name, visit.is_signed)
+    gone = set()
     for _ in range(2):
         upload = await images.find(request, place, is_signed=visit.is_signed)
         try:
@@ -83,10 +84,14 @@ async def _find(request: Request, gateway: Gateway, visit: Visit, path: str) -> 
         except ImageNotFound:
             # It was deleted or replaced just now.
             images.forget(place)
+            gone.add(upload.id)
             continue
         if (failure := picture.rendition.failure) and failure.code is FailureCode.CORRUPT_IMAGE:
             raise UnsupportedMedia(failure.detail)
         return picture
+    if len(gone) > 1:
+        # Caches would keep a 404, although the path has a picture.
+        raise Unavailable("workers", "a path's image was replaced twice", "The picture is changing; try again in a few seconds.")
     raise ImageNotFound(NO_PICTURE)
 
 

@@ -17,9 +17,11 @@ from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.job import RetryPolicy
 from common.domain.link import link_path, signature_of
 from common.domain.message import decode
+from common.domain.principal import Principal
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused, RateLimited
 from common.usecases.claim_job import JobSlots
+from common.usecases.delete_image import delete_image
 from common.usecases.process_job import ProcessPolicy, process_job
 from gateway.answers import paths
 from tests.support.fakes import FakeRenderer
@@ -337,3 +339,17 @@ async def test_host_serves_its_source_and_nothing_else():
         assert await status("/unsafe/32x0/127.0.0.1:9/media/cat.jpg", "t.example.com") == 200
         assert {await status(path) for path in ("/", "/api/v1/images", "/metrics", "/health/ready", CAT)} == {404}
         assert await status(CAT, "other.example.com") == 421
+
+
+async def test_a_picture_that_goes_twice_during_a_request_is_not_said_to_be_missing():
+    async with shop() as world:
+        links = world.app.state.gateway.links
+        find = links.find_for_source
+
+        async def purged_first(request, upload, *rest):
+            await delete_image(world.ports, Principal(subject="alice"), upload.id)
+            return await find(request, upload, *rest)
+
+        with patch.object(links, "find_for_source", purged_first):
+            assert (await world.http.get(f"{CAT}?w=32")).status_code == 503
+        assert await shown(world) == made(OLD, "resize:32")
