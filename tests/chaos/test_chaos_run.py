@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
+from tests.support.chaos.origin import DAMAGED, DELETED, READABLE
 from tests.support.chaos.run import Options, chaos
 from tests.support.chaos.servers import Servers
 
@@ -25,3 +26,5 @@ def test_a_minute_of_faults_and_nothing_is_lost_stuck_or_wrong(servers: Servers,
     assert report.faults.total() >= 6
     assert report.accepted > 150
     assert report.leftovers["objects without a row"].startswith("0 after a sweep")
+    assert {"200", "404"} <= report.by_path.responses.keys()
+    assert {READABLE, DAMAGED, DELETED, "hangs"} <= report.by_path.origin.keys()

@@ -20,7 +20,7 @@ OTHER_SESSIONS = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_
 DEAD_LETTERS = "images.dead"
 ROWS = """
     SELECT id, filename, status, failure_code, result_key, result_sha256, result_width, result_height, attempts, deleted,
-           due_at, created_at, updated_at, upload_id, processing
+           due_at, created_at, updated_at, upload_id, processing, owner, key, wanted_key
     FROM images
 """
 
@@ -124,4 +124,7 @@ def _row(record: asyncpg.Record) -> Row:
         updated_at=record["updated_at"],
         upload_id=record["upload_id"] and str(record["upload_id"]),
         processing=record["processing"],
+        owner=record["owner"],
+        key=record["key"],
+        wanted_key=record["wanted_key"],
     )

@@ -111,6 +111,9 @@ class Row:
     updated_at: datetime
     upload_id: str | None = None
     processing: str = ""
+    owner: str = ""
+    key: str | None = None
+    wanted_key: str | None = None
 
     @property
     def seconds(self) -> float:

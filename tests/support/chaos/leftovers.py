@@ -23,19 +23,19 @@ class Leftovers:
         """Sweeps, too: nothing may be under way. → in words, by what it is."""
         system = self._system
         waiting = self._waiting()
-        superfluous = self._superfluous(rows)
+        superfluous = self.superfluous(rows)
         system.inventory.sweep()
         failed = sum(row.status == "failed" and not row.deleted for row in rows.values())
         dead = system.inventory.messages()[DEAD_LETTERS]
         connections, memory = self._connected(), self._resident()
         return {
-            "objects without a row": f"{self._superfluous(rows)} after a sweep, {superfluous} before it",
+            "objects without a row": f"{self.superfluous(rows)} after a sweep, {superfluous} before it",
             "messages": f"{waiting} of jobs; {dead} dead letters of {failed} failed images",
             "connections": _then_and_now(self._connections, connections),
             "memory, in MB": _then_and_now(self._memory, memory),
         }
 
-    def _superfluous(self, rows: Mapping[str, Row]) -> int:
+    def superfluous(self, rows: Mapping[str, Row]) -> int:
         objects = self._system.inventory.objects()
         # Rows that are marked as deleted have theirs for a while, too: of uploads in doubt, which nobody was promised.
         named = {row.result_key for row in rows.values()}

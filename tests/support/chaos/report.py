@@ -11,9 +11,11 @@ from rich.console import Console
 from rich.table import Table
 
 from tests.support.chaos.ledger import Judgement
+from tests.support.chaos.visitors import VERDICTS, ByPath
 
 SHOWN = 20
 OBJECTS = "objects without a row"
+ZEROS = ("lost", "stuck", "wrong", *(f"by path: {verdict}" for verdict in VERDICTS))
 # A page's place for a report.
 BEGIN, END = "<!-- chaos: the table of a run, by scripts/chaos --report -->", "<!-- chaos: end -->"
 
@@ -67,6 +69,7 @@ class Report:
     faults: Counter[str]
     faults_failed: Sequence[str]
     leftovers: Mapping[str, str]
+    by_path: ByPath
     logs: Path
     is_complete: bool = True
 
@@ -78,7 +81,7 @@ class Report:
     def exit_code(self) -> int:
         """0 only where nothing at all was lost, stuck or wrong."""
         found = self.judgement
-        return int(bool(found.lost or found.stuck or found.wrong))
+        return int(bool(found.lost or found.stuck or found.wrong or any(self.by_path.found.values())))
 
     def rows(self) -> list[tuple[str, str]]:
         """The table of docs/operations/reliability.md."""
@@ -101,6 +104,9 @@ class Report:
             ("accepted to completed, with faults", str(self.disturbed)),
             ("faults", f"{self.faults.total()} of {len(self.faults)} kinds"),
             (f"left over: {OBJECTS}", self.leftovers[OBJECTS]),
+            ("requests by path", _counted(sorted(self.by_path.responses.items()))),
+            ("changes and failed responses of their origin", _counted(self.by_path.origin.most_common())),
+            *((f"by path: {verdict}", str(len(cases))) for verdict, cases in self.by_path.found.items()),
         ]
 
     def details(self) -> list[tuple[str, str]]:
@@ -124,6 +130,7 @@ class Report:
             for verdict, images in (("lost", found.lost), ("stuck", found.stuck), ("wrong", found.wrong))
             for image_id, reasons in images.items()
         ]
+        lines += [f"by path: {verdict}: {case}" for verdict, cases in self.by_path.found.items() for case in cases]
         more = [f"… and {len(lines) - SHOWN} more, in {self.logs / 'report.json'}"] if len(lines) > SHOWN else []
         return [*lines[:SHOWN], *more, *(f"fault that could not be done: {text}" for text in self.faults_failed)]
 
@@ -131,7 +138,7 @@ class Report:
         ended = "" if self.is_complete else ", interrupted"
         table = Table(title=f"{self.minutes:g} minutes, seed {self.seed}{ended}", show_header=False)
         for name, text in self.rows() + self.details():
-            table.add_row(name, text, style="bold red" if name in ("lost", "stuck", "wrong") and text != "0" else None)
+            table.add_row(name, text, style="bold red" if name in ZEROS and text != "0" else None)
         console.print(table)
         injected = Table("fault", "times")
         for name, count in sorted(self.faults.items()):
@@ -152,7 +159,7 @@ class Report:
             "",
             "| | |",
             "|---|---|",
-            *(f"| {name} | {f'**{text}**' if name in ('lost', 'stuck', 'wrong') else text} |" for name, text in self.rows()),
+            *(f"| {name} | {f'**{text}**' if name in ZEROS else text} |" for name, text in self.rows()),
         ]
         problems = self.problems()
         return "\n".join([*lines, *(["", *(f"- {line}" for line in problems)] if problems else [])]) + "\n"

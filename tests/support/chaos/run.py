@@ -22,12 +22,14 @@ from tests.support.chaos.injection import Injection
 from tests.support.chaos.ledger import FINAL, Row, judge
 from tests.support.chaos.leftovers import Leftovers
 from tests.support.chaos.load import Load, make_orders, open_load
+from tests.support.chaos.origin import Origin, running_origin
 from tests.support.chaos.receiver import following, judge_followed, judge_told, receiving, summary, wait_until_delivered
 from tests.support.chaos.report import Report, Times
 from tests.support.chaos.samples import RENDER_MEMORY_BYTES, make_samples
 from tests.support.chaos.servers import ROOT, Servers, running_servers
 from tests.support.chaos.system import System, running_system, wait_until_settled
 from tests.support.chaos.versions import versions
+from tests.support.chaos.visitors import OWNER, Visitors, source_settings
 
 GATEWAYS = 2
 # For what was accepted in the run's last second, and for the clients who wait for it.
@@ -56,7 +58,7 @@ class Options:
 class Run:
     """One run over a system that is up."""
 
-    def __init__(self, options: Options, system: System, console: Console) -> None:
+    def __init__(self, options: Options, system: System, origin: Origin, console: Console) -> None:
         self.options = options
         self.system = system
         self.console = console
@@ -64,6 +66,7 @@ class Run:
         self.injection = Injection(system)
         self.stopped = asyncio.Event()
         self.leftovers = Leftovers(system)
+        self.visitors = Visitors(system.urls, origin, options.seed)
 
     async def report(self, services: dict[str, str]) -> Report:
         """All of it: load and faults, healing, audit."""
@@ -79,11 +82,13 @@ class Run:
             await self._disturbed(load)
             minutes = (time.monotonic() - began) / 60
             await asyncio.to_thread(self._heal)
-            rows = await asyncio.to_thread(wait_until_settled, self.system, SETTLE_SECONDS)
-            await self._fetch_all(load, rows)
-            await asyncio.to_thread(wait_until_delivered, self.system)
+            rows, _ = await asyncio.gather(self._settled(load), self.visitors.settle())
             ledger.wrong_answers.extend(await judge_followed(followed, receiver))
-        leftovers = await asyncio.to_thread(self.leftovers.count, rows)
+        # Visitors may have added rows meanwhile. Those that were stuck before have had their time.
+        all_rows = await asyncio.to_thread(wait_until_settled, self.system, CLIENTS_SECONDS)
+        leftovers = await asyncio.to_thread(self.leftovers.count, all_rows)
+        of_source = {image_id: row for image_id, row in all_rows.items() if row.owner == OWNER}
+        by_path = self.visitors.judge(of_source, await asyncio.to_thread(self.leftovers.superfluous, all_rows))
         ledger.wrong_answers.extend(self.injection.ended_by_themselves)
         ledger.wrong_answers.extend(judge_told(receiver, ledger.accepted.values(), rows))
         self.console.print("Accepted:", ", ".join(f"{count} {way}" for way, count in load.accepted_by_way.items()))
@@ -110,9 +115,17 @@ class Run:
             faults=self.injection.done,
             faults_failed=self.injection.failed,
             leftovers=leftovers,
+            by_path=by_path,
             logs=self.system.folder,
             is_complete=not self.stopped.is_set(),
         )
+
+    async def _settled(self, load: Load) -> dict[str, Row]:
+        """Returns the rows of uploads, once their results are fetched and their events delivered."""
+        rows = await asyncio.to_thread(wait_until_settled, self.system, SETTLE_SECONDS)
+        await self._fetch_all(load, rows)
+        await asyncio.to_thread(wait_until_delivered, self.system)
+        return {image_id: row for image_id, row in rows.items() if row.owner != OWNER}
 
     async def _disturbed(self, load: Load) -> None:
         """Load and faults, until both are over or the run is stopped."""
@@ -124,17 +137,19 @@ class Run:
             asyncio.to_thread(self.injection.run, make_schedule(self.options.seed, self.options.seconds, faults))
         )
         clients = asyncio.create_task(load.run(orders))
+        visiting = asyncio.create_task(self.visitors.run(self.options.seconds))
         stopping = asyncio.create_task(self.stopped.wait())
         try:
             await asyncio.wait([clients, stopping], timeout=self.options.seconds, return_when=asyncio.FIRST_COMPLETED)
             self.injection.stop()
+            visiting.cancel()
             await injecting
             await asyncio.wait([clients, stopping], timeout=CLIENTS_SECONDS, return_when=asyncio.FIRST_COMPLETED)
         finally:
             self.injection.stop()
-            for task in (clients, stopping, watching):
+            for task in (clients, visiting, stopping, watching):
                 task.cancel()
-            ended = await asyncio.gather(clients, stopping, watching, injecting, return_exceptions=True)
+            ended = await asyncio.gather(clients, visiting, stopping, watching, injecting, return_exceptions=True)
         for error in ended:
             if isinstance(error, Exception):
                 raise error
@@ -216,8 +231,11 @@ class Run:
 def chaos(options: Options, servers: Servers, folder: Path, console: Console) -> Report:
     """Starts the programs, and makes the run. The folder gets the logs of all processes."""
     memory = {"RENDER_MEMORY_BYTES": str(RENDER_MEMORY_BYTES)}
-    with running_system(folder, servers, gateways=GATEWAYS, workers=options.workers, **memory) as system:
-        report = asyncio.run(Run(options, system, console).report(versions(system)))
+    with (
+        running_origin() as origin,
+        running_system(folder, servers, gateways=GATEWAYS, workers=options.workers, **memory, **source_settings(origin)) as system,
+    ):
+        report = asyncio.run(Run(options, system, origin, console).report(versions(system)))
     for server in servers.all:
         shutil.copy(server.log, folder / f"{server.name}.log")
     (folder / "report.json").write_text(report.json())
@@ -238,7 +256,8 @@ def main(
 ) -> None:
     """Random faults under a steady load of good and bad pictures, on real processes and services; then an audit of every promise.
 
-    Exits with 1 if any accepted image was lost, stuck or wrong. Ctrl-C ends it early, with the audit and the table.
+    Exits with 1 if any accepted image was lost, stuck or wrong, or a picture by path was amiss.
+    Ctrl-C ends it early, with the audit and the table.
     """
     # As Ctrl-C, from the first moment on: nothing is to be left running.
     signal.signal(signal.SIGTERM, signal.default_int_handler)

@@ -1,0 +1,118 @@
+"""The origin of a chaos run's source: a web server on loopback whose files change, and which fails in several ways.
+
+Each picture has one colour, which names its path and its version. So any size of it shows where it came from.
+"""
+
+import io
+import random
+import threading
+import time
+from collections import Counter
+from contextlib import contextmanager, suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import NamedTuple
+
+from PIL import Image
+
+from tests.support.pictures import raw_png
+
+PATHS, SIZE = 24, (120, 60)
+READABLE, DAMAGED, NO_PICTURE, DELETED = "new bytes", "damaged bytes", "no picture", "deleted"
+CHANGES = {READABLE: 14, DAMAGED: 3, NO_PICTURE: 1, DELETED: 2}
+FAILURES = ("errors", "hangs", "cut bodies", "closed connections")
+# How long a gateway remembers that a path has no picture.
+REMEMBERED_SECONDS = 60
+HANG_SECONDS = 20
+
+
+class Version(NamedTuple):
+    kind: str
+    since: float
+
+
+class Origin(ThreadingHTTPServer):
+    """`versions`: of each path, by its number. `failure`: one of FAILURES, or None. `done`: the changes and failed responses."""
+
+    request_queue_size = 128
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.url = f"http://127.0.0.1:{self.server_port}/"
+        self.versions = [[Version(READABLE, time.monotonic())] for _ in range(PATHS)]
+        self.failure = None
+        self.done = Counter()
+        self.closing = threading.Event()
+
+    def change(self, dice: random.Random, seconds_left: float) -> None:
+        """A path that has no picture gets one only if gateways will have forgotten that by the run's end."""
+        versions = dice.choice(self.versions)
+        (kind,) = dice.choices(list(CHANGES), list(CHANGES.values()))
+        if versions[-1].kind not in (DELETED, NO_PICTURE) or seconds_left > REMEMBERED_SECONDS:
+            versions.append(Version(kind, time.monotonic()))
+            self.done[kind] += 1
+
+
+class _Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        origin, failure = self.server, self.server.failure
+        if failure:
+            origin.done[failure] += 1
+        with suppress(OSError):
+            if failure == "hangs":
+                origin.closing.wait(HANG_SECONDS)
+            elif failure == "errors":
+                self.send_error((500, 503, 403, 429)[origin.done[failure] % 4])
+            elif failure != "closed connections":
+                self._send(int(self.path.strip("/").removesuffix(".png")), is_cut=failure == "cut bodies")
+
+    def _send(self, path, is_cut):
+        number = len(self.server.versions[path]) - 1
+        kind, tag = self.server.versions[path][number].kind, f'"{number}"'
+        if kind == DELETED:
+            self.send_error((404, 410)[number % 2])
+            return
+        is_known = self.headers["If-None-Match"] == tag and not is_cut
+        body = b"" if is_known else _content(kind, path, number)
+        self.send_response(304 if is_known else 200)
+        self.send_header("ETag", tag)
+        if not is_known:
+            self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body[: len(body) // 2] if is_cut else body)
+
+    def log_message(self, *_):
+        pass
+
+
+def _content(kind, path, number):
+    if kind == NO_PICTURE:
+        return b"<html>Something has gone wrong.</html>"
+    if kind == DAMAGED:
+        # Its header is right, so only a worker can tell.
+        return raw_png(*SIZE, 8, 2, bytes([0, path, number % 256]) * 20)
+    file = io.BytesIO()
+    Image.new("RGB", SIZE, (path, *divmod(number, 256))).save(file, "PNG")
+    return file.getvalue()
+
+
+def identify(content: bytes) -> tuple[int, int, int] | None:
+    """Returns a picture's path, version and width, or None if it isn't one of the origin's."""
+    try:
+        picture = Image.open(io.BytesIO(content)).convert("RGB")
+    except OSError:
+        return None
+    if not (colours := picture.getcolors(1)):
+        return None
+    path, high, low = colours[0][1]
+    return path, 256 * high + low, picture.width
+
+
+@contextmanager
+def running_origin():
+    with Origin() as origin:
+        threading.Thread(target=origin.serve_forever, args=[0.05]).start()
+        try:
+            yield origin
+        finally:
+            origin.closing.set()
+            origin.shutdown()

@@ -1,0 +1,169 @@
+"""Visitors who ask for pictures by path while their origin fails and changes, and the judgement of what they got."""
+
+import asyncio
+import json
+import random
+import time
+from collections import Counter, defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+import httpx
+
+from tests.support.chaos.ledger import Row, why_stuck
+from tests.support.chaos.load import PUT_OFF, TIME_LIMIT_SECONDS
+from tests.support.chaos.origin import DELETED, FAILURES, PATHS, READABLE, REMEMBERED_SECONDS, Origin, identify
+
+OWNER = "owner-of-the-source"
+# More than MAX_RENDITIONS, so that sizes are evicted. An upload of the run has three renditions at most.
+WIDTHS, MAX_RENDITIONS = (20, 30, 40, 50, 60), 3
+MAX_AGE_SECONDS = 1
+VISITS_PER_SECOND, CHANGES_PER_SECOND = 4, 0.8
+WELL_SECONDS, FAILING_SECONDS = (3, 7), (2, 4)
+SETTLE_SECONDS = 90
+WRONG, UNAVAILABLE, OUTDATED, DOUBLED, LEFT = VERDICTS = (
+    "a wrong picture or response",
+    "shown, then unavailable because the origin failed",
+    "not as at the origin in the end",
+    "more than one image",
+    "left over in the store",
+)
+
+
+def source_settings(origin: Origin) -> dict[str, str]:
+    source = {"origin": origin.url, "public": True, "owner": OWNER, "max_age": MAX_AGE_SECONDS, "new_per_minute": 100_000}
+    return {"SOURCES": json.dumps({"chaos": source}), "MAX_RENDITIONS": str(MAX_RENDITIONS), "IMPORT_SECONDS": "2"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ByPath:
+    """`responses`: by status. `origin`: its changes and failed responses. `found`: what is amiss, for each of VERDICTS."""
+
+    responses: Counter[str]
+    origin: Counter[str]
+    found: Mapping[str, list[str]]
+
+
+class Visitors:
+    def __init__(self, urls: list[str], origin: Origin, seed: int) -> None:
+        self._urls, self._origin, self._seed = urls, origin, seed
+        self._responses: Counter[str] = Counter()
+        self._found: dict[str, list[str]] = {verdict: [] for verdict in VERDICTS}
+        # The newest version that somebody has seen, by path.
+        self._shown: dict[int, int] = {}
+
+    async def run(self, seconds: float) -> None:
+        """Visits, changes and failures, until it is cancelled. The same seed gives the same ones."""
+        dice, began, at = random.Random(f"visitors {self._seed}"), time.monotonic(), 0.0
+        async with _client() as http, asyncio.TaskGroup() as group:
+            group.create_task(self._fail())
+            while True:
+                at += dice.expovariate(VISITS_PER_SECOND)
+                await asyncio.sleep(began + at - time.monotonic())
+                group.create_task(self._visit(http, dice.choice(self._urls), dice.randrange(PATHS), dice.choice(WIDTHS)))
+                if dice.random() < CHANGES_PER_SECOND / VISITS_PER_SECOND:
+                    self._origin.change(dice, seconds - at)
+
+    async def _fail(self) -> None:
+        dice = random.Random(f"origin {self._seed}")
+        try:
+            while True:
+                for failure in dice.sample(FAILURES, len(FAILURES)):
+                    await asyncio.sleep(dice.uniform(*WELL_SECONDS))
+                    self._origin.failure = failure
+                    await asyncio.sleep(dice.uniform(*FAILING_SECONDS))
+                    self._origin.failure = None
+        finally:
+            self._origin.failure = None
+
+    async def settle(self) -> None:
+        """After the last fault, waits until each gateway shows the origin's state. Then only the origin fails, so nothing excuses
+        an error."""
+        places = [(url, path) for url in self._urls for path in range(PATHS)]
+        async with _client() as http:
+            ends = await asyncio.gather(*(self._wait_until_current(http, *place) for place in places))
+            self._origin.failure = "hangs"
+            await asyncio.sleep(MAX_AGE_SECONDS)
+            shown = [place for place, status in zip(places, ends, strict=True) if status == "200"]
+            for (_, path), (status, _) in zip(shown, await asyncio.gather(*(self._visit(http, *p) for p in shown)), strict=True):
+                if _is_put_off(status):
+                    self._found[UNAVAILABLE].append(f"{path}.png: {status} while the origin hangs, and all else is well")
+            self._origin.failure = None
+
+    async def _wait_until_current(self, http: httpx.AsyncClient, url: str, path: int) -> str:
+        """Returns the last status. For a file that can't be read, an earlier copy or a refusal is right."""
+        versions, deadline = self._origin.versions[path], time.monotonic() + SETTLE_SECONDS
+        kind, current = versions[-1].kind, len(versions) - 1
+        while True:
+            status, version = await self._visit(http, url, path)
+            if version == current if kind == READABLE else status == "404" if kind == DELETED else status in ("200", "415", "422"):
+                return status
+            if time.monotonic() > deadline:
+                self._found[OUTDATED].append(f"{path}.png: {status}, version {version}; the origin has version {current}, {kind}")
+                return status
+            await asyncio.sleep(0.5)
+
+    async def _visit(self, http: httpx.AsyncClient, url: str, path: int, width: int = WIDTHS[0]) -> tuple[str, int | None]:
+        """Returns the status, and the version that was shown."""
+        shown, began = self._shown.get(path), time.monotonic()
+        try:
+            response = await http.get(f"{url}/s/chaos/{path}.png?w={width}")
+        except httpx.TransportError:
+            self._responses["no response"] += 1
+            return "no response", None
+        status = str(response.status_code)
+        self._responses[status] += 1
+        if status == "200":
+            return status, self._judge_picture(path, width, response.content)
+        if not _is_put_off(status) and (verdict := self._judge_error(path, status, shown, began)):
+            kinds = ", ".join(version.kind for version in self._origin.versions[path])
+            self._found[verdict].append(f"{path}.png: {status} after version {shown} of [{kinds}]: {response.text[:300]}")
+        return status, None
+
+    def _judge_picture(self, path: int, width: int, content: bytes) -> int | None:
+        found = identify(content)
+        for number, version in enumerate(self._origin.versions[path]):
+            if version.kind == READABLE and found == (path, number, width):
+                self._shown[path] = max(number, self._shown.get(path, 0))
+                return number
+        self._found[WRONG].append(f"{path}.png?w={width} showed this path, version and width: {found}")
+        return None
+
+    def _judge_error(self, path: int, status: str, shown: int | None, began: float) -> str | None:
+        """`shown`: the version that had been seen when the request began."""
+        versions = self._origin.versions[path]
+        ends = [version.since for version in versions[1:]] + [time.monotonic()]
+        deletions = {number: ends[number] for number, version in enumerate(versions) if version.kind == DELETED}
+        if status == "404" and any(began - end < REMEMBERED_SECONDS + TIME_LIMIT_SECONDS for end in deletions.values()):
+            return None
+        if shown is not None and shown > max(deletions, default=-1):
+            return UNAVAILABLE if status != "500" else WRONG
+        was_unreadable = any(version.kind not in (READABLE, DELETED) for version in versions)
+        return None if status == "502" or (status in ("415", "422") and was_unreadable) else WRONG
+
+    def judge(self, rows: Mapping[str, Row], objects_without_row: int) -> ByPath:
+        """`rows`: those of the source's owner."""
+        live = [row for row in rows.values() if not row.deleted]
+        images = defaultdict(list)
+        for row in live:
+            if row.upload_id is None:
+                images[row.key or row.wanted_key].append(row.image_id)
+        keyless = images.pop(None, [])
+        known = {image_id for ids in images.values() for image_id in ids}
+        self._found[DOUBLED] = [f"{key}: {', '.join(ids)}" for key, ids in images.items() if len(ids) > 1]
+        self._found[LEFT] = [
+            *(f"{image_id}: an image without a key" for image_id in keyless),
+            *(f"{row.image_id}: a size of no path's image" for row in live if row.upload_id and row.upload_id not in known),
+            *(f"{row.image_id}: {why}" for row in live if (why := why_stuck(row, is_promised=False))),
+            *(f"{row.image_id}: deleted, and never due" for row in rows.values() if row.deleted and row.is_settled),
+            *["an object without a row, after a sweep"] * objects_without_row,
+        ]
+        return ByPath(responses=self._responses, origin=self._origin.done, found=self._found)
+
+
+def _client() -> httpx.AsyncClient:
+    return httpx.AsyncClient(timeout=TIME_LIMIT_SECONDS, trust_env=False)
+
+
+def _is_put_off(status: str) -> bool:
+    return not status.isdigit() or int(status) in PUT_OFF
