@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from bench import brokers, direct_uploads, file_sizes, importing, installed
+from bench import brokers, by_path, direct_uploads, file_sizes, importing, installed
 from bench import costs as each
 from bench import crops as cropping
 from bench import engine as engines
@@ -176,11 +176,16 @@ def floods(
 
 @app.command()
 def links(
+    only: Annotated[list[by_path.Part] | None, typer.Option(help="measure only this; may be given again")] = None,
     quick: Annotated[bool, typer.Option("--quick", help="few requests: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
-    """The first request for a new size of a picture, and later ones; thumbor and imgproxy beside it."""
-    servers.run(out, quick=quick)
+    """The first request for a new size of a picture, and later ones, by link and by path; thumbor and imgproxy beside it."""
+    for part in only or by_path.Part:
+        if part is by_path.Part.LINKS:
+            servers.run(out, quick=quick)
+        else:
+            by_path.run(out, part, quick=quick)
 
 
 @app.command()

@@ -83,16 +83,16 @@ def run(out: Path, *, quick: bool) -> None:
         picture.parent.mkdir()
         picture.write_bytes(jpeg(photo(*SIZE)))
         system = stack.enter_context(running(folder, rate_limit="off"))
-        servers = [_ours(system, picture.read_bytes())]
+        servers = [linked(system, picture.read_bytes())]
         if THUMBOR.is_installed:
-            servers.append(stack.enter_context(_thumbor(folder, picture)))
+            servers.append(stack.enter_context(thumbor_server(folder, picture)))
         if shutil.which(IMGPROXY):
             servers.append(stack.enter_context(_imgproxy(folder, picture)))
         with httpx.Client(mounts=DIRECT, timeout=60) as http:
             for server in servers:  # may load programs and make connections
                 http.get(f"{server.url}{server.path(WIDTH)}").raise_for_status()
             before = _stage_seconds(http, system)
-            _measure_first(http, servers, effort)
+            measure_first(http, servers, effort)
             timeline = _timeline(_stage_seconds(http, system), before, servers[0].first_ms)
         for _ in range(effort.turns):
             for server in servers:
@@ -115,7 +115,7 @@ def run(out: Path, *, quick: bool) -> None:
     console.print(f"Written: {write_results(out, 'links', rows, x='measure', y='value', by='server')}")
 
 
-def _measure_first(http: httpx.Client, servers: list[Server], effort: Effort) -> None:
+def measure_first(http: httpx.Client, servers: list[Server], effort: Effort) -> None:
     """One request at a time."""
     for number in range(effort.firsts):
         for server in servers:
@@ -150,11 +150,11 @@ def _timeline(after: dict[str, float], before: dict[str, float], first_ms: list[
 def _measure_again(server: Server, seconds: float) -> None:
     plan = Plan(url=server.url, paths=[server.path(WIDTH)], headers={}, connections=1, seconds=seconds)
     load.run(replace(plan, requests=3))
-    server.per_cpu_second.append(_per_cpu_second(server, seconds))
+    server.per_cpu_second.append(per_cpu_second(server, seconds))
     server.again_ms.append(load.run(plan).p50_ms)
 
 
-def _per_cpu_second(server: Server, seconds: float) -> float:
+def per_cpu_second(server: Server, seconds: float) -> float:
     plan = Plan(url=server.url, paths=[server.path(WIDTH)], headers={}, connections=CONNECTIONS, seconds=seconds)
     used = processes.cpu_seconds(*server.pids)
     said = load.run(plan)
@@ -175,9 +175,9 @@ def _shares_of_bare_route(system: Running, ours: Server, effort: Effort) -> dict
     with empty_route(system, stored) as process:
         bare = Server("the bare route", process.url, lambda _: BARE, [process.pid])
         for _ in range(effort.turns * MORE_TURNS):
-            bare_rate = _per_cpu_second(bare, effort.seconds)
+            bare_rate = per_cpu_second(bare, effort.seconds)
             for server in servers:
-                shares[server.name].append(_per_cpu_second(server, effort.seconds) / bare_rate)
+                shares[server.name].append(per_cpu_second(server, effort.seconds) / bare_rate)
     return {level: statistics.median(values) for level, values in shares.items()}
 
 
@@ -189,7 +189,7 @@ def _shares_table(shares: dict[str, float]) -> Table:
     return table
 
 
-def _ours(system: Running, picture: bytes) -> Server:
+def linked(system: Running, picture: bytes) -> Server:
     with httpx.Client(base_url=system.gateway_url, headers=system.as_user(), mounts=DIRECT, timeout=60) as http:
         image_id = http.post(IMAGES, files={"image": picture}).raise_for_status().json()["id"]
         status = http.get(f"{IMAGES}/{image_id}/status", headers={"Prefer": "wait=30"}).json()["status"]
@@ -203,7 +203,7 @@ def _ours(system: Running, picture: bytes) -> Server:
 
 
 @contextmanager
-def _thumbor(folder: Path, picture: Path) -> Iterator[Server]:
+def thumbor_server(folder: Path, picture: Path) -> Iterator[Server]:
     """Keeps results in files."""
     port = free_port()
     settings = {
