@@ -6,12 +6,12 @@ from typing import NamedTuple
 from urllib.parse import unquote
 
 from cli.access_log import Request
-from common.dialects import Original, UnsupportedOptions, Wanted, imgix, imgproxy, thumbor
+from common.dialects import Original, Wanted, imgix, imgproxy, thumbor
 from common.dialects.bounds import needing_signature
 from common.dialects.imgproxy.names import LONG_NAMES
 from common.dialects.site import UNSIGNED, Site
 from common.domain.source import PREFIX, decoded_path
-from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing
+from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format
 
 # A proxy may serve the other server below so many folders, as in /media/resized/.

@@ -5,6 +5,7 @@ status and which problem type belong to an error, and worker/consume.py how a wo
 """
 
 import errno
+from collections.abc import Sequence
 
 from common.domain.rendition import FailureCode
 
@@ -50,6 +51,14 @@ class AddressRefused(InvalidParameter):
 
     def __init__(self, detail: str) -> None:
         super().__init__("url", detail)
+
+
+class UnsupportedOptions(InvalidParameter):
+    """Options of another service that this one lacks, and that must not be ignored. `names` are all of those in a URL."""
+
+    def __init__(self, names: Sequence[str]) -> None:
+        super().__init__(", ".join(names), "is not supported here; leave it out of the URL")
+        self.names = tuple(names)
 
 
 class InvalidProcessing(ImageProcessorError):

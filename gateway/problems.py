@@ -17,7 +17,6 @@ from starlette.exceptions import HTTPException
 from starlette.routing import Match
 from starlette.types import Scope
 
-from common.dialects import UnsupportedOptions
 from common.dialects.site import PREFIXES
 from common.domain.link import PREFIX
 from common.errors import (
@@ -61,6 +60,7 @@ from common.errors import (
     Unavailable,
     UnreadableMessage,
     UnsupportedMedia,
+    UnsupportedOptions,
     WebhookNotFound,
     WrongConfiguration,
 )

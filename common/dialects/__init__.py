@@ -3,7 +3,7 @@
 Each has a `parse` that returns a `Wanted`. It raises InvalidParameter for all that can be refused without the picture.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Self
@@ -11,7 +11,6 @@ from typing import Self
 from common.domain.arguments import Point
 from common.domain.image import Upload
 from common.domain.processing import Processing
-from common.errors import InvalidParameter
 from common.formats import Format, Size
 
 
@@ -53,11 +52,3 @@ class Wanted:
     is_preset: bool = False
     signed_only: tuple[str, ...] = ()
     ignored: tuple[str, ...] = ()
-
-
-class UnsupportedOptions(InvalidParameter):
-    """Options of another service that this one lacks, and that must not be ignored. `names` are all of those in a URL."""
-
-    def __init__(self, names: Sequence[str]) -> None:
-        super().__init__(", ".join(names), "is not supported here; leave it out of the URL")
-        self.names = tuple(names)

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from fractions import Fraction
 from functools import partial
 
-from common.dialects import Original, UnsupportedOptions, Wanted
+from common.dialects import Original, Wanted
 from common.dialects.imgix_names import is_ignored, is_refused
 from common.dialects.imgix_query import Query, number_in
 from common.dialects.imgix_steps import CUTS, PADS, Layout, Length, Span, steps_for, thousandths
@@ -17,7 +17,7 @@ from common.domain.arguments import CENTER, POSITIONS, Point
 from common.domain.link import parse_linked
 from common.domain.processing import MAX_STEPS, MAX_TEXT, Effort, Processing, resolve
 from common.domain.steps import Blur, Brightness, Contrast, Flip, Grayscale, Mirror, Pixelate, Saturation, Sharpen, Step, Trim
-from common.errors import InvalidParameter, InvalidProcessing
+from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format
 
 # The quality that `auto=compress` stands for.

@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from functools import partial
 from urllib.parse import quote, unquote
 
-from common.dialects import UnsupportedOptions, Wanted
+from common.dialects import Wanted
 from common.dialects.thumbor_filters import read_filters, whole
 from common.dialects.thumbor_steps import Layout, Side, beyond_trim, processing_for
-from common.errors import InvalidParameter
+from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Format
 
 LONGEST_PATH = 4096

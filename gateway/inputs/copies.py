@@ -93,7 +93,7 @@ async def _fetched(gateway: Gateway, place: Place, validator: str) -> AsyncItera
 
 async def _store(gateway: Gateway, place: Place, fetched: _Fetched, *, is_newer: bool) -> Image:
     source, copy = place.source, OriginCopy(validator=fetched.validator, checked_at=datetime.now(UTC))
-    terms = Terms(renditions={}, priority=Priority.HIGH, key=source.key_of(place.path), copy=copy, replace=is_newer)
+    terms = Terms(renditions={}, priority=Priority.NORMAL, key=source.key_of(place.path), copy=copy, replace=is_newer)
     request_id = structlog.contextvars.get_contextvars()["request_id"]
     return await accept_upload(gateway, source.owner, fetched.file, terms, None, request_id, sender=visitors_of(source.owner))
 

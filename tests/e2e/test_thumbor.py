@@ -16,7 +16,8 @@ import pytest
 from PIL import Image, ImageChops, ImageOps, ImageStat
 
 from bench.installed import THUMBOR, install
-from common.dialects import UnsupportedOptions, thumbor
+from common.dialects import thumbor
+from common.errors import UnsupportedOptions
 from common.runtime.loopback import DIRECT
 from tests.support.pictures import photo
 from tests.support.polling import wait_until

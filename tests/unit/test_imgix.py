@@ -6,11 +6,11 @@ from random import Random
 
 import pytest
 
-from common.dialects import Original, UnsupportedOptions, imgix
+from common.dialects import Original, imgix
 from common.dialects.bounds import bounded
 from common.dialects.canonical import canonical
 from common.domain.processing import parse
-from common.errors import InvalidParameter
+from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Format
 from tests.support.processings import final_size
 

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from common.dialects import Original, UnsupportedOptions
+from common.dialects import Original
 from common.dialects.canonical import canonical
 from common.dialects.imgproxy import Config, is_signed, names, parse
 from common.domain import processing
-from common.errors import InvalidParameter, InvalidProcessing
+from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format, Limits
 from tests.support.rendering import corners, image, is_near
 

@@ -6,10 +6,10 @@ from decimal import Decimal
 
 import pytest
 
-from common.dialects import Original, UnsupportedOptions
+from common.dialects import Original
 from common.dialects.thumbor import Config, is_signed, parse
 from common.domain import processing
-from common.errors import InvalidParameter, InvalidProcessing
+from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format
 from tests.support.thumbor import PICTURES, is_same, ours, random_options, summary
 

@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from urllib.parse import quote, unquote_to_bytes
 
-from common.dialects import UnsupportedOptions, Wanted
+from common.dialects import Wanted
 from common.dialects.imgproxy.arguments import from_base64
 from common.dialects.imgproxy.reading import Presets, read_options, read_presets
 from common.dialects.imgproxy.translation import ignored_with_trim, impossible_with_trim, processing_of
-from common.errors import InvalidParameter
+from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Format
 
 MAX_PATH = 8_192
