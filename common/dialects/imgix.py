@@ -44,7 +44,7 @@ _USUAL_RADIUS = Length(Fraction(1, 5), is_relative=True)
 
 def is_signed(token: str, signature: str, path_and_query: str) -> bool:
     """Returns whether the signature is imgix's: the MD5 of token, path and query, as they were sent and without `s`."""
-    digest = hashlib.md5((token + path_and_query).encode(errors="surrogatepass")).hexdigest()  # noqa: S324 (imgix's choice)
+    digest = hashlib.md5((token + path_and_query).encode(errors="surrogatepass")).hexdigest()  # noqa: S324  # nosec B324
     return signature.isascii() and hmac.compare_digest(digest, signature.lower())
 
 
