@@ -136,20 +136,24 @@ class Run:
         injecting = asyncio.create_task(
             asyncio.to_thread(self.injection.run, make_schedule(self.options.seed, self.options.seconds, faults))
         )
-        clients = asyncio.create_task(load.run(orders))
-        visiting = asyncio.create_task(self.visitors.run(self.options.seconds))
+
+        async def run_clients() -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(load.run(orders))
+                group.create_task(self.visitors.run(self.options.seconds))
+
+        clients = asyncio.create_task(run_clients())
         stopping = asyncio.create_task(self.stopped.wait())
         try:
             await asyncio.wait([clients, stopping], timeout=self.options.seconds, return_when=asyncio.FIRST_COMPLETED)
             self.injection.stop()
-            visiting.cancel()
             await injecting
             await asyncio.wait([clients, stopping], timeout=CLIENTS_SECONDS, return_when=asyncio.FIRST_COMPLETED)
         finally:
             self.injection.stop()
-            for task in (clients, visiting, stopping, watching):
+            for task in (clients, stopping, watching):
                 task.cancel()
-            ended = await asyncio.gather(clients, visiting, stopping, watching, injecting, return_exceptions=True)
+            ended = await asyncio.gather(clients, stopping, watching, injecting, return_exceptions=True)
         for error in ended:
             if isinstance(error, Exception):
                 raise error

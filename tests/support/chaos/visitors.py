@@ -53,16 +53,18 @@ class Visitors:
         self._shown: dict[int, int] = {}
 
     async def run(self, seconds: float) -> None:
-        """Visits, changes and failures, until it is cancelled. The same seed gives the same ones."""
+        """Visits, changes and failures, for so long. The same seed gives the same ones.
+
+        It waits for the last visits, so that they are judged too."""
         dice, began, at = random.Random(f"visitors {self._seed}"), time.monotonic(), 0.0
         async with _client() as http, asyncio.TaskGroup() as group:
-            group.create_task(self._fail())
-            while True:
-                at += dice.expovariate(VISITS_PER_SECOND)
+            failing = group.create_task(self._fail())
+            while (at := at + dice.expovariate(VISITS_PER_SECOND)) < seconds:
                 await asyncio.sleep(began + at - time.monotonic())
                 group.create_task(self._visit(http, dice.choice(self._urls), dice.randrange(PATHS), dice.choice(WIDTHS)))
                 if dice.random() < CHANGES_PER_SECOND / VISITS_PER_SECOND:
                     self._origin.change(dice, seconds - at)
+            failing.cancel()
 
     async def _fail(self) -> None:
         dice = random.Random(f"origin {self._seed}")
