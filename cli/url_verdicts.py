@@ -10,7 +10,7 @@ from common.dialects import Original, Wanted, imgix, imgproxy, thumbor
 from common.dialects.bounds import needing_signature
 from common.dialects.imgproxy.names import LONG_NAMES
 from common.dialects.site import UNSIGNED, Site
-from common.domain.source import PREFIX, decoded_path
+from common.domain.source import PREFIX, decoded_path, is_chosen_by_query
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format
 
@@ -97,6 +97,8 @@ def judged(url: Url, request: Request, site: Site) -> Verdict:
     obstacles = [] if is_signed else [f"{name} without a signature" for name in needing_signature(wanted)]
     if unread := _UNREAD.search(address):
         obstacles.append(f"originals in {unread[1].upper()}")
+    if is_chosen_by_query(wanted.address):
+        obstacles.append("an address whose query chooses the picture")
     if not obstacles and (refusal := _refusal(url, request, site, origin)):
         obstacles.append(refusal)
     return Verdict(tuple(obstacles), wanted.ignored, origin)

@@ -62,7 +62,9 @@ class Storing:
             return Outcome("without a picture", key)
         try:
             async with self._free:
-                there = [image async for image in self._client.images(owner=self._owner, key=checked_key(key))]
+                # A source's copy goes when its origin's file does, so it doesn't count.
+                found = self._client.images(owner=self._owner, key=checked_key(key))
+                there = [image async for image in found if not image.get("is_copy")]
                 image = await self._store(entry, key, there[0] if there else None)
                 image_id = image["id"]
                 if image["status"] != "completed":

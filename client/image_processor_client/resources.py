@@ -62,6 +62,7 @@ class Image(TypedDict):
     tags: list[str]
     metadata: dict[str, Any]
     key: str | None
+    is_copy: bool
     rendition: str | None
     result: Result | None
     renditions: dict[str, Rendition]

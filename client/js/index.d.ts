@@ -39,6 +39,8 @@ export interface Image extends TicketImage {
   tags: string[]
   metadata: Record<string, unknown>
   key: string | null
+  /** A source has fetched it, and replaces or deletes it as its origin does. */
+  is_copy: boolean
   links: Record<"self" | "status" | "content" | "original", string>
 }
 

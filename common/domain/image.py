@@ -65,6 +65,10 @@ class Upload:
     wanted_key: str | None = None
 
     @property
+    def is_copy(self) -> bool:
+        return self.copy is not None
+
+    @property
     def raw_key(self) -> str:
         """The file's key in the raw bucket."""
         return str(self.id)

@@ -113,6 +113,7 @@ class ImageResource(ImageState):
     tags: list[str]
     metadata: dict[str, Any]
     key: str | None
+    is_copy: bool = Field(description="a source has fetched it, and replaces or deletes it as its origin does")
     rendition: str | None = Field(None, description="the name of the first rendition; null if the upload asked for none")
     result: ImageResult | None
     renditions: dict[str, RenditionResource] = {}

@@ -13,6 +13,7 @@ NO_PICTURE = "There is no picture at this path."
 # A segment with one of these could leave its folder, or can't be part of a key.
 _UNSAFE = re.compile(r"[/\\\x00-\x1f\x7f-\x9f]")
 _WEB = re.compile(r"(https?)://([^/]*?)(?::([0-9]{1,5}))?(/.*)?", re.IGNORECASE | re.DOTALL)
+_EXTENSIONS = (".jpg", ".jpeg", ".jfif", ".png", ".webp", ".gif", ".tif", ".tiff", ".bmp", ".heic", ".heif", ".avif")
 _DEFAULT_PORTS = {"http": "80", "https": "443"}
 
 
@@ -59,8 +60,13 @@ def decoded_path(encoded: str) -> str:
 def locate(sources: Collection[Source], address: str) -> tuple[Source, str]:
     """Returns the source under whose origin an address lies, and the decoded path within it. Raises ImageNotFound.
 
-    The address is a percent-encoded URL, whose query is ignored. The longest origin counts. An address without a scheme may be that
-    of any web server or bucket. If there is just one folder, it is also the root of such addresses and of `local:///`."""
+    The address is a percent-encoded URL. Its query is ignored, unless it `is_chosen_by_query`. The longest origin counts.
+    An address without a scheme may be that of any web server or bucket. If there is just one folder, it is also the root of such
+    addresses and of `local:///`."""
+    if is_chosen_by_query(address):
+        raise ImageNotFound(
+            "The picture's address has a query instead of a file's name. A source finds pictures by their path alone."
+        )
     address = re.split("[?#]", address, maxsplit=1)[0]
     local = address.removeprefix("local://").removeprefix("file://")
     has_scheme = "://" in local
@@ -72,7 +78,14 @@ def locate(sources: Collection[Source], address: str) -> tuple[Source, str]:
     folders = [source for source in sources if source.is_folder]
     if not has_scheme and len(folders) == 1:
         return folders[0], decoded_path(local.lstrip("/"))
-    raise ImageNotFound("The picture's address isn't under the origin of any source.")
+    hint = " With several folders as sources, it must have the folder's whole path." if folders and not has_scheme else ""
+    raise ImageNotFound(f"The picture's address isn't under the origin of any source.{hint}")
+
+
+def is_chosen_by_query(address: str) -> bool:
+    """Whether the query may say which picture is meant, as in `get.php?id=1`. After a picture's name, it only gets past caches."""
+    path, _, query = address.partition("#")[0].partition("?")
+    return bool(query) and not path.lower().endswith(_EXTENSIONS)
 
 
 def _below(origin: str, address: str) -> str | None:

@@ -53,10 +53,11 @@ class PathImages:
         self._uploads.discard(place)
 
     def _is_stale(self, place: Place, upload: Upload) -> bool:
-        source = place.source
-        if upload.copy is None or time.time() < upload.copy.checked_at.timestamp() + source.max_age_seconds:
+        if (copy := upload.copy) is None:
             return False
-        return source.origin is not None and time.monotonic() >= (self._paused_until.get(place) or 0)
+        if time.time() < copy.checked_at.timestamp() + place.source.max_age_seconds and copy.validator.startswith(place.stamp):
+            return False
+        return time.monotonic() >= (self._paused_until.get(place) or 0)
 
     async def _look_up(self, key: tuple[Place, bool]) -> Upload:
         place, is_signed = key
@@ -83,7 +84,8 @@ class PathImages:
         source = place.source
         async with self._gateway.limits.reads.slot(VISITORS):
             upload = await self._gateway.ports.images.by_key(source.owner, source.key_of(place.path))
-        if upload is None:
+        # Without an origin, a copy is another source's, which may be private.
+        if upload is None or (upload.copy and source.origin is None):
             self.forget(place)
             return None
         return self._remember(place, upload)

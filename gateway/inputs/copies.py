@@ -1,10 +1,12 @@
 """Fetches a file from a source's origin and stores it as an image, the *copy*. Later, asks the origin whether it has changed."""
 
+import zlib
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import NamedTuple
+from urllib.parse import unquote
 
 import structlog
 
@@ -32,6 +34,11 @@ class Place(NamedTuple):
     source: Source
     path: str
 
+    @property
+    def stamp(self) -> str:
+        """What a copy's validator begins with if it was fetched from here, and not from an origin that the source had before."""
+        return f"{zlib.crc32(unquote(f'{self.source.origin}{self.path}').encode()):08x} "
+
 
 class _Fetched(NamedTuple):
     file: ReceivedFile
@@ -55,6 +62,8 @@ async def fetch_copy(gateway: Gateway, place: Place) -> Image:
 async def revalidate_copy(gateway: Gateway, place: Place, upload: Upload, copy: OriginCopy) -> None:
     """Keeps, replaces or deletes the copy. Raises ImageNotFound if it deletes it, and OriginFailed if it is still stale."""
     source, new = place.source, None
+    if not copy.validator.startswith(place.stamp):
+        copy = replace(copy, validator=place.stamp)
     try:
         async with _fetched(gateway, place, copy.validator) as fetched:
             if fetched and fetched.file.sha256 != upload.sha256:
@@ -82,12 +91,13 @@ async def _fetched(gateway: Gateway, place: Place, validator: str) -> AsyncItera
     source, max_bytes, fetched = place.source, gateway.settings.max_file_bytes, None
     async with gateway.limits.fetches.slot(source.name):
         with ExitStack() as kept:
-            async with gateway.ports.origins[source.name].open(place.path, validator) as opened:
+            async with gateway.ports.origins[source.name].open(place.path, validator.removeprefix(place.stamp)) as opened:
                 if opened is not None:
                     if (opened.size_bytes or 0) > max_bytes:
                         raise too_large("image", max_bytes)
                     spool = kept.enter_context(new_spool(gateway, visitors_of(source.owner), opened.size_bytes))
-                    fetched = _Fetched(await receive_file(spool, opened.chunks, place.path, max_bytes), opened.validator)
+                    file = await receive_file(spool, opened.chunks, place.path, max_bytes)
+                    fetched = _Fetched(file, place.stamp + opened.validator)
             yield fetched
 
 

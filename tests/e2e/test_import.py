@@ -2,8 +2,10 @@
 
 import csv
 import io
+import json
 import signal
 import threading
+from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from uuid import uuid4
 
@@ -14,7 +16,7 @@ from tests.conftest import require_services
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import Process
+from tests.support.stack import Process, Stack
 
 pytestmark = pytest.mark.slow
 
@@ -199,3 +201,16 @@ def test_wrong_options_store_and_replace_nothing(collection):
         assert message in collection.run(*options, exit_code=2)
 
     assert (collection.stored(), (collection.folder / "in/a.jpg").read_bytes()) == ({}, CAT)
+
+
+def test_a_sources_copy_is_imported_too(tmp_path):
+    (tmp_path / "old").mkdir()
+    (tmp_path / "old/cat.jpg").write_bytes(CAT)
+    sources = json.dumps({"old": {"origin": str(tmp_path / "old"), "owner": "user", "public": True}})
+    with closing(Stack(tmp_path, {"SOURCES": sources}, None)) as stack:
+        stack.start(1)
+        assert stack.http.get("/s/old/cat.jpg").status_code == 200
+
+        assert run_command("import", "--url", stack.url, "--key-prefix", "old/", "old", cwd=tmp_path).returncode == 0
+        images = stack.http.get("/api/v1/images", headers=stack.as_user()).json()["items"]
+        assert [(image["key"], image["is_copy"]) for image in images] == [("old/cat.jpg", False)]

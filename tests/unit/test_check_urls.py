@@ -144,6 +144,7 @@ def test_everything_is_judged_with_sources_and_keys(check):
     [
         (THUMBOR.replace("70", "71"), KEYS, "wasn't made with THUMBOR_SECURITY_KEY"),
         (IMGPROXY.replace("100", "101"), KEYS, "wasn't made with IMGPROXY_KEY"),
+        ("/_/w:9/plain/http://127.0.0.1/get.php%3Fid=1", {}, "query chooses"),
         (IMGIX.replace("400", "401"), SOURCES, "signature is wrong"),
         (THUMBOR, SOURCES, "THUMBOR_SECURITY_KEY isn't set"),
         (IMGPROXY, SOURCES, "IMGPROXY_KEY isn't set"),

@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from datetime import timedelta
 from io import BytesIO
 from unittest.mock import patch
@@ -210,6 +211,18 @@ async def test_source_without_origin_shows_only_its_owners_keys():
 
         assert slug(await world.http.get(CAT)) == (404, "not-found")
         assert world.origin.opened == []
+
+
+async def test_copy_belongs_to_the_origin_that_it_came_from():
+    async with shop(max_age=999) as world:
+        await shown(world)
+        sources = world.settings.named_sources
+        world.origin.files["cat.jpg"] = NEW
+
+        with patch.dict(sources, shop=replace(sources["shop"], origin=None)):
+            assert slug(await world.http.get(f"{CAT}?w=7")) == (404, "not-found")
+        with patch.dict(sources, shop=replace(sources["shop"], origin="/moved/")):
+            assert await shown(world, f"{CAT}?w=9") == made(NEW, "resize:9")
 
 
 @pytest.mark.parametrize("path", ["a/%2e%2e/cat.jpg", "a%2Fcat.jpg", "a%5Ccat.jpg", "/cat.jpg", "", "cat%00.jpg", "%ff", "a" * 508])

@@ -37,6 +37,7 @@ OPERATIONS = {
     ("post", "/api/v1/images/{id}/links"),
     ("get", "/api/v1/processing"),
     ("get", "/i/{signature}/{id}/{steps}"),
+    ("get", "/s/{source}/{path}"),
     ("get", "/status/{id}"),
     ("get", "/image/{id}"),
     ("get", "/api/v1/usage"),
@@ -147,7 +148,7 @@ async def test_the_description_names_every_operation(world: World) -> None:
     for method, path in OPERATIONS:
         operation = description["paths"][path][method]
         of_images = not path.startswith(("/health", "/metrics"))
-        assert bool(operation.get("security")) == (of_images and not path.startswith(("/i/", "/t/")))
+        assert bool(operation.get("security")) == (of_images and not path.startswith(("/i/", "/s/", "/t/")))
         if of_images:
             assert "application/problem+json" in operation["responses"]["default"]["content"]
     form = description["paths"]["/api/v1/upload"]["post"]["requestBody"]["content"]["multipart/form-data"]["schema"]

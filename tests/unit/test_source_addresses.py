@@ -43,6 +43,7 @@ def test_address_under_an_origin(address, name, path):
         "https://example.com/media/../a.jpg",
         "https://example.com/media/%2e%2e%2fa.jpg",
         "https://example.com/media/",
+        "https://example.com/media/get.php?id=1",
         "local:///../a.jpg",
         "",
     ],

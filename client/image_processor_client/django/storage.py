@@ -55,7 +55,9 @@ class ImageProcessorStorage(Storage):
         self._options = cast(Options, {**getattr(settings, "IMAGE_PROCESSOR", {}), **options})
         if unknown := sorted(self._options.keys() - Options.__annotations__.keys()):
             raise ImproperlyConfigured(f"The storage has no option {unknown[0]}. It has {', '.join(Options.__annotations__)}.")
-        self._prefix = self._options.get("key_prefix", "")
+        prefix = self._options.get("key_prefix", "")
+        # As the service reads a source's.
+        self._prefix = f"{prefix}/" if prefix[-1:].isalnum() else prefix
         self._clients: dict[int, Client] = {}
 
     def deconstruct(self) -> tuple[str, tuple[()], dict[str, object]]:
