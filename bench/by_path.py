@@ -144,6 +144,8 @@ async def _multiply(system: Running, keys: int) -> None:
         )
         changed = {name: f"md5({name}::text || n)::uuid" for name in ("id", "upload_id")}
         changed["key"] = "replace(key, '/0.jpg', '/' || n || '.jpg')"
+        # As uploads, because the origin doesn't have these files.
+        changed |= {"copy_validator": "NULL", "copy_checked_at": "NULL"}
         columns = ", ".join(f'"{name}"' for (name,) in names)
         values = ", ".join(changed.get(name, f'"{name}"') for (name,) in names)
         copy = f"INSERT INTO images ({columns}) SELECT {values} FROM images, generate_series(1, $1) AS n"  # noqa: S608 - no input
