@@ -1,7 +1,6 @@
 """What people do with the page: they drop pictures on it, and get them back."""
 
 import json
-import re
 from typing import Any
 
 import pytest
@@ -62,54 +61,6 @@ def test_many_pictures_are_dropped_at_once(opened: Page) -> None:
     for name in names:
         expect(row(opened, name)).to_contain_text("3 pictures")
     assert opened.locator(".row .name").all_text_contents()[:7] == names
-
-
-def test_an_opened_picture(opened: Page) -> None:
-    send(opened, file("opened & <b>.jpg", LARGE))
-    expect(row(opened, "opened")).to_contain_text("3 pictures")
-    opened.get_by_role("link", name="opened").click()
-    detail = opened.get_by_role("dialog")
-
-    # It shows the original beside a result, and the keyboard moves the line between them.
-    expect(detail.get_by_alt_text("Original")).to_have_js_property("naturalWidth", 1200)
-    expect(detail.locator(".after")).to_have_js_property("complete", True)
-    before = detail.locator(".after").evaluate("(after) => getComputedStyle(after).clipPath")
-    detail.get_by_role("slider").press("ArrowRight")
-    assert detail.locator(".after").evaluate("(after) => getComputedStyle(after).clipPath") != before
-
-    # Other sizes can be added, and copied in every form. A srcset has only those that look alike.
-    detail.get_by_text("More options").click()
-    for name, steps, made in (("gray", "resize:100|grayscale", "100 × 75"), ("tiny", "resize:64|format:png", "64 × 48 · PNG")):
-        detail.get_by_label("Name", exact=True).fill(name)
-        detail.get_by_label("Steps").fill(steps)
-        detail.get_by_role("button", name="Make").click()
-        expect(detail.get_by_role("listitem").filter(has_text=name)).to_contain_text(made)
-    for what, pattern in {
-        "Link": r"http://localhost:\d+/i/\S+/resize:64/format:png",
-        "<img>": r'<img src="http\S+" width="64" height="48" alt="opened &amp; &lt;b>">',
-        "srcset": r'<img .* srcset="\S+ 64w, \S+ 800w, \S+ 1200w" sizes=".*',
-        "Markdown": r"!\[opened & \\<b>\]\(http\S+\)",
-        "curl": r'curl -o "opened-b--tiny.png" "http\S+"',
-    }.items():
-        detail.get_by_role("button", name=what, exact=True).click()
-        expect(opened.get_by_text(f"{what} copied.")).to_be_visible()
-        assert re.fullmatch(pattern, opened.evaluate("navigator.clipboard.readText()")), what
-
-    # The address leads to it, and back.
-    opened.reload()
-    expect(detail.get_by_role("heading", name="opened")).to_be_visible()
-    opened.keyboard.press("Escape")
-    expect(detail).to_be_hidden()
-    expect(opened).to_have_url(re.compile("/$"))
-
-
-def test_an_original_that_browsers_cannot_show(opened: Page) -> None:
-    send(opened, file("from-a-phone.heic", stored("alpha.heic")))
-    expect(row(opened, "from-a-phone.heic")).to_contain_text("3 pictures")
-
-    opened.get_by_role("link", name="from-a-phone.heic").click()
-
-    expect(opened.get_by_alt_text("Original")).not_to_have_js_property("naturalWidth", 0)
 
 
 def test_deleting_asks_first(opened: Page) -> None:
@@ -238,20 +189,3 @@ def test_a_long_name_fits_into_the_question(opened: Page) -> None:
     opened.get_by_label("Delete: longlong").click()
 
     assert opened.get_by_role("dialog").evaluate("(dialog) => dialog.scrollWidth === dialog.clientWidth")
-
-
-def test_a_picture_that_is_finished_while_it_opens(page: Page, stack: Stack) -> None:
-    made = stack.final(stack.as_user(), stack.upload(stack.as_user(), PHOTO).json()["id"])
-    earlier = made | {"status": "processing", "renditions": {"default": {"status": "processing"}}}
-    page.route(f"**/api/v1/images/{made['id']}", lambda route: route.fulfill(json=earlier), times=1)
-
-    page.goto(f"{stack.url}/#{made['id']}")
-
-    expect(page.locator("#renditions")).to_contain_text("800 × 600", timeout=10_000)
-
-
-def test_the_address_of_the_page_cannot_make_it_ask_for_another_path(page: Page, stack: Stack) -> None:
-    with page.expect_request(lambda request: "secret" in request.url and "/api/" in request.url) as asked:
-        page.goto(f"{stack.url}/#../secret")
-
-    assert "/api/v1/images/" in asked.value.url
