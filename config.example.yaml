@@ -108,10 +108,10 @@
 
 # ---- Pictures ----
 
-## largest picture file that is accepted
+## largest file in a form with a token
 # max_upload_bytes: 10485760
 
-## largest file that a source fetches; if only MAX_UPLOAD_BYTES is set, the same as that
+## largest file of direct uploads, tickets, imports and sources; if only MAX_UPLOAD_BYTES is set, the same
 # max_file_bytes: 52428800
 
 ## maximum pixels (width × height) of an upload or a result

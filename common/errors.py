@@ -154,7 +154,9 @@ class KeyTaken(ImageProcessorError):
     """The owner has another picture under this key."""
 
     def __init__(self, image_id: object) -> None:
-        super().__init__(f"The image {image_id} has this key, and other bytes. Delete it first, or choose another key.")
+        super().__init__(
+            f"The image {image_id} has this key, and other bytes. Send replace=true to replace it, or choose another key."
+        )
 
 
 class PreconditionFailed(ImageProcessorError):

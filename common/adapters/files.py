@@ -114,6 +114,9 @@ class FileBlobStore:
     def upload_link(self, bucket: Bucket, key: str, size_bytes: int, sha256: str, seconds: int) -> UploadLink | None:
         return None
 
+    def upload_origin(self, bucket: Bucket) -> str | None:
+        return None
+
     async def read(self, bucket: Bucket, key: str, max_bytes: int) -> bytes:
         return (await self.head(bucket, key, max_bytes)).content
 

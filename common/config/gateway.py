@@ -1,6 +1,7 @@
 """Settings for where the gateway listens, and how much it accepts."""
 
 import re
+from urllib.parse import urlsplit
 
 from pydantic import BaseModel, Field, field_validator
 
@@ -53,6 +54,12 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
     @property
     def base_url(self) -> str:
         return self.public_url or f"http://localhost:{self.gateway_port}"
+
+    @property
+    def own_origin(self) -> str:
+        """The origin of `base_url`, as a browser sends it."""
+        url = urlsplit(self.base_url.lower())
+        return _DEFAULT_PORT.sub(r"\1\2", f"{url.scheme}://{url.netloc.rpartition('@')[2]}")
 
     @field_validator("import_hosts")
     @classmethod

@@ -14,9 +14,11 @@ _PRESET_NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 
 class PictureSettings(BaseModel, title="Pictures", defer_build=True):
-    max_upload_bytes: int = Field(10_485_760, ge=1, description="largest picture file that is accepted")
+    max_upload_bytes: int = Field(10_485_760, ge=1, description="largest file in a form with a token")
     max_file_bytes: int = Field(
-        52_428_800, ge=1, description="largest file that a source fetches; if only MAX_UPLOAD_BYTES is set, the same as that"
+        52_428_800,
+        ge=1,
+        description="largest file of direct uploads, tickets, imports and sources; if only MAX_UPLOAD_BYTES is set, the same",
     )
     max_pixels: int = Field(8192 * 6144, ge=1, description="maximum pixels (width × height) of an upload or a result")
     max_frames: int = Field(300, ge=1, description="maximum frames of an animation")

@@ -1,6 +1,7 @@
-"""A change of what a caller says about an image: its file name, tags and metadata."""
+"""A change of what a caller says about an image: its file name, tags, metadata and focus."""
 
 from dataclasses import dataclass, field, replace
+from decimal import Decimal
 from typing import Any
 
 from common.domain.image import Image
@@ -11,11 +12,13 @@ from common.errors import PreconditionFailed
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
     """`filename` and `tags` replace the image's, unless they are None. `metadata` is a merge patch, so None removes all of it.
-    `versions`: the image must have one of them; None means any."""
+    `focus` counts only with `sets_focus`, because None removes it. `versions`: the image must have one of them; None means any."""
 
     filename: str | None = None
     tags: tuple[str, ...] | None = None
     metadata: dict[str, Any] | None = field(default_factory=dict)
+    focus: tuple[Decimal, Decimal] | None = None
+    sets_focus: bool = False
     versions: frozenset[int] | None = None
 
     def applied_to(self, image: Image) -> Image | None:
@@ -26,7 +29,8 @@ class Change:
             raise PreconditionFailed("The image has changed since you read it. Read it again, and send its new ETag in If-Match.")
         filename, tags = self.filename or image.filename, image.tags if self.tags is None else self.tags
         metadata = checked_metadata(merged(image.metadata, self.metadata))
+        focus = self.focus if self.sets_focus else image.focus
         # As JSON, because true equals 1 in Python.
-        if (filename, tags, compact(metadata)) == (image.filename, image.tags, compact(image.metadata)):
+        if (filename, tags, focus, compact(metadata)) == (image.filename, image.tags, image.focus, compact(image.metadata)):
             return None
-        return replace(image, filename=filename, tags=tags, metadata=metadata)
+        return replace(image, filename=filename, tags=tags, metadata=metadata, focus=focus)

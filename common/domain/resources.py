@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from datetime import datetime
-from typing import Any, NamedTuple, Self
+from typing import Annotated, Any, NamedTuple, Self
 from uuid import UUID
 
 from pydantic import BaseModel, ConfigDict, Field, computed_field
@@ -11,6 +11,8 @@ from common.domain.image import Image, Priority
 from common.domain.rendition import FailureCode, ImageStatus, Rendition
 
 IMAGES = "/api/v1/images"
+
+Focus = Annotated[list[Annotated[float, Field(ge=0, le=1)]], Field(min_length=2, max_length=2)]
 
 
 class Addresses(NamedTuple):
@@ -113,6 +115,8 @@ class ImageResource(ImageState):
     tags: list[str]
     metadata: dict[str, Any]
     key: str | None
+    replaces: UUID | None = Field(description="the image that had the key when this one was accepted with `replace`")
+    focus: Focus | None = Field(description="the point that crops keep, as fractions from the left and the top")
     is_copy: bool = Field(description="a source has fetched it, and replaces or deletes it as its origin does")
     rendition: str | None = Field(None, description="the name of the first rendition; null if the upload asked for none")
     result: ImageResult | None

@@ -82,6 +82,9 @@ class BlobStore(Protocol):
         """Returns a presigned URL by which anybody can store exactly these bytes, for up to `seconds`. `sha256` is hexadecimal.
         Returns None in the same cases as `link`, and waits for no request."""
 
+    def upload_origin(self, bucket: Bucket) -> str | None:
+        """Returns the web origin of `upload_link`'s URLs. Returns None if there are none, or they lead to the gateway's proxy."""
+
     async def head(self, bucket: Bucket, key: str, count: int) -> Head:
         """Reads up to `count` bytes from the object's beginning, in one request. Raises BlobNotFound."""
 

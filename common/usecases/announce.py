@@ -24,7 +24,9 @@ async def announce(ports: Ports, job: Job, *deleted_with: Job) -> None:
 
 
 async def announce_images(ports: Ports, images: Iterable[Image]) -> None:
-    """Does the same for images that have got or lost a key, or were deleted over one. Gateways remember which image a key means."""
+    """Does the same for images that have got or lost a key, were deleted over one, or have a new focus.
+
+    Gateways remember which image a key means, and its focus."""
     for image in images:
         try:
             await ports.cache.put(image)

@@ -1,4 +1,4 @@
-"""Change an image's file name, tags or metadata, whatever its status."""
+"""Change an image's file name, tags, metadata or focus, whatever its status."""
 
 from uuid import UUID
 
@@ -8,6 +8,7 @@ from common.domain.principal import Principal
 from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, log
 from common.ports import Ports
+from common.usecases.announce import announce_images
 
 
 async def change_image(ports: Ports, principal: Principal, image_id: UUID, change: Change) -> Image:
@@ -15,6 +16,10 @@ async def change_image(ports: Ports, principal: Principal, image_id: UUID, chang
     image = await ports.images.change(image_id, None if principal.is_admin else principal.subject, change)
     if image is None:
         raise ImageNotFound
+    if change.sets_focus:
+        # Gateways remember the focus with the image of a path.
+        await announce_images(ports, [image])
+        return image
     try:
         await ports.cache.put(image)
     except Unavailable as error:

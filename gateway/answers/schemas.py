@@ -2,12 +2,13 @@
 
 from typing import Literal
 
-from pydantic import BaseModel
+from pydantic import BaseModel, Field
 
 from common.domain.resources import ImageResource
 
 USAGE = "/api/v1/usage"
 TAGS = "/api/v1/tags"
+SOURCES = "/api/v1/sources"
 
 
 class ImagePage(BaseModel):
@@ -56,3 +57,14 @@ class Problem(BaseModel):
     instance: str
     request_id: str
     errors: list[FieldError] | None = None
+
+
+class SourceResource(BaseModel):
+    name: str
+    url: str = Field(description="a picture's path follows this, after a slash")
+    key_prefix: str
+    public: bool = Field(description="whether its URLs work without a signature")
+
+
+class SourceList(BaseModel):
+    items: list[SourceResource]

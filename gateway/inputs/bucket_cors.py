@@ -1,4 +1,4 @@
-"""Applies CORS_ORIGINS to the bucket, where pages send their direct uploads straight to the object store."""
+"""Lets the web page and those of CORS_ORIGINS send their direct uploads straight to the object store's bucket."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -25,19 +25,20 @@ async def applying_bucket_cors(settings: Settings, blobs: BlobStore) -> AsyncIte
 
 async def apply_bucket_cors(settings: Settings, blobs: BlobStore) -> None:
     """Tries until the store accepts or refuses, and logs which it did."""
-    if not settings.cors_origins or settings.storage_type == "local" or settings.minio_upload_endpoint in (None, "proxy"):
+    if settings.storage_type == "local" or settings.minio_upload_endpoint in (None, "proxy"):
         return
+    origins = ["*"] if "*" in settings.cors_origins else sorted({*settings.cors_origins, settings.own_origin})
     pause = FIRST_PAUSE_SECONDS
     while True:
         try:
-            await blobs.allow_uploads_from(Bucket.RAW, settings.cors_origins)
+            await blobs.allow_uploads_from(Bucket.RAW, origins)
         except Unavailable as error:
             log.warning("CORS_ORIGINS not applied to the bucket yet", reason=error.reason, retry_seconds=pause)
         except WrongConfiguration as error:
             log.warning("CORS_ORIGINS not applied to the bucket, so direct uploads from pages may fail", reason=error.detail)
             return
         else:
-            log.info("CORS_ORIGINS applied to the bucket", origins=settings.cors_origins)
+            log.info("CORS_ORIGINS applied to the bucket", origins=origins)
             return
         await asyncio.sleep(pause)
         pause = min(2 * pause, LONGEST_PAUSE_SECONDS)

@@ -96,7 +96,7 @@ async def _accept(gateway: Gateway, ticket: Ticket, request_id: str) -> Image:
 
 @asynccontextmanager
 async def _fetched(gateway: Gateway, ticket: Ticket, part: range | None) -> AsyncIterator[ReceivedFile]:
-    owner, max_bytes = ticket.owner, gateway.settings.max_upload_bytes
+    owner, max_bytes = ticket.owner, gateway.settings.max_file_bytes
     with new_spool(gateway, owner, len(part) if part else ticket.max_bytes) as spool:
         async with (
             gateway.limits.transfers.slot(owner),

@@ -22,7 +22,7 @@ class WantedImport(WantedImage):
 async def import_image(request: Request, gateway: Gateway, caller: Principal, key: str | None) -> Image:
     """Raises ImportFailed, and what `accept_upload` does. The address isn't logged or stored, because it may hold a secret."""
     wanted = await read_wanted(request, WantedImport)
-    terms, owner, max_bytes = wanted.checked(caller, gateway.settings), caller.subject, gateway.settings.max_upload_bytes
+    terms, owner, max_bytes = wanted.checked(caller, gateway.settings), caller.subject, gateway.settings.max_file_bytes
     if gateway.ports.downloader is None:
         raise ImportFailed("Imports by URL are not allowed here. Upload the file, or ask the operator to set IMPORT_HOSTS.")
     with ExitStack() as kept:

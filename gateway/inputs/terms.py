@@ -1,7 +1,7 @@
 """An upload's terms in JSON: as tickets, direct uploads and imports ask for them, and as a ticket keeps them."""
 
 import json
-from dataclasses import fields, replace
+from dataclasses import replace
 from typing import Any, TypeVar
 
 from fastapi import Request
@@ -17,6 +17,8 @@ from gateway.http.bodies import json_body
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES
 from gateway.inputs.renditions import DESCRIBED, checked_priority
 from gateway.inputs.uploads import FIELDS, Terms, checked_renditions
+
+REPLACE = "if another picture has the key, this one takes it over once it is completed"
 
 M = TypeVar("M", bound=BaseModel)
 
@@ -49,9 +51,10 @@ class WantedImage(WantedTerms):
 
     filename: str | None = Field(None, max_length=4096)
     key: str | None = Field(None, description="your own, unique name for the image")
+    replace: bool | None = Field(None, description=REPLACE)
 
     def checked(self, caller: Principal, settings: Settings) -> Terms:
-        return replace(super().checked(caller, settings), key=checked_key(self.key))
+        return replace(super().checked(caller, settings), key=checked_key(self.key), replace=bool(self.replace))
 
 
 async def read_wanted(request: Request, model: type[M]) -> M:
@@ -60,9 +63,18 @@ async def read_wanted(request: Request, model: type[M]) -> M:
 
 
 def terms_as_text(terms: Terms) -> str:
-    """Presets are written out, so a ticket keeps its meaning when they change."""
-    values = {field.name: getattr(terms, field.name) for field in fields(terms)}
-    return json.dumps(values | {"renditions": {name: steps.canonical for name, steps in terms.renditions.items()}})
+    """Presets are written out, so a ticket keeps its meaning when they change.
+
+    During an upgrade, two releases read each other's terms. Earlier ones need all members but `replace`, and ignore that."""
+    renditions = {name: steps.canonical for name, steps in terms.renditions.items()}
+    values = {
+        "renditions": renditions,
+        "priority": terms.priority,
+        "tags": terms.tags,
+        "metadata": terms.metadata,
+        "key": terms.key,
+    }
+    return json.dumps(values | ({"replace": True} if terms.replace else {}))
 
 
 def stored_terms(ticket: Ticket) -> Terms:
@@ -74,4 +86,5 @@ def stored_terms(ticket: Ticket) -> Terms:
         tags=tuple(values["tags"]),
         metadata=values["metadata"],
         key=values["key"],
+        replace=values.get("replace", False),
     )

@@ -7,7 +7,7 @@ A route holds a slot of `limits.uploads`, gets the file (`received_form`), check
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import aclosing, asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -15,6 +15,7 @@ from typing import Annotated, Any, TypeVar
 from uuid import UUID
 
 from fastapi import Header, Request
+from pydantic import TypeAdapter, ValidationError
 
 from common.config.settings import Settings
 from common.domain.cost import MarkSizes
@@ -23,7 +24,7 @@ from common.domain.image import DEFAULT_NAME, NO_PROCESSING, Image, OriginCopy, 
 from common.domain.labels import checked_key, checked_tags, parsed_metadata
 from common.domain.principal import Principal
 from common.domain.processing import Processing
-from common.errors import BadRequest, InvalidParameter, TooManyRenditions
+from common.errors import BadRequest, InvalidParameter, TooManyRenditions, readable_size
 from common.formats.header import Header as PictureHeader
 from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, log
 from common.observability.tracing import traceparent
@@ -50,12 +51,13 @@ KeyHeader = Annotated[
 FIELDS = FormFields(
     file=("image", "file", "document"),
     # Tags are counted later, without those that are given twice.
-    texts={"processing": 1, "priority": 1, "rendition": 20, "tag": MAX_PARTS, "metadata": 1, "key": 1},
+    texts={"processing": 1, "priority": 1, "rendition": 20, "tag": MAX_PARTS, "metadata": 1, "key": 1, "replace": 1},
     # Uppy and Dropzone add these by themselves.
     is_ignored=lambda name: name in ("name", "type", "relativePath", "fullPath"),
 )
 # Checking this many steps of all renditions takes about a millisecond. More are checked in a thread.
 QUICK_PROCESSING_STEPS = 40
+_SWITCH = TypeAdapter(bool)
 
 T = TypeVar("T")
 
@@ -73,6 +75,10 @@ class Terms:
     replace: bool = False
     copy: OriginCopy | None = None
 
+    def __post_init__(self) -> None:
+        if self.replace and self.key is None:
+            raise InvalidParameter("replace", "needs a key: send the key of the image that this one replaces")
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoredFile:
@@ -89,18 +95,22 @@ def new_spool(gateway: Gateway, owner: str, expected_bytes: int | None) -> Spool
     return Spool(gateway.limits.memory, partial(in_thread, gateway, owner), expected_bytes)
 
 
-@asynccontextmanager
-async def received_form(
-    request: Request, gateway: Gateway, owner: str, fields: FormFields = FIELDS, max_bytes: int | None = None
-) -> AsyncIterator[Form]:
-    """Reads the request's form, as `receive_form` does. Its file is discarded on exit.
+def form_fields(settings: Settings) -> FormFields:
+    """Returns the fields of a form with a token."""
+    if settings.max_file_bytes <= settings.max_upload_bytes:
+        return FIELDS
+    advice = f"Send it as a direct upload (POST /api/v1/uploads), which takes {readable_size(settings.max_file_bytes)}."
+    return replace(FIELDS, if_too_large=advice)
 
-    `max_bytes`: of the picture; by default, MAX_UPLOAD_BYTES."""
-    declared, most = request.headers.get("Content-Length", ""), gateway.settings.max_upload_bytes
+
+@asynccontextmanager
+async def received_form(request: Request, gateway: Gateway, owner: str, fields: FormFields, max_bytes: int) -> AsyncIterator[Form]:
+    """Reads the request's form, as `receive_form` does. Its file is discarded on exit. `max_bytes`: of the picture."""
+    declared = request.headers.get("Content-Length", "")
     content_type, length = request.headers.get("Content-Type", ""), int(declared) if declared.isdecimal() else None
     with new_spool(gateway, owner, length) as spool:
         async with body_in_time(request, gateway) as body:
-            form = await receive_form(body, content_type, length, min(max_bytes or most, most), fields, spool)
+            form = await receive_form(body, content_type, length, max_bytes, fields, spool)
         yield form
 
 
@@ -128,7 +138,16 @@ def terms_of(form: Form, caller: Principal, settings: Settings) -> Terms:
         tags=checked_tags(form.texts.get("tag", []), "tag"),
         metadata=parsed_metadata(form.texts.get("metadata", [""])[0]),
         key=checked_key(form.texts.get("key", [""])[0]),
+        replace=_is_on("replace", form.texts.get("replace", [""])[0]),
     )
+
+
+def _is_on(name: str, text: str) -> bool:
+    """Reads true, yes, on, 1 and their opposites in any letter case. An empty field is off, as if it were left out."""
+    try:
+        return _SWITCH.validate_python(text.strip() or False)
+    except ValidationError:
+        raise InvalidParameter(name, "must be true or false") from None
 
 
 def checked_renditions(asked: Iterable[tuple[str, str]], settings: Settings) -> dict[str, Processing]:

@@ -1,12 +1,17 @@
-"""The route that changes an image's file name, tags and metadata."""
+"""The route that changes an image's file name, tags, metadata and focus."""
 
+from contextlib import suppress
+from decimal import Decimal
 from typing import Any
 
 from fastapi import Request, Response
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidatorFunctionWrapHandler, field_validator
 
+from common.domain.arguments import plain
 from common.domain.change import Change
 from common.domain.labels import checked_tags
+from common.domain.resources import Focus
+from common.errors import InvalidParameter
 from common.usecases.change_image import change_image
 from gateway.answers.reading import entity_tag, image_resource, json_response, versions_matched
 from gateway.auth import Caller
@@ -22,19 +27,38 @@ class ImageChange(BaseModel):
     filename: str = Field(default_factory=str, min_length=1, description="replaces the file name")
     tags: list[str] | None = Field(default_factory=list, description="replace all tags")
     metadata: dict[str, Any] | None = Field(default_factory=dict, description="is merged (RFC 7396): null removes a member")
+    focus: Focus | None = Field(
+        None, description="the point that crops keep, as fractions from the left and the top; null removes it"
+    )
+
+    @field_validator("focus", mode="wrap")
+    @classmethod
+    def _one_message(cls, value: object, validate: ValidatorFunctionWrapHandler) -> object:
+        with suppress(ValidationError):
+            if not (isinstance(value, list) and any(isinstance(each, bool) for each in value)):
+                return validate(value)
+        raise InvalidParameter("focus", "must be null, or two numbers from 0 (left, top) to 1 (right, bottom), as in [0.3, 0.7]")
 
 
 async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
-    """Change the file name, tags or metadata. What you leave out stays. With `If-Match`, only if the image still has that ETag."""
+    """Change the file name, tags, metadata or focus. What you leave out stays.
+
+    With `If-Match`, only if the image still has that ETag."""
     content_type = (await gateway.image(caller, image_id)).content_type
     wanted = await read_wanted(request, ImageChange)
     change = Change(
         filename=kept_name(wanted.filename, content_type) if wanted.filename else None,
         tags=checked_tags(wanted.tags or ()) if "tags" in wanted.model_fields_set else None,
         metadata=wanted.metadata,
+        focus=(_rounded(wanted.focus[0]), _rounded(wanted.focus[1])) if wanted.focus else None,
+        sets_focus="focus" in wanted.model_fields_set,
         versions=versions_matched(request),
     )
     async with gateway.limits.changes.slot(caller.subject):
         image = await change_image(gateway.ports, caller, image_id, change)
         resource = await image_resource(gateway, image)
     return json_response(resource, {"Cache-Control": "no-store", "ETag": entity_tag(image, has_link=resource.has_presigned_urls)})
+
+
+def _rounded(fraction: float) -> Decimal:
+    return Decimal(plain(round(Decimal(str(fraction)), 3)))

@@ -75,8 +75,8 @@ def announced_files_router() -> APIRouter:
 async def announce_upload(caller: Caller, gateway: InGateway, request: Request) -> Response:
     """Get an address that takes exactly this file. Send it there, and complete the upload within an hour."""
     wanted, settings = await read_wanted(request, AnnouncedFile), gateway.settings
-    if wanted.size_bytes > settings.max_upload_bytes:
-        raise too_large("image", settings.max_upload_bytes)
+    if wanted.size_bytes > settings.max_file_bytes:
+        raise too_large("image", settings.max_file_bytes)
     if not wanted.size_bytes:
         raise UnsupportedMedia("The file is empty. Send the whole picture.")
     upload_id, secret, sha256 = uuid7(), new_secret(), wanted.sha256.lower()

@@ -15,6 +15,7 @@ from starlette.staticfiles import StaticFiles
 from starlette.types import Scope
 
 from common.config.settings import Settings
+from common.ports.blob_store import Bucket
 from common.ports.issuer_discovery import Endpoints, IssuerDiscovery
 from gateway.answers.reading import add_read
 
@@ -31,7 +32,8 @@ def add_page(app: FastAPI, settings: Settings) -> None:
     async def page(request: Request) -> Response:
         endpoints = await endpoints_of(request, settings)
         text = template.substitute(settings=html.escape(json.dumps(_known_before_login(settings, endpoints))))
-        headers = NOT_REUSED | {"Content-Security-Policy": _security_policy(endpoints)}
+        store = request.app.state.gateway.ports.blobs.upload_origin(Bucket.RAW)
+        headers = NOT_REUSED | {"Content-Security-Policy": _security_policy(endpoints, settings.own_origin, store)}
         return Response(text, headers=headers, media_type="text/html")
 
     add_read(app.router, "/", page, include_in_schema=False)
@@ -55,6 +57,7 @@ def _known_before_login(settings: Settings, endpoints: Endpoints) -> dict[str, A
         "client_id": settings.login_client_id,
         "roles_claim": settings.oidc_roles_claim,
         "max_upload_bytes": settings.max_upload_bytes,
+        "max_file_bytes": settings.max_file_bytes,
     }
     if settings.oidc_issuer:
         known["endpoints"] = {"auth": endpoints.authorization, "token": endpoints.token, "logout": endpoints.logout}
@@ -62,13 +65,17 @@ def _known_before_login(settings: Settings, endpoints: Endpoints) -> dict[str, A
     return known
 
 
-def _security_policy(endpoints: Endpoints) -> str:
-    """Allows nothing but the gateway and the issuer of tokens. The page shows pictures that were just chosen as `blob:`."""
+def _security_policy(endpoints: Endpoints, own_origin: str, store: str | None) -> str:
+    """Allows nothing but the gateway, the issuer of tokens, and the `store` that takes direct uploads.
+
+    Links and upload addresses begin with `own_origin`, also if the page was opened by another name. The page shows pictures that
+    were just chosen as `blob:`."""
     issuer = urlsplit(endpoints.token or endpoints.issuer)
+    reached = dict.fromkeys(["'self'", f"{issuer.scheme}://{issuer.netloc}", own_origin, store or own_origin])
     rules = {
         "default-src": "'self'",
-        "connect-src": f"'self' {issuer.scheme}://{issuer.netloc}",
-        "img-src": "'self' blob:",
+        "connect-src": " ".join(reached),
+        "img-src": f"'self' blob: {own_origin}",
         "object-src": "'none'",
         "base-uri": "'none'",
         "form-action": "'none'",

@@ -17,12 +17,16 @@ from gateway.answers.auto_format import MODERN, Choice
 from gateway.answers.links import Asker, Picture
 from gateway.answers.paths import MISSING_SECONDS, PathImages
 from gateway.answers.pictures import picture_response, public_headers, seconds_left
-from gateway.answers.reading import add_read
+from gateway.answers.reading import add_read, json_response
+from gateway.answers.schemas import SOURCES, SourceList, SourceResource
+from gateway.auth import Caller
 from gateway.http.filenames import content_disposition, kept_name
+from gateway.http.negotiation import require_json
 from gateway.inputs.copies import Place
 from gateway.problems import DOCUMENTED
 from gateway.routes.images import BYTES
-from gateway.state import Gateway, gateway_of
+from gateway.routes.listing import NOT_KEPT
+from gateway.state import Gateway, InGateway, gateway_of
 
 # Longer URLs are parsed for each request, so that the caches stay small.
 CACHED_CHARACTERS = 1000
@@ -48,7 +52,19 @@ def sources_router() -> APIRouter:
     add_read(router, f"{PREFIX}{{source}}/{{path:path}}", show_by_path, **documentation)
     for prefix in (IMGPROXY, THUMBOR):
         add_read(router, f"{prefix}{{url:path}}", show_by_path, include_in_schema=False)
+    add_read(router, SOURCES, list_sources, response_model=SourceList)
     return router
+
+
+async def list_sources(caller: Caller, gateway: InGateway, request: Request) -> Response:
+    """The sources that you own. Each shows your image with the key `key_prefix` + PATH at `url`/PATH."""
+    require_json(request.headers)
+    items = [
+        SourceResource(name=name, url=f"{gateway.settings.base_url}{PREFIX}{name}", key_prefix=each.key_prefix, public=each.public)
+        for name, each in sorted(gateway.settings.named_sources.items())
+        if each.owner == caller.subject
+    ]
+    return json_response(SourceList(items=items), NOT_KEPT)
 
 
 async def show_by_path(request: Request) -> Response:

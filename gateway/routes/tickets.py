@@ -43,7 +43,7 @@ from gateway.state import KEPT_RENDITIONS, Gateway, InGateway
 # If a form has several files, the one with such a name is the picture. Some versions of Uppy call it files[].
 _ONLY_THE_FILE = FormFields(file=(*FIELDS.file, "files[]"), texts={}, is_ignored=lambda _: True, takes_any_file=True)
 _FORM = {"type": "object", "properties": {"image": {"type": "string", "format": "binary"}}, "required": ["image"]}
-_PRIVATE = ("owner", "metadata", "tags", "key", "download_url", "links")
+_PRIVATE = ("owner", "metadata", "tags", "key", "replaces", "focus", "is_copy", "download_url", "links")
 
 
 class WantedTicket(WantedTerms):
@@ -97,7 +97,7 @@ async def issue_ticket(caller: Caller, gateway: InGateway, request: Request) -> 
         owner=caller.subject,
         secret_hash=hash_of(secret),
         terms=terms_as_text(terms),
-        max_bytes=min(wanted.max_bytes or settings.max_upload_bytes, settings.max_upload_bytes),
+        max_bytes=min(wanted.max_bytes or settings.max_file_bytes, settings.max_file_bytes),
         max_uploads=wanted.max_uploads,
         expires_at=datetime.now(UTC) + timedelta(seconds=wanted.expires_in),
     )
@@ -119,7 +119,8 @@ async def upload_by_ticket(secret: str, gateway: InGateway, request: Request, ke
         await check_owners_rate(gateway, ticket)
     # No header's key has a tab, so this can't be one of the owner's keys, or another ticket's.
     own_key = key and f"{ticket.id}\t{key}"
-    async with upload_slot(gateway, ticket), received_form(request, gateway, sender, _ONLY_THE_FILE, ticket.max_bytes) as form:
+    max_bytes = min(ticket.max_bytes, gateway.settings.max_file_bytes)
+    async with upload_slot(gateway, ticket), received_form(request, gateway, sender, _ONLY_THE_FILE, max_bytes) as form:
         terms, request_id, count = stored_terms(ticket), request.state.request_id, partial(count_for_owner, gateway, ticket)
         image = await accept_upload(gateway, ticket.owner, form, terms, own_key, request_id, ticket.id, sender=sender, on_new=count)
     # The ticket was read before the upload.

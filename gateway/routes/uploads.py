@@ -13,7 +13,8 @@ from gateway.auth import Caller
 from gateway.http.bodies import is_json
 from gateway.inputs.imports import WantedImport, import_image
 from gateway.inputs.renditions import PROCESSING
-from gateway.inputs.uploads import FIELDS, KeyHeader, accept_upload, received_form, terms_of
+from gateway.inputs.terms import REPLACE
+from gateway.inputs.uploads import FIELDS, KeyHeader, accept_upload, form_fields, received_form, terms_of
 from gateway.problems import DOCUMENTED
 from gateway.state import Gateway, gateway_of
 
@@ -45,8 +46,9 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
     async with gateway.limits.uploads.slot(caller.subject):
         if request.scope["route"].path == IMAGES and is_json(request):
             return await accepted(gateway, await import_image(request, gateway, caller, key))
-        async with received_form(request, gateway, caller.subject) as form:
-            terms = terms_of(form, caller, gateway.settings)
+        settings = gateway.settings
+        async with received_form(request, gateway, caller.subject, form_fields(settings), settings.max_upload_bytes) as form:
+            terms = terms_of(form, caller, settings)
             image = await accept_upload(gateway, caller.subject, form, terms, key, request.state.request_id)
         return await accepted(gateway, image)
 
@@ -83,6 +85,7 @@ def _form_documentation() -> dict[str, Any]:
         },
         "metadata": {"type": "string", "default": "{}", "description": "A JSON object of up to 4 KiB, which is only kept."},
         "key": {"type": "string", "default": "", "maxLength": labels.LONGEST_KEY, "description": "Your own, unique name for it."},
+        "replace": {"type": "boolean", "default": False, "description": REPLACE},
     }
     schema = {"type": "object", "properties": fields, "required": ["image"], "additionalProperties": False}
     kinds = ", ".join(kind.value for kind in Format)

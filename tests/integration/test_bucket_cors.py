@@ -31,7 +31,7 @@ async def logged(settings, address, **changes):
     keys = settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value()
     blobs, changes = (
         MinioBlobStore(address, *keys, "us-east-1", 20),
-        {"cors_origins": [SHOP], "minio_upload_endpoint": address} | changes,
+        {"cors_origins": [SHOP], "public_url": SHOP, "minio_upload_endpoint": address} | changes,
     )
     if address == settings.minio_endpoint:
         await blobs.check()  # creates the bucket
@@ -116,6 +116,11 @@ async def test_minio_has_no_rules_for_buckets(settings, minio_endpoint):
     assert "the store's own settings" in line["reason"]
 
 
-@pytest.mark.parametrize("change", [{"cors_origins": []}, {"minio_upload_endpoint": None}, {"minio_upload_endpoint": "proxy"}])
+async def test_the_web_page_may_upload_without_any_setting(settings):
+    written, _ = await applied(settings, NO_RULES, OK, cors_origins=[], public_url="https://Shop.example:443/pictures")
+    assert written == [document(OURS)]
+
+
+@pytest.mark.parametrize("change", [{"minio_upload_endpoint": None}, {"minio_upload_endpoint": "proxy"}])
 async def test_a_bucket_that_no_page_reaches_is_left_alone(settings, change):
     assert await applied(settings, NO_RULES, OK, **change) == ([], [])

@@ -177,7 +177,7 @@ class FakeImageStore(FakeTickets):
         if changed := change.applied_to(self._whole(first.job)):
             for row in self._rows_of(image_id):
                 row.job = replace(row.job, filename=changed.filename, upload=replace(row.job.upload, filename=changed.filename))
-            upload = replace(first.job.upload, tags=changed.tags, metadata=changed.metadata)
+            upload = replace(first.job.upload, tags=changed.tags, metadata=changed.metadata, focus=changed.focus)
             first.job = replace(first.job, upload=upload, version=first.job.version + 1, updated_at=self._clock())
         return self._whole(first.job)
 
@@ -589,6 +589,9 @@ class FakeBlobStore:
         self.objects[bucket, key] = self._content(bucket, source_key)
 
     def upload_link(self, bucket, key, size_bytes, sha256, seconds):
+        return None
+
+    def upload_origin(self, bucket):
         return None
 
     async def head(self, bucket, key, count):

@@ -63,6 +63,7 @@ async def test_the_page_knows_where_to_log_in() -> None:
         "client_id": "<&$'>",
         "roles_claim": "realm_access.roles",
         "max_upload_bytes": 7,
+        "max_file_bytes": 7,
     }
 
 
@@ -79,7 +80,7 @@ async def test_a_browser_loads_nothing_from_elsewhere_and_runs_nothing_inline() 
 
     rules = dict(rule.split(" ", 1) for rule in page.headers["Content-Security-Policy"].split("; "))
     assert rules["default-src"] == "'self'"
-    assert rules["connect-src"] == "'self' https://login.example.com"
+    assert rules["connect-src"] == "'self' https://login.example.com http://localhost:3000"
     assert rules["frame-ancestors"] == rules["base-uri"] == "'none'"
     assert "unsafe" not in page.headers["Content-Security-Policy"]
     assert not re.search(r"<style| style=| on[a-z]+=|<script>", page.text)

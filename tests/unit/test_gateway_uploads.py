@@ -68,6 +68,8 @@ async def test_an_accepted_upload(world: World) -> None:
         "tags": [],
         "metadata": {},
         "key": None,
+        "replaces": None,
+        "focus": None,
         "is_copy": False,
         "rendition": "default",
         "processing": DEFAULT,

@@ -169,6 +169,13 @@ class MinioBlobStore:
         origin = f"{url.scheme}://{url.netloc}"
         return UploadLink((self._upload_proxy or origin) + signed.removeprefix(origin), headers)
 
+    def upload_origin(self, bucket: Bucket) -> str | None:
+        if self._upload_url is None or self._upload_proxy:
+            return None
+        # On AWS, the bucket is part of the host's name.
+        url = self._upload_url.build(method="PUT", region=self._region, bucket_name=self._locations[bucket][0], object_name="any")
+        return f"{url.scheme}://{url.netloc}"
+
     async def allow_uploads_from(self, bucket: Bucket, origins: Sequence[str]) -> None:
         name, prefix = self._locations[bucket]
         url = self._url.build(method="GET", region=self._region, bucket_name=name, query_params={"cors": ""})
