@@ -3,9 +3,11 @@
 import { ImageProcessorError, NotFinished, ProcessingFailed } from "./errors.js"
 import { tokensOf } from "./login.js"
 import { addressOf, jsonOf, pause, retrying, send } from "./network.js"
+import { withFocus } from "./steps.js"
 
 const API = "api/v1"
 const LONGEST_WAIT_SECONDS = 25
+const USUAL_MAX_UPLOAD_BYTES = 10 * 1024 * 1024
 
 export class Client {
   #url
@@ -41,7 +43,20 @@ export class Client {
     }
   }
 
-  async upload(picture, options = {}) {
+  async upload(picture, { maxUploadBytes = this.#limits.maxUploadBytes, ...options } = {}) {
+    // Pages without HTTPS can't work out a checksum.
+    if (!crypto.subtle) return this.#uploadForm(picture, options)
+    if ((picture?.size ?? picture?.byteLength) > (maxUploadBytes ?? USUAL_MAX_UPLOAD_BYTES)) return this.uploadDirect(picture, options)
+    try {
+      return await this.#uploadForm(picture, options)
+    } catch (error) {
+      // The operator has set a lower limit. Too many pixels are a 413 too, but no other way helps with them.
+      if (error?.status !== 413 || !/direct upload/i.test(error.message)) throw error
+      return this.uploadDirect(picture, options)
+    }
+  }
+
+  async #uploadForm(picture, options) {
     const [{ filename, renditions = {}, tags, metadata, ...terms }, sending] = split(options)
     const rendition = Object.entries(renditions).map((named) => named.join("="))
     const body = formOf(fileOf(picture, filename), { ...terms, rendition, tag: tags, metadata: metadata && JSON.stringify(metadata) })
@@ -51,14 +66,20 @@ export class Client {
   async uploadDirect(picture, options = {}) {
     const [{ filename, ...terms }, { onProgress, ...sending }] = split(options)
     const body = fileOf(picture, filename)
-    const sha256 = hex(await crypto.subtle.digest("SHA-256", await body.arrayBuffer()))
+    const sha256 = hex(await crypto.subtle.digest("SHA-256", await bytesOf(body)))
     const json = { ...terms, filename: body.name, content_type: body.type || "application/octet-stream", size_bytes: body.size, sha256 }
     const { id, upload } = await this.read(`${API}/uploads`, { ...sending, method: "POST", json })
     // The length comes from the body. Browsers don't let a page set it.
     const headers = Object.entries(upload.headers).filter(([name]) => name.toLowerCase() !== "content-length")
-    const put = () => send(new URL(upload.url, this.#url), { method: upload.method, headers, body, onProgress, signal: sending.signal })
-    await retrying(put, { ...this.#limits, ...sending })
-    return this.read(`${API}/uploads/${id}/complete`, { ...sending, method: "POST" })
+    const put = () => send(this.#reachable(upload.url), { method: upload.method, headers, body, onProgress, signal: sending.signal })
+    await retrying(put, { ...this.#limits, ...readingAgain(picture, sending) })
+    return this.read(`${API}/uploads/${id}/complete`, { ...sending, method: "POST", headers: sending.idempotencyKey && once(sending) })
+  }
+
+  // The service calls itself PUBLIC_URL, and this client may know it by another name or below another path.
+  #reachable(url) {
+    const own = url.match(/\/t\/[^/?]+\/file$/)
+    return new URL(own ? this.#url + own[0] : url, this.#url)
   }
 
   async importUrl(url, options = {}) {
@@ -108,15 +129,24 @@ export class Client {
   }
 
   async link(image, processing, { expiresIn } = {}) {
-    return (await this.read(`${pathOf(image)}/links`, { method: "POST", json: { processing, expires_in: expiresIn } })).url
+    const json = { processing: withFocus(processing, image), expires_in: expiresIn }
+    return (await this.read(`${pathOf(image)}/links`, { method: "POST", json })).url
   }
 
   images(wanted = {}) {
     // Ignoring it would list every image, to a caller who may go on to delete them.
     const empty = Object.keys(wanted).find((name) => wanted[name] == null)
     if (empty) throw new TypeError(`The filter ${empty} has no value. Give it one, or leave it out.`)
-    const { tags, ...filter } = wanted
-    return this.#items(`${API}/images`, { tag: tags, ...filter })
+    const { tags, keyPrefix, ...filter } = wanted
+    return this.#items(`${API}/images`, { tag: tags, key_prefix: keyPrefix, ...filter })
+  }
+
+  folders({ keyPrefix, ...filter } = {}) {
+    return this.#items(`${API}/folders`, { key_prefix: keyPrefix, ...filter })
+  }
+
+  async sources() {
+    return (await this.read(`${API}/sources`)).items
   }
 
   tags() {
@@ -172,14 +202,18 @@ function split(options) {
 // A file that can't be read fails like a broken connection, but sending it again can't help.
 function readingAgain(picture, options) {
   const onRetry = async (error) => {
-    try {
-      if (picture instanceof Blob) await picture.slice(0, 1).arrayBuffer()
-    } catch (cause) {
-      throw new ImageProcessorError("This is a folder, or a file that was moved or changed. Choose the picture again.", { cause })
-    }
+    if (picture instanceof Blob) await bytesOf(picture.slice(0, 1))
     await options.onRetry?.(error)
   }
   return { ...options, onRetry }
+}
+
+async function bytesOf(file) {
+  try {
+    return await file.arrayBuffer()
+  } catch (cause) {
+    throw new ImageProcessorError("This is a folder, or a file that was moved or changed. Choose the picture again.", { cause })
+  }
 }
 
 function fileOf(picture, filename) {

@@ -3,6 +3,10 @@ export type Priority = "high" | "normal" | "low"
 export type Picture = Blob | ArrayBuffer | ArrayBufferView
 /** An image, or its id. */
 export type Id = string | { id: string }
+/** Fractions from the left and the top. */
+export type Point = [number, number]
+/** If it is an image with a focus, a `fill` that names no position keeps that point. */
+export type Focused = string | { id: string; focus?: Point | null }
 
 export interface Content {
   content_type: string
@@ -39,6 +43,9 @@ export interface Image extends TicketImage {
   tags: string[]
   metadata: Record<string, unknown>
   key: string | null
+  /** The id of the image whose key this one takes when it is completed. */
+  replaces: string | null
+  focus: Point | null
   /** A source has fetched it, and replaces or deletes it as its origin does. */
   is_copy: boolean
   links: Record<"self" | "status" | "content" | "original", string>
@@ -99,8 +106,36 @@ export interface UploadOptions extends Terms, Sending {
   filename?: string
   /** Your own name for the image. The same key and bytes give the same image. */
   key?: string
+  /** If other bytes have the `key`, the new image takes it when it is completed. If it fails, nothing changes. */
+  replace?: boolean
   /** By default, a random one for this call. */
   idempotencyKey?: string
+}
+
+export interface FormLimit {
+  /** The service's MAX_UPLOAD_BYTES, if you know it. Otherwise the client assumes 10 MiB, and finds a lower limit by trying. */
+  maxUploadBytes?: number
+}
+
+export interface Filter {
+  /** An image must have all of them. */
+  tags?: string | string[]
+  key?: string
+  keyPrefix?: string
+  sha256?: string
+  name?: string
+  status?: Status
+  owner?: string
+  /** By default, `newest`. */
+  order?: "newest" | "oldest"
+}
+
+export interface Source {
+  name: string
+  /** What its URLs begin with. */
+  url: string
+  key_prefix: string
+  public: boolean
 }
 
 export interface RequestOptions extends Sending {
@@ -110,16 +145,16 @@ export interface RequestOptions extends Sending {
   json?: object
 }
 
-/** `tags` and `filename` replace. `metadata` is merged, and null removes a member. */
-export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata">>
+/** `tags`, `filename` and `focus` replace. `metadata` is merged, and null removes a member. */
+export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata" | "focus">>
 
 /** Every method can throw Refused and Unreachable. */
 export class Client {
-  constructor(url: string | URL, login: Login, limits?: Limits)
-  /** Returns as soon as the image is stored. */
-  upload(picture: Picture, options?: UploadOptions): Promise<Image>
+  constructor(url: string | URL, login: Login, limits?: Limits & FormLimit)
+  /** Sends a form, or a large file as a direct upload. Returns as soon as the image is stored. */
+  upload(picture: Picture, options?: UploadOptions & FormLimit): Promise<Image>
   /** Sends the bytes straight to the object store. */
-  uploadDirect(picture: Picture, options?: Omit<UploadOptions, "idempotencyKey">): Promise<Image>
+  uploadDirect(picture: Picture, options?: UploadOptions): Promise<Image>
   /** Lets the service fetch the picture. IMPORT_HOSTS must allow its host. */
   importUrl(url: string | URL, options?: Omit<UploadOptions, "onProgress">): Promise<Image>
   /** Lets somebody without an account upload. `expiresIn` is in seconds. */
@@ -134,9 +169,13 @@ export class Client {
   /** Returns the rendition when it is final, or as it is after `waitSeconds` (0, at most 30). */
   addRendition(image: Id, name: string, processing: string, options?: { waitSeconds?: number }): Promise<Rendition>
   /** Asks the service for a link. `Links` makes one without a request. */
-  link(image: Id, processing: string, options?: { expiresIn?: number }): Promise<string>
-  /** Newest first. An image must have all of the `tags`. A filter that is undefined or null is a TypeError. */
-  images(filter?: { tags?: string | string[]; key?: string; name?: string; status?: Status; owner?: string }): AsyncGenerator<Image>
+  link(image: Focused, processing: string, options?: { expiresIn?: number }): Promise<string>
+  /** A filter that is undefined or null is a TypeError. */
+  images(filter?: Filter): AsyncGenerator<Image>
+  /** The next level of keys below `keyPrefix`, split at `/`. */
+  folders(filter?: { keyPrefix?: string }): AsyncGenerator<{ key_prefix: string }>
+  /** The sources whose owner you are. */
+  sources(): Promise<Source[]>
   tags(): AsyncGenerator<{ tag: string; count: number }>
   /** Sends any other request with a token, and returns its JSON. */
   read<T = unknown>(path: string, options?: RequestOptions): Promise<T>
@@ -152,7 +191,7 @@ export function uploadWithTicket(
 ): Promise<TicketImage>
 
 /** A name, or a point as fractions from the left and the top, such as `0.3x0.7`. */
-export type Position = "center" | "top" | "bottom" | "left" | "right" | `${"top" | "bottom"}-${"left" | "right"}` | `${number}x${number}` | [number, number]
+export type Position = "center" | "top" | "bottom" | "left" | "right" | `${"top" | "bottom"}-${"left" | "right"}` | `${number}x${number}` | Point
 
 /** Returns the step that lays one of your images over a picture. `scale` (0.2) is its width, as a fraction of the picture's. */
 export function watermark(image: Id, options?: { position?: Position; scale?: number; opacity?: number }): string
@@ -161,13 +200,13 @@ export class Links {
   /** `url` and `keys` are the service's PUBLIC_URL and LINK_KEYS. */
   constructor(url: string | URL, keys: string)
   /** `expiresIn` is in seconds. */
-  sign(image: Id, processing: string, options?: { expiresIn?: number }): Promise<string>
+  sign(image: Focused, processing: string, options?: { expiresIn?: number }): Promise<string>
   /**
    * Returns the value of a `srcset`. Given a whole image, it offers nothing wider than that.
-   * `ratio` (width / height, or text such as `16:9`) crops, and `position` says what stays: with `auto`, the subject.
+   * `ratio` (width / height, or text such as `16:9`) crops, and `position` says what stays: by default the image's focus, and with `auto` the subject.
    * `processing` (`format:auto`) follows the resize.
    */
-  srcset(image: Id, widths: number[], options?: { processing?: string; ratio?: number | string; position?: Position | "auto"; expiresIn?: number }): Promise<string>
+  srcset(image: Focused, widths: number[], options?: { processing?: string; ratio?: number | string; position?: Position | "auto"; expiresIn?: number }): Promise<string>
 }
 
 /** A source's parameters, as in `{ w: 400, auto: "format", "fp-x": 0.3 }`. Null leaves one out. `expiresIn` is in seconds. */

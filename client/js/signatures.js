@@ -3,7 +3,7 @@
 import { InvalidWebhook } from "./errors.js"
 import { addressOf } from "./network.js"
 import { encoded, isInSource, queryOf, sourceAddress } from "./sources.js"
-import { checkedId, positionText } from "./steps.js"
+import { checkedId, positionText, withFocus } from "./steps.js"
 
 const TOLERANCE_SECONDS = 300
 
@@ -46,7 +46,7 @@ export class Links {
 
   async sign(image, processing, { expiresIn } = {}) {
     const id = checkedId(image)
-    const steps = (processing ?? "").split(/[|/]/).map((step) => step.trim()).filter(Boolean)
+    const steps = withFocus(processing ?? "", image).split(/[|/]/).map((step) => step.trim()).filter(Boolean)
     if (!steps.length) throw new TypeError("A link needs at least one step, such as resize:400.")
     if (expiresIn != null) steps.push(`expires:${endAfter(expiresIn)}`)
     const signature = await signatureOf(this.#key, `/${id}/${steps.join("/")}`)

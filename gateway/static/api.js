@@ -1,7 +1,7 @@
 // The page's client of the public API.
 
 import { Client, Unreachable } from "./client/index.js"
-import { token } from "./session.js"
+import { settings, token } from "./session.js"
 
 export const IMAGES = "api/v1/images"
 
@@ -10,10 +10,12 @@ const login = (refused) =>
     throw new Unreachable("The login service can't be reached.", { cause })
   })
 
+const limits = { maxUploadBytes: settings.max_upload_bytes }
+
 // The address is relative, so the page also works below a path of a proxy. A click that fails says so at once.
-export const service = new Client(".", login, { maxAttempts: 1 })
+export const service = new Client(".", login, { ...limits, maxAttempts: 1 })
 // For many requests in a row, which may have to wait for the rate limit.
-export const patient = new Client(".", login)
+export const patient = new Client(".", login, limits)
 
 // A public link on this page's own origin, whatever PUBLIC_URL is.
 export const shown = (url) => url.slice(url.lastIndexOf("/i/") + 1)

@@ -80,6 +80,18 @@ test("a ratio and a point are taken as people write them", async () => {
   for (const position of [[30, 70], [0.5], { x: 0, y: 0 }]) assert.throws(() => watermark(id, { position }), /two fractions/)
 })
 
+test("a fill without a position gets the image's focus", async () => {
+  const image = { id: crypto.randomUUID(), focus: [0.3, 1] }
+  const steps = async (processing, of = image) => decodeURIComponent((await links.sign(of, processing)).split(`${image.id}/`)[1])
+  assert.equal(await steps("resize:4x3:fill"), "resize:4x3:fill:0.3x1")
+  assert.equal(await steps("resize:9| Resize:4×3: FILL:down |flip"), "resize:9/Resize:4×3: FILL:0.3x1:down/flip")
+  assert.equal(await steps("resize:4x3:fill/resize:2x2:fill"), "resize:4x3:fill:0.3x1/resize:2x2:fill")
+  const moved = ["crop:5x5+1+1", "trim", "rotate:90", "flip", "Mirror", "pad:9x9", "margin:2"].map((step) => `${step}/resize:4x3:fill`)
+  for (const same of ["resize:4x3", "resize:4x3:fill:center", "resize:4x3:fill:auto:down", ...moved]) assert.equal(await steps(same), same)
+  for (const of of [image.id, { ...image, focus: null }]) assert.equal(await steps("resize:4x3:fill", of), "resize:4x3:fill")
+  assert.match(await links.srcset(image, [40], { ratio: 2 }), /resize:40x20:fill:0.3x1\/format:auto 40w$/)
+})
+
 test("a webhook is accepted only as the service sent it", async (t) => {
   let receive
   const received = new Promise((resolve) => (receive = resolve))
@@ -109,7 +121,7 @@ test("mistakes are named", async (t) => {
   await assert.rejects(service.upload(photo, { rendition: "a" }), /called renditions/)
   await assert.rejects(service.upload("cat.jpg"), /readFile/)
   await assert.rejects(service.upload(photo, { procesing: "flip" }), /procesing/)
-  await assert.rejects(service.upload(Buffer.alloc(12e6), { onProgress() {} }), { slug: "too-large" })
+  await assert.rejects(service.upload(Buffer.alloc(53e6), { onProgress() {} }), { slug: "too-large" })
   await assert.rejects(service.wait(await service.upload(photo.subarray(0, 30_000))), { code: "corrupt-image" })
   await assert.rejects(service.importUrl(await serving(t, (_, response) => response.end(photo))), { slug: "import-failed" })
 })
