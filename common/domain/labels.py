@@ -55,10 +55,10 @@ def _checked_tag(text: str, field: str) -> str:
     return tag
 
 
-def checked_key(key: str | None) -> str | None:
-    """Returns the key exactly as it was given. An empty one counts as none."""
+def checked_key(key: str | None, field: str = "key") -> str | None:
+    """Returns the key exactly as it was given. An empty one counts as none. `field`: what an error calls it."""
     if key and (len(key) > LONGEST_KEY or _NOT_TEXT.search(key)):
-        raise InvalidParameter("key", f"may have {LONGEST_KEY} characters, and no control characters")
+        raise InvalidParameter(field, f"may have {LONGEST_KEY} characters, and no control characters")
     return key or None
 
 

@@ -1,4 +1,4 @@
-"""List images, the newest first, or their tags, a page at a time."""
+"""List images, their tags or their folders, a page at a time."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -31,11 +31,25 @@ async def list_images(
     name: str | None = None,
     tags: Sequence[str] = (),
     key: str | None = None,
+    key_prefix: str | None = None,
+    sha256: str | None = None,
+    oldest_first: bool = False,
 ) -> Page:
     """Lists the caller's own images. An admin can list everybody's, or one owner's. Raises Forbidden when anybody else names
     another owner."""
     owner = _listed_owner(principal, owner)
-    found = await ports.images.page(owner=owner, status=status, before=after, limit=limit + 1, name=name, tags=tags, key=key)
+    found = await ports.images.page(
+        owner=owner,
+        status=status,
+        before=after,
+        limit=limit + 1,
+        name=name,
+        tags=tags,
+        key=key,
+        key_prefix=key_prefix,
+        sha256=sha256,
+        oldest_first=oldest_first,
+    )
     items = found[:limit]
     # The store ends a page early if its images have very many renditions.
     goes_on = len(found) > limit or sum(image.rendition_count for image in found) >= PAGE_ROWS
@@ -47,6 +61,13 @@ async def list_tags(
 ) -> Sequence[tuple[str, int]]:
     """Lists the tags of the images that `list_images` finds, each with its number of images. Raises Forbidden as that does."""
     return await ports.images.tag_counts(owner=_listed_owner(principal, owner), after=after, limit=limit)
+
+
+async def list_folders(
+    ports: Ports, principal: Principal, *, owner: str | None, key_prefix: str, after: str | None, limit: int
+) -> Sequence[str]:
+    """Lists the next level of the keys that `list_images` finds with `key_prefix`. Raises Forbidden as that does."""
+    return await ports.images.folders(owner=_listed_owner(principal, owner), key_prefix=key_prefix, after=after, limit=limit)
 
 
 def _listed_owner(principal: Principal, owner: str | None) -> str | None:

@@ -8,6 +8,7 @@ from common.domain.resources import ImageResource
 
 USAGE = "/api/v1/usage"
 TAGS = "/api/v1/tags"
+FOLDERS = "/api/v1/folders"
 SOURCES = "/api/v1/sources"
 
 
@@ -27,6 +28,19 @@ class TagPage(BaseModel):
     """`next_cursor` is null at the end."""
 
     items: list[TagCount]
+    next_cursor: str | None
+
+
+class Folder(BaseModel):
+    """`key_prefix` is the folder's whole path, and ends with a slash."""
+
+    key_prefix: str
+
+
+class FolderPage(BaseModel):
+    """`next_cursor` is null at the end."""
+
+    items: list[Folder]
     next_cursor: str | None
 
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import TypeVar
 from uuid import UUID
 
-from common.domain.labels import checked_tags
+from common.domain.labels import checked_key, checked_tags
 from common.errors import InvalidParameter
 
 T = TypeVar("T")
@@ -27,14 +27,28 @@ def position_in(cursor: str, *query: str | None) -> UUID:
     return _read(cursor, UUID, query)
 
 
-def cursor_of_tag(tag: str, *query: str | None) -> str:
+def cursor_of_text(text: str, *query: str | None) -> str:
     """In hex, so that the cursor needs no escaping in an address."""
-    return cursor_of(tag.encode().hex(), *query)
+    return cursor_of(text.encode().hex(), *query)
 
 
 def tag_in(cursor: str, *query: str | None) -> str:
     """Returns the tag in a cursor. Raises InvalidParameter."""
-    return checked_tags([_read(cursor, lambda text: bytes.fromhex(text).decode(), query)], "cursor")[0]
+    return checked_tags([_read(cursor, _from_hex, query)], "cursor")[0]
+
+
+def cursor_of_folder(folder: str, key_prefix: str, *query: str | None) -> str:
+    """Without `key_prefix`, because an address with both could be too long."""
+    return cursor_of_text(folder.removeprefix(key_prefix), *query, key_prefix)
+
+
+def folder_in(cursor: str, key_prefix: str, *query: str | None) -> str | None:
+    """Returns the folder in a cursor. Raises InvalidParameter."""
+    return checked_key(key_prefix + _read(cursor, _from_hex, (*query, key_prefix)), "cursor")
+
+
+def _from_hex(text: str) -> str:
+    return bytes.fromhex(text).decode()
 
 
 def _read(cursor: str, parse: Callable[[str], T], query: tuple[str | None, ...]) -> T:

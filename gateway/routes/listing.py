@@ -1,7 +1,7 @@
-"""Routes that list the caller's images and tags, and say how much they have stored."""
+"""Routes that list the caller's images, tags and folders, and say how much they have stored."""
 
 import asyncio
-from typing import Annotated
+from typing import Annotated, Literal
 
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import StringConstraints
@@ -10,12 +10,12 @@ from common.domain.labels import LONGEST_KEY, checked_key, checked_tags
 from common.domain.rendition import ImageStatus
 from common.domain.resources import IMAGES
 from common.usecases.get_usage import get_usage
-from common.usecases.list_images import list_images, list_tags
+from common.usecases.list_images import list_folders, list_images, list_tags
 from gateway.answers.reading import NEGOTIATED, add_read, image_resource, json_response
-from gateway.answers.schemas import TAGS, USAGE, ImagePage, TagCount, TagPage, UsageResource
+from gateway.answers.schemas import FOLDERS, TAGS, USAGE, Folder, FolderPage, ImagePage, TagCount, TagPage, UsageResource
 from gateway.auth import Caller
 from gateway.http.negotiation import require_json
-from gateway.inputs.cursors import cursor_of, cursor_of_tag, position_in, tag_in
+from gateway.inputs.cursors import cursor_of, cursor_of_folder, cursor_of_text, folder_in, position_in, tag_in
 from gateway.problems import DOCUMENTED
 from gateway.state import InGateway
 
@@ -27,7 +27,12 @@ Owner = Annotated[str | None, PRINTABLE, Query(description="only this subject's 
 Name = Annotated[str | None, PRINTABLE, Query(description="only images whose file name contains this, in capitals or not")]
 Tags = Annotated[list[str], Query(default_factory=list, description="only images with this tag; if repeated, with all of them")]
 Key = Annotated[str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only the image with exactly this key")]
+KeyPrefix = Annotated[str | None, Query(max_length=LONGEST_KEY, description="only keys that begin with exactly this")]
+Sha256 = Annotated[str | None, Query(pattern=r"^[0-9a-fA-F]{64}$", description="only images whose original has this hash, in hex")]
+Order = Annotated[Literal["newest", "oldest"], Query(description="which images come first")]
 Cursor = Annotated[str | None, Query(max_length=600, description="`next_cursor` of the previous page")]
+# It has a part of a key in hex, and a character may have four bytes.
+FolderCursor = Annotated[str | None, Query(max_length=8 * LONGEST_KEY + 100, description="`next_cursor` of the previous page")]
 
 
 # Pages have no entity tag, so keeping one would be of no use.
@@ -38,6 +43,7 @@ def listing_router() -> APIRouter:
     router = APIRouter(tags=["Images"], responses=DOCUMENTED)
     add_read(router, IMAGES, list_page, response_model=ImagePage)
     add_read(router, TAGS, tag_page, response_model=TagPage)
+    add_read(router, FOLDERS, folder_page, response_model=FolderPage)
     add_read(router, USAGE, usage, response_model=UsageResource)
     return router
 
@@ -53,17 +59,34 @@ async def list_page(
     owner: Owner = None,
     name: Name = None,
     key: Key = None,
+    key_prefix: KeyPrefix = None,
+    sha256: Sha256 = None,
+    order: Order = "newest",
 ) -> Response:
-    """The caller's images, newest first; with the role `admin`, everybody's."""
+    """The caller's images, newest first unless `order` says otherwise; with the role `admin`, everybody's."""
     require_json(request.headers)
     tags, key = checked_tags(tag, "tag"), checked_key(key)
+    key_prefix, sha256 = checked_key(key_prefix, "key_prefix"), sha256 and sha256.lower()
     # Filters that aren't used are left out, so that the cursors of earlier releases go on working.
     filters = [name, key, *sorted(tags)] if tags or key else [name] if name else []
+    if key_prefix or sha256 or order != "newest":
+        filters = [name, key, *sorted(tags), None, key_prefix, sha256, order]
     query = (caller.subject, owner, status, *filters)
     after = None if cursor is None else position_in(cursor, *query)
     async with gateway.limits.searches.slot(caller.subject):
         page = await list_images(
-            gateway.ports, caller, owner=owner, status=status, name=name, tags=tags, key=key, after=after, limit=limit
+            gateway.ports,
+            caller,
+            owner=owner,
+            status=status,
+            name=name,
+            tags=tags,
+            key=key,
+            key_prefix=key_prefix,
+            sha256=sha256,
+            oldest_first=order == "oldest",
+            after=after,
+            limit=limit,
         )
         # Within the slot, because a page can take megabytes of memory.
         items = []
@@ -83,8 +106,28 @@ async def tag_page(
     async with gateway.limits.searches.slot(caller.subject):
         found = await list_tags(gateway.ports, caller, owner=owner, after=after, limit=limit + 1)
     items = [TagCount(tag=tag, count=count) for tag, count in found[:limit]]
-    next_cursor = cursor_of_tag(items[-1].tag, caller.subject, owner) if len(found) > limit else None
+    next_cursor = cursor_of_text(items[-1].tag, caller.subject, owner) if len(found) > limit else None
     return json_response(TagPage(items=items, next_cursor=next_cursor), NOT_KEPT)
+
+
+async def folder_page(
+    caller: Caller,
+    gateway: InGateway,
+    request: Request,
+    key_prefix: KeyPrefix = None,
+    limit: Limit = 100,
+    cursor: FolderCursor = None,
+    owner: Owner = None,
+) -> Response:
+    """The next level of the caller's keys, up to the first slash after `key_prefix`, sorted; with the role `admin`, everybody's."""
+    require_json(request.headers)
+    prefix = checked_key(key_prefix, "key_prefix") or ""
+    after = None if cursor is None else folder_in(cursor, prefix, caller.subject, owner)
+    async with gateway.limits.searches.slot(caller.subject):
+        found = await list_folders(gateway.ports, caller, owner=owner, key_prefix=prefix, after=after, limit=limit + 1)
+    next_cursor = cursor_of_folder(found[limit - 1], prefix, caller.subject, owner) if len(found) > limit else None
+    items = [Folder(key_prefix=folder) for folder in found[:limit]]
+    return json_response(FolderPage(items=items, next_cursor=next_cursor), NOT_KEPT)
 
 
 async def usage(caller: Caller, gateway: InGateway, request: Request, owner: Owner = None) -> Response:

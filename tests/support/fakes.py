@@ -277,6 +277,9 @@ class FakeImageStore(FakeTickets):
         name: str | None = None,
         tags: Sequence[str] = (),
         key: str | None = None,
+        key_prefix: str | None = None,
+        sha256: str | None = None,
+        oldest_first: bool = False,
     ) -> Sequence[Image]:
         uploads = [self._whole(row.job) for row in self.rows.values() if not row.job.deleted and row.job.is_first]
         found = [
@@ -284,13 +287,21 @@ class FakeImageStore(FakeTickets):
             for image in uploads
             if owner in (None, image.owner)
             and status in (None, image.status)
-            and (before is None or image.id < before)
+            and (before is None or (image.id > before if oldest_first else image.id < before))
             and compared_name(name or "") in compared_name(image.filename)
             and set(map(compared_tag, tags)) <= set(map(compared_tag, image.tags))
             and key in (None, image.key)
+            and (image.key or "").startswith(key_prefix or "")
+            and sha256 in (None, image.sha256)
         ]
-        images = sorted(found, key=lambda image: image.id, reverse=True)[:limit]
+        images = sorted(found, key=lambda image: image.id, reverse=not oldest_first)[:limit]
         return images[:5] if sum(image.rendition_count for image in images[:5]) >= PAGE_ROWS else images
+
+    async def folders(self, *, owner, key_prefix, after, limit):
+        seen = [row.job for row in self.rows.values() if row.job.is_first and not row.job.deleted]
+        keys = [job.upload.key or "" for job in seen if owner in (None, job.owner)]
+        found = {key[: key.find("/", len(key_prefix)) + 1] for key in keys if key.startswith(key_prefix)}
+        return sorted(folder for folder in found if folder > (after or ""))[:limit]
 
     async def mark_queued(self, job_id: UUID, fence: int, due_in: timedelta) -> Job | None:
         row = self._fenced(job_id, fence)

@@ -38,6 +38,9 @@ async def test_a_lists_parameters_say_what_they_take(world: World) -> None:
         "name",
         "tag",
         "key",
+        "key_prefix",
+        "sha256",
+        "order",
     }
     assert not any(parameter.get("required") for parameter in asked.values())
     limit = asked["limit"]["schema"]

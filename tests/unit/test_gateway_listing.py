@@ -269,4 +269,37 @@ async def test_a_page_is_one_read(world: World, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(world.images, "get", not_asked)
 
     assert (await listed(world, limit="10"))[0] == ids[:10]
-    assert reads == [{"owner": "alice", "status": None, "before": None, "limit": 11, "name": None, "tags": (), "key": None}]
+    assert [{name: value for name, value in read.items() if value} for read in reads] == [{"owner": "alice", "limit": 11}]
+
+
+async def test_prefix_hash_and_order_filter_a_list_and_belong_to_its_cursor(world: World) -> None:
+    keys = {"a/1": "a", "a/2": "b", "b/1": "a", None: "a"}
+    one, two, three, four = [str((await world.images.add(image(key=key, sha256=c * 64), MOMENT)).id) for key, c in keys.items()]
+
+    assert await pages(world, key_prefix="a/", limit="1") == [[two], [one]]
+    assert await pages(world, sha256="aA" * 32, order="oldest", limit="2") == [[one, three], [four]]
+    # as earlier releases made it
+    earlier = cursor_of(UUID(four), "alice", None, None)
+    assert await listed(world, key_prefix="", order="newest", cursor=earlier) == ([three, two, one], None)
+    for other in ("key_prefix=a", "order=oldest", f"sha256={'a' * 64}"):
+        assert (await world.get(f"{IMAGES}?{other}&cursor={earlier}")).status_code == 422
+    for wrong in ("order=up", "sha256=abc", f"sha256={'a' * 64}%0A", "key_prefix=%00", f"key_prefix={'a' * 513}"):
+        answer = await world.get(f"{IMAGES}?{wrong}")
+        assert (answer.status_code, wrong.partition("=")[0] in answer.text) == (422, True)
+
+
+async def test_folders_come_in_pages_and_are_private(world: World) -> None:
+    longest = "a/" + "😀" * 509 + "/"
+    for owner, key in [("alice", "a/x"), ("alice", longest), ("alice", "a/😁/c/d"), ("bob", "b/x")]:
+        await world.images.add(image(owner=owner, key=key), MOMENT)
+
+    async def folders(who: dict[str, str], **query: str) -> tuple[list[str], str | None]:
+        page = (await world.http.get("/api/v1/folders", headers=who, params=query)).raise_for_status().json()
+        return [item["key_prefix"] for item in page["items"]], page["next_cursor"]
+
+    first, cursor = await folders(ALICE, key_prefix="a/", limit="1")
+    assert (first, await folders(ALICE, key_prefix="a/", cursor=cursor)) == ([longest], (["a/😁/"], None))
+    assert await folders(BOB, key_prefix="") == await folders(ADMIN, owner="bob") == (["b/"], None)
+    assert await folders(ADMIN) == (["a/", "b/"], None)
+    assert (await world.get(f"/api/v1/folders?key_prefix=b/&cursor={cursor}")).status_code == 422
+    assert slug(await world.get("/api/v1/folders?owner=bob")) == (403, "forbidden")

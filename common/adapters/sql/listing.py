@@ -44,20 +44,32 @@ class SqlListing(SqlPublished):
         name: str | None = None,
         tags: Sequence[str] = (),
         key: str | None = None,
+        key_prefix: str | None = None,
+        sha256: str | None = None,
+        oldest_first: bool = False,
     ) -> Sequence[Image]:
         await self.mark_batch()
         async with self.connected() as connection:
             spelt = [await spellings(connection, tag, owner) for tag in tags]
             if tags and key is None:
-                uploads, searches = _by_tags(spelt, owner, before, limit)
+                uploads, searches = _by_tags(spelt, owner, before, limit, oldest_first=oldest_first)
             else:
-                uploads, searches = self._newest(owner, status, before, key).limit(limit).where(*map(_has_one_of, spelt)), [{}]
+                uploads, searches = (
+                    self._newest(owner, status, before, key, oldest_first=oldest_first)
+                    .limit(limit)
+                    .where(*map(_has_one_of, spelt)),
+                    [{}],
+                )
+            if key_prefix is not None:
+                uploads = uploads.where(func.substr(_C.key, 1, len(key_prefix)) == key_prefix)
+            if sha256 is not None:
+                uploads = uploads.where(_C.sha256 == sha256)
             if name is not None:
                 uploads = uploads.where(self._compared_filename().contains(compared_name(name), autoescape=True))
             results = [await connection.execute(each, search) for each in _with_status(uploads, status) for search in searches]
             # An image may have two spellings of a tag.
             jobs = {job.id: job for result in results for job in map(to_job, result.mappings())}
-            found = sorted(jobs.values(), key=lambda job: job.id, reverse=True)[:limit]
+            found = sorted(jobs.values(), key=lambda job: job.id, reverse=not oldest_first)[:limit]
             images: list[Image] = []
             # A few at a time, so that other requests are answered in between.
             while found and sum(image.rendition_count for image in images) < PAGE_ROWS:
@@ -67,19 +79,33 @@ class SqlListing(SqlPublished):
                 images += [whole.get(job.id) or replace(image_of([job]), deleted=True) for job in some]
         return images
 
-    def _newest(self, owner: str | None, status: ImageStatus | None, before: UUID | None, key: str | None) -> Select[Any]:
+    def _newest(
+        self, owner: str | None, status: ImageStatus | None, before: UUID | None, key: str | None, *, oldest_first: bool
+    ) -> Select[Any]:
         uploads = select(IMAGES).where(~_C.deleted, _C.upload_id.is_(None))
         if key is not None:
             uploads = uploads.where(_C.key == key)
         elif owner is not None and status in (None, ImageStatus.COMPLETED) and self._is_postgres:
             # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all newer images of others.
+            if oldest_first:
+                since = _C.owner >= owner if before is None else tuple_(_C.owner, _C.id) > (owner, before)
+                return uploads.where(since, _C.owner <= owner).order_by(_C.owner, _C.id)
             until = _C.owner <= owner if before is None else tuple_(_C.owner, _C.id) < (owner, before)
             return uploads.where(_C.owner >= owner, until).order_by(_C.owner.desc(), _C.id.desc())
         if owner is not None:
             uploads = uploads.where(_C.owner == owner)
         if before is not None:
-            uploads = uploads.where(_C.id < before)
-        return uploads.order_by(_C.id.desc())
+            uploads = uploads.where(_C.id > before if oldest_first else _C.id < before)
+        return uploads.order_by(_C.id if oldest_first else _C.id.desc())
+
+    async def folders(self, *, owner: str | None, key_prefix: str, after: str | None, limit: int) -> Sequence[str]:
+        slash = (func.strpos if self._is_postgres else func.instr)(func.substr(_C.key, len(key_prefix) + 1), "/")
+        folder = func.substr(_C.key, 1, slash + len(key_prefix), type_=Text).collate("C" if self._is_postgres else "BINARY")
+        keys = select(folder.label("folder")).where(~_C.deleted, func.substr(_C.key, 1, len(key_prefix)) == key_prefix, slash > 0)
+        found = (keys if owner is None else keys.where(_C.owner == owner)).subquery().c.folder
+        return list(
+            (await self.execute(select(found).distinct().where(found > (after or "")).order_by(found).limit(limit))).scalars()
+        )
 
     def _compared_filename(self) -> ColumnElement[str]:
         """`compared_name` in SQL. Names are stored as they were sent, and a Mac sends an accent apart from its letter."""
@@ -109,14 +135,14 @@ class SqlListing(SqlPublished):
 
 
 def _by_tags(
-    spelt: list[list[str]], owner: str | None, before: UUID | None, limit: int
+    spelt: list[list[str]], owner: str | None, before: UUID | None, limit: int, *, oldest_first: bool
 ) -> tuple[Select[Any], list[dict[str, Any]]]:
     """Returns a statement, and its parameters for each run. `spelt`: the spellings of each tag.
 
     An index has the images of one spelling in order, so the statement runs once for each spelling of the first tag."""
     first, *others = sorted(spelt, key=len, reverse=True)
     plain = [each[0] for each in others if len(each) == 1]
-    uploads = tagged(1 + len(plain), has_owner=owner is not None, has_before=before is not None)
+    uploads = tagged(1 + len(plain), has_owner=owner is not None, has_before=before is not None, oldest_first=oldest_first)
     uploads = uploads.where(*(_has_one_of(each) for each in others if len(each) > 1))
     parameters = {"of_owner": owner, "before": before} | {f"tag_{number}": tag for number, tag in enumerate(plain, 1)}
     # The limit is written out, so that PostgreSQL needn't plan the statement again for each page.

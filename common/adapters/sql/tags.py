@@ -1,4 +1,4 @@
-"""The statements that find images by their tags. A page reads one tag's index from the newest image on, until it is full."""
+"""The statements that find images by their tags. A page reads one tag's index in the page's order, until it is full."""
 
 from functools import cache
 from typing import Any
@@ -63,8 +63,8 @@ def _spellings(*, has_owner: bool) -> TextClause:
 
 
 @cache  # to make it takes longer than to execute it
-def tagged(count: int, *, has_owner: bool, has_before: bool) -> Select[Any]:
-    """Selects the rows that have all of `count` tags, newest first. Parameters: `tag_0` and so on, `of_owner` and `before`."""
+def tagged(count: int, *, has_owner: bool, has_before: bool, oldest_first: bool) -> Select[Any]:
+    """Selects the rows that have all of `count` tags, in order. Parameters: `tag_0` and so on, `of_owner` and `before`."""
     tags = [bindparam(f"tag_{number}", type_=Text) for number in range(count)]
 
     def having(table: FromClause, tag: ColumnElement[str]) -> Select[Any]:
@@ -72,14 +72,13 @@ def tagged(count: int, *, has_owner: bool, has_before: bool) -> Select[Any]:
         return ids.where(table.c.owner == bindparam("of_owner")) if has_owner else ids
 
     def newest(table: FromClause, tag: ColumnElement[str]) -> Select[Any]:
-        ids = having(table, tag).order_by(table.c.image_id.desc())
-        return ids.where(table.c.image_id < bindparam("before")) if has_before else ids
+        return in_order(having(table, tag), table.c.image_id, has_before=has_before, oldest_first=oldest_first)
 
     if count == 1:
         found = newest(TAGS, tags[0])
     else:
         other = TAGS.alias()
-        found = newest(TAGS, _rarest({tag: newest(other, tag) for tag in tags}))
+        found = newest(TAGS, _rarest({tag: newest(other, tag) for tag in tags}, oldest_first=oldest_first))
         for tag in tags:
             # Not EXISTS, which PostgreSQL may turn into a join that reads all images of a common tag.
             found = found.where(having(other, tag).where(other.c.image_id == TAGS.c.image_id).scalar_subquery().is_not(None))
@@ -88,10 +87,18 @@ def tagged(count: int, *, has_owner: bool, has_before: bool) -> Select[Any]:
     return found.with_only_columns(IMAGES).join_from(TAGS, IMAGES, IMAGES.c.id == image_id)
 
 
-def _rarest(newest: dict[ColumnElement[str], Select[Any]]) -> ColumnElement[str]:
-    """Selects the tag whose sample reaches furthest back. The databases' statistics don't know how rare an owner's tag is."""
+def in_order(rows: Select[Any], image_id: ColumnElement[Any], *, has_before: bool, oldest_first: bool) -> Select[Any]:
+    """Sorts the rows, and begins after the parameter `before`."""
+    if has_before:
+        rows = rows.where(image_id > bindparam("before") if oldest_first else image_id < bindparam("before"))
+    return rows.order_by(image_id if oldest_first else image_id.desc())
+
+
+def _rarest(newest: dict[ColumnElement[str], Select[Any]], *, oldest_first: bool) -> ColumnElement[str]:
+    """Selects the tag whose sample reaches furthest. The databases' statistics don't know how rare an owner's tag is."""
     # Written out, so that PostgreSQL can keep one plan for all tags.
     one, sample = (literal_column(str(number), Integer) for number in (1, _SAMPLE))
     reaches = (select(tag.label("tag"), ids.offset(sample).limit(one).label("reach")) for tag, ids in newest.items())
     samples = union_all(*reaches).subquery()
-    return select(samples.c.tag).order_by(samples.c.reach.nulls_first()).limit(one).scalar_subquery()
+    reach = samples.c.reach.desc() if oldest_first else samples.c.reach
+    return select(samples.c.tag).order_by(reach.nulls_first()).limit(one).scalar_subquery()
