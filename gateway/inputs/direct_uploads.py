@@ -36,13 +36,13 @@ from gateway.state import Gateway
 HEAD_BYTES, LONG_HEAD_BYTES = 96 * 1024, 1024 * 1024
 
 
-async def complete(gateway: Gateway, caller: Principal, upload_id: UUID, request_id: str) -> Image:
+async def complete(gateway: Gateway, caller: Principal, upload_id: UUID, idempotency_key: str | None, request_id: str) -> Image:
     """Returns the upload's image, the same each time. Raises ImageNotFound, NotUploaded, and what `accept_upload` does."""
     ticket = await _find(gateway, caller, upload_id)
     if ticket.is_used_up:
         return await gateway.whole_image(caller, ticket.image_ids[0])
     try:
-        image = await _accept(gateway, ticket, request_id)
+        image = await _accept(gateway, ticket, idempotency_key, request_id)
     except (UnsupportedMedia, TooLarge, InvalidProcessing):
         await _remove_incoming(gateway, ticket)
         raise
@@ -66,11 +66,11 @@ async def _find(gateway: Gateway, caller: Principal, upload_id: UUID) -> Ticket:
     return ticket
 
 
-async def _accept(gateway: Gateway, ticket: Ticket, request_id: str) -> Image:
+async def _accept(gateway: Gateway, ticket: Ticket, idempotency_key: str | None, request_id: str) -> Image:
     key, size_bytes, sha256 = ticket.incoming_key, ticket.max_bytes, str(ticket.sha256)
 
     async def accept(file: ReceivedFile | StoredFile) -> Image:
-        return await accept_upload(gateway, ticket.owner, file, stored_terms(ticket), None, request_id, ticket.id)
+        return await accept_upload(gateway, ticket.owner, file, stored_terms(ticket), idempotency_key, request_id, ticket.id)
 
     def stored(head: bytes | Path) -> StoredFile:
         return StoredFile(key=key, content=head, filename=ticket.filename, size_bytes=size_bytes, sha256=sha256)

@@ -8,21 +8,21 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, Field
 
 from common.domain.ids import uuid7
-from common.domain.resources import ImageResource
+from common.domain.resources import IMAGES, ImageResource
 from common.domain.ticket import INCOMING, Ticket, hash_of, new_secret
-from common.errors import BadRequest, TooLarge, UnsupportedMedia
+from common.errors import BadRequest, TooLarge, UnsupportedMedia, readable_size
 from common.ports.blob_store import Bucket
 from common.usecases.fetch_marks import check_marks
 from gateway.auth import Caller, check_rate
 from gateway.http.bodies import describes_json
 from gateway.http.filenames import kept_name
-from gateway.http.multipart import patiently, too_large
+from gateway.http.multipart import SEND_SMALLER, patiently, too_large
 from gateway.inputs.direct_uploads import complete
 from gateway.inputs.files import receive_file
 from gateway.inputs.parameters import ImageId
 from gateway.inputs.terms import WantedImage, read_wanted, terms_as_text
 from gateway.inputs.tickets import TICKET, holders_of, own_account, ticket_url, upload_slot, valid_ticket
-from gateway.inputs.uploads import body_in_time, new_spool
+from gateway.inputs.uploads import KeyHeader, body_in_time, new_spool
 from gateway.problems import DOCUMENTED
 from gateway.routes.uploads import accepted
 from gateway.state import InGateway
@@ -76,7 +76,11 @@ async def announce_upload(caller: Caller, gateway: InGateway, request: Request) 
     """Get an address that takes exactly this file. Send it there, and complete the upload within an hour."""
     wanted, settings = await read_wanted(request, AnnouncedFile), gateway.settings
     if wanted.size_bytes > settings.max_file_bytes:
-        raise too_large("image", settings.max_file_bytes)
+        # The clients go by the route that this names.
+        in_form = f"Send it in a form (POST {IMAGES}), which takes {readable_size(settings.max_upload_bytes)}."
+        raise too_large(
+            "image", settings.max_file_bytes, SEND_SMALLER if wanted.size_bytes > settings.max_upload_bytes else in_form
+        )
     if not wanted.size_bytes:
         raise UnsupportedMedia("The file is empty. Send the whole picture.")
     upload_id, secret, sha256 = uuid7(), new_secret(), wanted.sha256.lower()
@@ -129,7 +133,9 @@ async def put_announced_file(secret: str, gateway: InGateway, request: Request) 
     return Response(headers={"Cache-Control": "no-store", "ETag": f'"{ticket.sha256}"'})
 
 
-async def complete_upload(caller: Caller, gateway: InGateway, upload_id: ImageId, request: Request) -> Response:
+async def complete_upload(
+    caller: Caller, gateway: InGateway, upload_id: ImageId, request: Request, key: KeyHeader = None
+) -> Response:
     """Make an image of the file that was sent, with the checks and the promise of an upload. Repeat it to get the same image."""
     async with gateway.limits.uploads.slot(caller.subject):
-        return await accepted(gateway, await complete(gateway, caller, upload_id, request.state.request_id))
+        return await accepted(gateway, await complete(gateway, caller, upload_id, key, request.state.request_id))

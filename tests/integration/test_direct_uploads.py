@@ -203,3 +203,11 @@ async def test_a_page_can_read_the_etag_of_its_put(client):
 
     assert re.fullmatch(r'"[0-9a-f]+"', answer.headers["ETag"])
     assert {"etag", "*"} & set(answer.headers["Access-Control-Expose-Headers"].lower().split(", "))
+
+
+async def test_two_uploads_with_one_idempotency_key_give_one_image(client):
+    once = ALICE | {"Idempotency-Key": "once"}
+
+    first, second, other = [await client.complete(await client.sent(content), once) for content in (PICTURE, PICTURE, OTHER)]
+
+    assert (second.json()["id"], other.status_code) == (first.json()["id"], 409)
