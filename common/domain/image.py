@@ -103,7 +103,8 @@ class Image(Upload):
 
     `renditions` begin with the first one, and leave out those that only links have asked for.
     `status`, `failure` and `completed_at` are those of all renditions that the upload asked for, taken together.
-    `version` grows with each change that readers can see. Readers don't find an image that is `deleted`."""
+    `version` grows with each change that readers can see. Readers don't find an image that is `deleted`.
+    `kept_placeholder`: the mean colour and the ThumbHash of an image whose upload asked for no rendition."""
 
     priority: Priority
     created_at: datetime
@@ -115,6 +116,7 @@ class Image(Upload):
     version: int
     deleted: bool
     is_abridged: bool = False
+    kept_placeholder: tuple[str, str] | None = None
 
     @classmethod
     def new(cls, upload: Upload, expected_bytes: Mapping[str, int], priority: Priority, now: datetime) -> Self:
@@ -135,7 +137,14 @@ class Image(Upload):
 
     @classmethod
     def of(
-        cls, upload: Upload, renditions: Sequence[Rendition], priority: Priority, created_at: datetime, *, deleted: bool = False
+        cls,
+        upload: Upload,
+        renditions: Sequence[Rendition],
+        priority: Priority,
+        created_at: datetime,
+        *,
+        deleted: bool = False,
+        kept_placeholder: tuple[str, str] | None = None,
     ) -> Self:
         """Returns the image in the state that follows from these renditions. They begin with the first, or its `stand_in`."""
         asked = [each for each in renditions if each.asked_by is AskedBy.UPLOAD]
@@ -153,6 +162,7 @@ class Image(Upload):
             completed_at=max(completions, default=None) if status is ImageStatus.COMPLETED else None,
             version=sum(each.version for each in renditions),
             deleted=deleted,
+            kept_placeholder=kept_placeholder,
         )
 
     @property

@@ -45,7 +45,8 @@ class Job(Rendition):
     worker has claimed the job.
     `outages` of its attempts ended without being the picture's fault: a service was away, the program had an error, or the worker
     died. `first_error` and `last_error` say how attempts ended. `deaths` counts the workers in a row that died while they had it.
-    `deleted`: the image is, and the job stays until its objects are removed."""
+    `deleted`: the image is, and the job stays until its objects are removed.
+    `kept_placeholder`: the image's, if this is its stand-in."""
 
     upload: Upload
     priority: Priority
@@ -57,6 +58,7 @@ class Job(Rendition):
     first_error: AttemptError | None = None
     last_error: AttemptError | None = None
     deleted: bool = False
+    kept_placeholder: tuple[str, str] | None = None
 
     @property
     def rendition(self) -> Rendition:
@@ -133,7 +135,8 @@ def jobs_of(image: Image) -> list[Job]:
 def image_of(jobs: Sequence[Job]) -> Image:
     """Returns an image as readers see it. `jobs` begin with its first one."""
     first = jobs[0]
-    return Image.of(first.upload, [job.rendition for job in jobs], first.priority, first.created_at, deleted=first.deleted)
+    renditions, kept = [job.rendition for job in jobs], first.kept_placeholder
+    return Image.of(first.upload, renditions, first.priority, first.created_at, deleted=first.deleted, kept_placeholder=kept)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

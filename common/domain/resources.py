@@ -141,6 +141,8 @@ class ImageResource(ImageState):
             resource.result.add(addresses_of(image.first), resource.links.content)
             if image.result.color and image.result.thumbhash:
                 resource.placeholder = Placeholder(color=image.result.color, thumbhash=image.result.thumbhash)
+        elif image.kept_placeholder:
+            resource.placeholder = Placeholder(color=image.kept_placeholder[0], thumbhash=image.kept_placeholder[1])
         return resource
 
     @property

@@ -175,7 +175,10 @@ class ImageStore(TicketStore, Protocol):
 
         If that completes a replacement, the key passes to it, unless the holder was accepted later (see common/domain/keys.py).
         The holder loses the key and gets a new version. A copy that loses its key, or doesn't get it, is marked as deleted, due
-        now. The job is returned as it is after that."""
+        now. The job is returned as it is after that.
+
+        An image without renditions takes the result's placeholder, unless it has one that is as good (see
+        common/domain/placeholder.py). It gets a new version and no event, and is added to `affected`."""
 
     async def give_back(self, claimed: Collection[Job]) -> list[Job]:
         """Undoes claims whose worker hasn't begun: the attempts don't count. Sets the status to `queued`, due now. Returns the rows

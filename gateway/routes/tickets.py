@@ -172,6 +172,7 @@ def _as_sent(ticket: Ticket, image: Image) -> Image:
         filename=ticket.sent_names.get(image.id, image.filename),
         names={name: steps.canonical for name, steps in stored_terms(ticket).renditions.items()},
         renditions=renditions,
+        kept_placeholder=None,
         updated_at=max((each.completed_at or each.updated_at for each in renditions), default=image.created_at),
     )
 

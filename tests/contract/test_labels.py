@@ -9,6 +9,10 @@ from uuid import UUID
 import pytest
 
 from common.adapters.sql.rows import EVENTS
+from common.domain.image import Priority
+from common.domain.processing import parse
+from common.domain.rendition import AskedBy
+from common.usecases.add_rendition import further_rendition
 from common.usecases.sweep import sweep
 from gateway.state import Gateway
 from tests.support.builders import image
@@ -209,3 +213,26 @@ async def test_a_ticket_gives_its_labels_and_hides_them(world):
     assert not {"tags", "metadata", "key", "owner"} & set(answer)
     stored = await world.images.get(UUID(answer["id"]))
     assert (stored.tags, stored.metadata, stored.renditions) == (("a",), {"n": 1}, ())
+
+
+async def test_an_image_without_renditions_keeps_the_best_placeholder_of_its_later_ones(world):
+    without, usual = await world.uploaded(processing="none"), await world.uploaded()
+
+    async def after(image_id, steps, color, size=(8, 6)):
+        """Returns the image's colour after a link's picture is completed, and whether readers were told of a new version."""
+        before, affected = await world.images.get(image_id), []
+        wanted = further_rendition(before, parse(steps), world.app.state.gateway.renditions, Priority.HIGH, AskedBy.LINK)
+        job = await world.images.claim((await world.images.add_rendition(wanted, None, HOUR, 9)).id, HOUR)
+        before = await world.images.get(image_id)
+        result = replace(RESULT, width=size[0], height=size[1], color=color, thumbhash="AAAA")
+        await world.images.complete(job.id, job.fence, result, affected)
+        now = await world.images.get(image_id)
+        assert affected == ([now] if now.version > before.version else [])
+        (item,) = (each for each in (await world.get(IMAGES)).json()["items"] if each["id"] == str(image_id))
+        return item["placeholder"] and item["placeholder"]["color"], bool(affected)
+
+    assert await after(without, "resize:8|grayscale", "#111111") == ("#111111", True)
+    assert await after(without, "resize:8x8:fill", "#222222", (8, 8)) == ("#111111", False)
+    assert await after(without, "resize:8|format:webp", "#333333") == ("#333333", True)
+    assert await after(without, "resize:8", "#444444") == ("#333333", False)
+    assert await after(usual, "resize:8", "#555555") == (None, False)

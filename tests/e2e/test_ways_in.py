@@ -29,3 +29,28 @@ def test_direct_uploads_with_one_key_make_one_image(stack):
         ids |= {stack.http.post(upload["links"]["complete"], headers=user).json()["id"] for _ in range(2)}
 
     assert [stack.final(user, each)["status"] for each in ids] == ["completed"]
+
+
+def test_a_shop_replaces_a_photo_by_one_that_is_too_large_for_a_form(stack):
+    user, key = stack.as_user(), uuid4().hex
+    good = photo_jpeg(1200, 900)
+    large = good.ljust(11 << 20, b"\0")
+
+    def sent(content):
+        terms = announcement(content, key=key, replace=True, processing="none")
+        upload = stack.http.post(UPLOADS, headers=user, json=terms).json()
+        stack.http.request(**upload["upload"], content=content).raise_for_status()
+        return stack.final(user, stack.http.post(upload["links"]["complete"], headers=user).json()["id"])
+
+    old = sent(photo_jpeg(64, 48))
+    link = stack.http.post(f"{old['links']['self']}/links", headers=user, json={"processing": "resize:32"}).json()["url"]
+    stack.http.get(link).raise_for_status()
+    assert (old["replaces"], old["placeholder"]) == (None, None)
+    assert sent(good[: len(good) // 2])["status"] == "failed"
+    (kept,) = stack.http.get("/api/v1/images", headers=user, params={"key": key}).json()["items"]
+    assert (kept["id"], bool(kept["placeholder"])) == (old["id"], True)
+
+    new = sent(large)
+
+    assert (new["key"], new["replaces"], bool(new["placeholder"])) == (key, old["id"], True)
+    assert stack.http.get(link).status_code == 200

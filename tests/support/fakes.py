@@ -19,6 +19,7 @@ from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey, Image, Priority, Usage
 from common.domain.job import LEASE_ENDED, AttemptError, Job, image_of, jobs_of
 from common.domain.labels import compared_name, compared_tag
+from common.domain.placeholder import shows_whole_picture
 from common.domain.principal import Principal
 from common.domain.processing import Processing
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendered, Rendition, Result
@@ -41,6 +42,7 @@ class Row:
     turn: int | None = None
     cost: int = 100
     accepted: int = 0
+    has_whole_placeholder: bool = False
 
     @property
     def is_waiting(self) -> bool:
@@ -379,7 +381,18 @@ class FakeImageStore(FakeTickets):
             return None
         kept = None if row.job.is_stand_in else result
         self._change(row, None, status=ImageStatus.COMPLETED, result=kept, completed_at=self._clock())
+        if result.color:
+            self._keep_placeholder(row.job, (result.color, result.thumbhash), affected)
         return self._ended(row, affected)
+
+    def _keep_placeholder(self, job, placeholder, affected):
+        first, is_whole = self.rows[job.image_id], job.is_first or shows_whole_picture(job)
+        if not (first.job.is_stand_in and first.job.status is ImageStatus.COMPLETED):
+            return
+        if first.job.kept_placeholder is None or (is_whole and not first.has_whole_placeholder):
+            first.job = replace(first.job, kept_placeholder=placeholder, version=first.job.version + (not job.is_first))
+            first.has_whole_placeholder = is_whole
+            _report(affected, [] if job.is_first else [self._whole(first.job)])
 
     def _ended(self, row, affected):
         if row.job.upload.replaces:

@@ -13,7 +13,8 @@ from sqlalchemy import ColumnElement, Text, Update, bindparam, delete, func, or_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.claims import SqlClaims
-from common.adapters.sql.listing import SqlListing, joint_status_is
+from common.adapters.sql.listing import joint_status_is
+from common.adapters.sql.placeholders import PLACEHOLDER_STATE, SqlPlaceholders
 from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.rows import IMAGES, KEYS, copy_columns, label_columns, to_job, to_upload
 from common.domain import keys
@@ -32,7 +33,7 @@ _WANTS_KEY = text("wanted_key IS NOT NULL AND NOT deleted")
 _ACCEPTED_AT = func.coalesce(_C.accepted_at, _C.created_at)
 
 
-class SqlKeys(SqlClaims, SqlListing):
+class SqlKeys(SqlClaims, SqlPlaceholders):
     async def by_key(self, owner: str, key: str) -> Upload | None:
         row = await self.one_row(self._finding, {"of_owner": owner, "of_key": key})
         return None if row is None else to_upload(row)
@@ -43,8 +44,13 @@ class SqlKeys(SqlClaims, SqlListing):
 
     async def complete(self, job_id: UUID, fence: int, result: Result, affected: list[Image] | None = None) -> Job | None:
         parameters = {"of_image": job_id, "of_fence": fence} | {f"result_{name}": value for name, value in asdict(result).items()}
-        completed = await self.one_job(self._completing_plain, parameters)
-        return completed or await self._end_job(job_id, self._completing(), parameters, affected)
+        if (row := await self.one_row(self._completing_plain, parameters)) is None:
+            return await self._end_job(job_id, self._completing(), parameters, affected)
+        completed = to_job(row)
+        changed = await self._lend_placeholder(completed, row["placeholder_state"])
+        if affected is not None:
+            affected += changed
+        return completed
 
     async def fail(
         self,
@@ -75,7 +81,7 @@ class SqlKeys(SqlClaims, SqlListing):
 
     @cached_property
     def _completing_plain(self) -> PreparedStatement:
-        return self.prepared(self._completing().where(_IS_PLAIN).returning(IMAGES))
+        return self.prepared(self._completing().where(_IS_PLAIN).returning(IMAGES, PLACEHOLDER_STATE))
 
     async def _end_job(self, job_id: UUID, ending: Update, parameters: dict[str, Any], affected: list[Image] | None) -> Job | None:
         """Ends a job that a replacement's upload asked for. Returns None for any other job, or if the fence refuses."""

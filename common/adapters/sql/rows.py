@@ -311,6 +311,8 @@ def to_job(row: Row) -> Job:
         values["failure"] = Failure(code=FailureCode(row["failure_code"]), detail=row["failure_detail"])
     if row["result_key"] is not None and row["processing"] != NO_PROCESSING:
         values["result"] = Result(**{field.name: row[f"result_{field.name}"] for field in fields(Result)})
+    if row["processing"] == NO_PROCESSING and row["result_color"] is not None:
+        values["kept_placeholder"] = row["result_color"], row["result_thumbhash"]
     for name in ("first_error", "last_error"):
         if row[name] is not None:
             values[name] = AttemptError(detail=row[name], at=row[f"{name}_at"])

@@ -1,0 +1,49 @@
+"""Gives the stand-in of an image without renditions the placeholder of a later rendition. See common/domain/placeholder.py."""
+
+from contextlib import suppress
+
+from sqlalchemy import Text, literal_column, or_, update
+
+from common.adapters.sql.listing import SqlListing
+from common.adapters.sql.rows import IMAGES, to_job
+from common.domain.image import NO_PROCESSING, Image
+from common.domain.job import Job
+from common.domain.placeholder import shows_whole_picture
+from common.domain.rendition import ImageStatus
+from common.errors import Unavailable
+
+_C = IMAGES.c
+# A stand-in has no result, so its `result_sha256` is free to say that a better placeholder may replace the one it has.
+_PROVISIONAL = "provisional"
+_MISSING = "missing"
+# For the statement that completes a job, so that no other job needs a second one. Null if the image wants no placeholder.
+PLACEHOLDER_STATE = literal_column(
+    f"""CASE WHEN images.upload_id IS NOT NULL THEN (
+        SELECT CASE WHEN head.result_color IS NULL THEN '{_MISSING}' ELSE nullif(head.result_sha256, '') END
+        FROM images AS head WHERE head.id = images.upload_id AND head.processing = '{NO_PROCESSING}'
+    ) END""",  # noqa: S608 # nosec B608 - only constants
+    Text,
+).label("placeholder_state")
+
+
+class SqlPlaceholders(SqlListing):
+    async def _lend_placeholder(self, job: Job, state: str | None) -> list[Image]:
+        """Returns the image if it has taken the placeholder of this completed job. `state`: PLACEHOLDER_STATE."""
+        if state is None or job.result is None or job.result.color is None:
+            return []
+        is_whole = shows_whole_picture(job)
+        if state != _MISSING and not is_whole:
+            return []
+        wants_it = or_(_C.result_color.is_(None), _C.result_sha256 == _PROVISIONAL) if is_whole else _C.result_color.is_(None)
+        lending = (
+            update(IMAGES)
+            .where(_C.id == job.image_id, _C.status == ImageStatus.COMPLETED, ~_C.deleted, wants_it)
+            .values(result_color=job.result.color, result_thumbhash=job.result.thumbhash, version=_C.version + 1)
+            .values(result_sha256="" if is_whole else _PROVISIONAL)
+        )
+        # The job is completed, whatever happens here. The next rendition tries again.
+        with suppress(Unavailable):
+            async with self.transaction() as connection:
+                rows = (await connection.execute(lending.returning(IMAGES))).mappings().all()
+                return await self._whole(connection, [to_job(row) for row in rows])
+        return []
