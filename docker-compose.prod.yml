@@ -93,6 +93,7 @@ x-settings: &settings
   EVENT_DAYS:
   WEBHOOK_HOSTS:
   MAX_UPLOAD_BYTES:
+  MAX_FILE_BYTES:
   MAX_CONCURRENT_UPLOADS:
   MAX_CONNECTIONS_BYTES:
   MAX_PIXELS:
@@ -166,7 +167,7 @@ services:
     environment:
       <<: *settings
       GATEWAY_PROCESSES: ${GATEWAY_PROCESSES:-1}
-    # /tmp has the uploads while they are received, up to 2 GB a process (MAX_CONCURRENT_UPLOADS). In memory one caller could fill it.
+    # /tmp has the uploads while they are received, each up to MAX_FILE_BYTES. In memory one caller could fill it.
     volumes: ["secrets-app:/run/secrets:ro", "uploads:/tmp"]
     # `public` too, to reach an issuer, a store or origins elsewhere.
     networks: [internal, public]

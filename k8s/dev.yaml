@@ -481,7 +481,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - emptyDir:
-          sizeLimit: 2Gi
+          sizeLimit: 13Gi
         name: tmp
       - name: secrets
         secret:

@@ -30,13 +30,15 @@ T = TypeVar("T")
 ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
 # A delete removes folders that it has emptied, perhaps just when a put needs them. That doesn't happen so often in a row.
 PLACE_ATTEMPTS = 100
-# Room for the largest upload and its result.
+# Room for an upload and its result.
 LEAST_FREE_BYTES = 32 * 1024 * 1024
 FETCHED_BYTES = 256 * 1024
 
 
 class FileBlobStore:
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, max_file_bytes: int = 0) -> None:
+        # A direct upload is there twice until it is completed.
+        self._least_free_bytes = max(LEAST_FREE_BYTES, 2 * max_file_bytes)
         self._root = root.absolute()
         self._incoming = self._root / ".incoming"
         self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="files")
@@ -138,7 +140,7 @@ class FileBlobStore:
             with self._new_file() as (file, _):
                 file.write(b"writable")
             free = shutil.disk_usage(self._root).free
-            if free < LEAST_FREE_BYTES:
+            if free < self._least_free_bytes:
                 raise OSError(errno.ENOSPC, f"{free} bytes free")
 
         await self._call(try_out)

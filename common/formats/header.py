@@ -1,20 +1,22 @@
 """What the readers of all formats share: the header that they return, and safe access to a file's bytes.
 
 Every number in a file is a claim until it is checked. A reader raises UnsupportedMedia or TooLarge and nothing else, and it ends in
-bounded time: it may take MAX_STEPS steps, each of which is half a microsecond or so. What takes longer counts as several steps.
+bounded time: it may take MAX_STEPS steps, or more in a large file, each of which is half a microsecond or so. What takes longer
+counts as several steps.
 """
 
-import mmap
 import struct
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any
+from typing import Any, Protocol, overload
 
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits, Size
 
 # A GIF of 10 MiB has about 41,000 blocks. A TIFF may have as many strips as rows.
 MAX_STEPS = 400_000
+# Beyond 25 MB, steps grow with the file. This is enough for a PNG in chunks of 1 KiB.
+_BYTES_A_STEP = 64
 # A PNG may lack its last checksum and IEND: 12 bytes without pixels.
 _MOST_WITHOUT_PIXELS = 12
 
@@ -66,16 +68,26 @@ class StoredFrame:
     replaces: bool = False
 
 
+class Content(Protocol):
+    """A file's bytes, which may be on disk. A slice is a copy."""
+
+    def __len__(self) -> int: ...
+    @overload
+    def __getitem__(self, place: int, /) -> int: ...
+    @overload
+    def __getitem__(self, place: slice, /) -> bytes: ...
+
+
 class FileBytes:
     """A file's bytes, the limits for its picture, and the errors that refuse it."""
 
-    def __init__(self, kind: Format, content: bytes | mmap.mmap, limits: Limits) -> None:
+    def __init__(self, kind: Format, content: Content, limits: Limits) -> None:
         self.kind = kind
         self.content = content
         """Direct access doesn't count as a step, so a reader has to limit its own work."""
         self.size = len(content)
         self.limits = limits
-        self._steps_left = MAX_STEPS
+        self._steps_left = max(MAX_STEPS, self.size // _BYTES_A_STEP)
 
     def spend(self, steps: int = 1) -> None:
         """Counts work that grows with what the file claims, and raises UnsupportedMedia when it is too much. `unpack` and `take`
@@ -86,10 +98,7 @@ class FileBytes:
 
     def unpack(self, layout: str, at: int) -> tuple[Any, ...]:
         """Works like `struct.unpack_from`. Raises UnsupportedMedia if the file is too short."""
-        self.spend()
-        if at + struct.calcsize(layout) > self.size:
-            raise self.cut_off()
-        return struct.unpack_from(layout, self.content, at)
+        return struct.unpack(layout, self.take(at, struct.calcsize(layout)))
 
     def take(self, at: int, length: int) -> bytes:
         """Returns a copy of some bytes. The caller has to limit the length."""

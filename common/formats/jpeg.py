@@ -6,11 +6,10 @@ Source: ITU-T T.81, annex B (markers and segments); EXIF 2.32, 4.7.2 (EXIF in AP
 
 import re
 from dataclasses import dataclass
-from mmap import mmap
 
 from common.formats import Size
 from common.formats.exif import LONGEST_EXIF, PREFIX, orientation_in
-from common.formats.header import Extent, FileBytes, Header
+from common.formats.header import Content, Extent, FileBytes, Header
 
 SCAN, RESTART_INTERVAL = 0xDA, 0xDD
 FRAMES = (0xC0, 0xC1, 0xC2)
@@ -27,8 +26,8 @@ _UNSUPPORTED = (
 # Tables, the number of lines, the restart interval, application data and comments.
 _SEGMENTS = (0xC4, 0xCC, 0xDB, 0xDC, RESTART_INTERVAL, *range(0xE0, 0xF0), 0xFE)
 _MARKER = re.compile(rb"\xff[\x01-\xfe]")
-# In bytes. No other thread can run during a search.
-_SEARCHED_AT_ONCE = 65_536
+# In bytes. A search copies them, and no other thread can run meanwhile. Most markers are near.
+_SEARCHED_FIRST, _SEARCHED_AT_ONCE = 1024, 65_536
 _PROFILE = b"ICC_PROFILE\0"
 _MOST_PROFILE_PIECES = 255
 # Cameras write some dozen segments, and a large profile adds 255.
@@ -97,13 +96,14 @@ def read_jpeg(data: FileBytes) -> JpegHeader:
     )
 
 
-def find_marker(content: bytes | mmap, at: int) -> tuple[int, int] | None:
+def find_marker(content: Content, at: int) -> tuple[int, int] | None:
     """Returns the next marker, and where the data after it begin. Like decoders, this skips whatever else is between two
     segments."""
+    length = _SEARCHED_FIRST
     while at < len(content):
-        if found := _MARKER.search(content, at, at + _SEARCHED_AT_ONCE + 1):
-            return found[0][1], found.end()
-        at += _SEARCHED_AT_ONCE
+        if found := _MARKER.search(content[at : at + length + 1]):
+            return found[0][1], at + found.end()
+        at, length = at + length, min(8 * length, _SEARCHED_AT_ONCE)
     return None
 
 

@@ -25,6 +25,7 @@ _IN_SEQUENCE = (b"acTL", b"fcTL", b"IDAT", b"fdAT")
 # Encoders write pixels in pieces of some thousand bytes. Very many tiny pieces are there to keep us busy or to fill our memory.
 _STEPS_A_CHUNK, _STEPS_A_PIECE = 5, 5
 _CHECKSUM_BYTES = 4
+_SUMMED_AT_ONCE = 256 * 1024
 _LONGEST_PALETTE = 3 * 256
 _DISPOSALS = (Disposal.KEEP, Disposal.CLEAR, Disposal.RESTORE)
 _REPLACES = 0
@@ -112,9 +113,11 @@ def _chunks(data: FileBytes) -> Iterator[Chunk]:
 
 
 def _checksum(data: FileBytes, start: int, end: int) -> int:
-    """Makes no copy, because these may be all the pixels."""
-    with memoryview(data.content) as whole, whole[start:end] as part:
-        return zlib.crc32(part)
+    """Reads piece by piece, because these may be all the pixels."""
+    checksum = 0
+    for at in range(start, end, _SUMMED_AT_ONCE):
+        checksum = zlib.crc32(data.content[at : min(at + _SUMMED_AT_ONCE, end)], checksum)
+    return checksum
 
 
 def _frames(data: FileBytes, whole: Box, sequence: Sequence[Chunk]) -> tuple[list[StoredFrame], int]:

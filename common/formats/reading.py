@@ -3,13 +3,12 @@
 To add a format, write a module with a reader, and add it to READERS.
 """
 
-import mmap
 from collections.abc import Callable
 
 from common.formats import Format, Limits, sniff
 from common.formats.bmp import read_bmp
 from common.formats.gif import read_gif
-from common.formats.header import FileBytes, Header
+from common.formats.header import Content, FileBytes, Header
 from common.formats.heif import read_heif
 from common.formats.jpeg import read_jpeg
 from common.formats.png import read_png
@@ -29,7 +28,7 @@ READERS: dict[Format, Callable[[FileBytes], Header]] = {
 }
 
 
-def read_header(content: bytes | mmap.mmap, limits: Limits) -> Header:
+def read_header(content: Content, limits: Limits) -> Header:
     """Recognizes the format, and returns its header, such as a PngHeader.
 
     Raises UnsupportedMedia if the file is damaged, cut off or of a kind that isn't decoded, and TooLarge if the picture is over a

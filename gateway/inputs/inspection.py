@@ -1,6 +1,5 @@
 """Checks an upload's header: its format and size, before the upload is accepted."""
 
-import mmap
 from pathlib import Path
 
 from common.errors import UnsupportedMedia
@@ -8,6 +7,7 @@ from common.formats import Format, Limits, sniff
 from common.formats.header import FileBytes, Header
 from common.formats.reading import READERS, read_header
 from common.formats.unsupported import NAMED_BY
+from gateway.inputs.file_window import FileWindow
 
 # A few milliseconds. common/formats/header.py says what a step is.
 QUICK_STEPS = 8000
@@ -21,8 +21,8 @@ def inspect(source: bytes | Path, limits: Limits) -> Header:
         raise UnsupportedMedia("The file is empty. Send the whole picture.")
     if isinstance(source, bytes):
         return _summary(read_header(source, limits))
-    with source.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
-        return _summary(read_header(content, limits))
+    with source.open("rb") as file:
+        return _summary(read_header(FileWindow(file), limits))
 
 
 def inspect_quickly(content: bytes, limits: Limits) -> Header | None:

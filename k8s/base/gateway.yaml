@@ -98,8 +98,9 @@ spec:
             - { name: secrets, mountPath: /run/secrets/image-processor, readOnly: true }
       volumes:
         - name: tmp
-          # Uploads while they are received, MAX_CONCURRENT_UPLOADS (200) of MAX_UPLOAD_BYTES (10 MiB) at most. A pod over it is evicted.
-          emptyDir: { sizeLimit: 2Gi }
+          # Files while they are received: MAX_CONCURRENT_UPLOADS (200) and 64 from origins, each up to MAX_FILE_BYTES (50 MiB).
+          # A pod over it is evicted.
+          emptyDir: { sizeLimit: 13Gi }
         - name: secrets
           secret: { secretName: image-processor, defaultMode: 0440 }
 ---

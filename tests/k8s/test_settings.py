@@ -8,6 +8,7 @@ import pytest
 
 from common.config.settings import SECRETS, Settings, load
 from gateway.answers.waiting import LONGEST_WAIT_SECONDS
+from gateway.limits import MAX_FETCHES
 from tests.support.compose_secrets import SCRIPT
 from tests.support.manifests import (
     ALL,
@@ -216,7 +217,7 @@ def test_memory_and_disk_are_enough_for_what_the_settings_allow(
     volume = next(volume for volume in pods.spec["volumes"] if volume["name"] == "tmp")
 
     if program == "gateway":
-        assert settings.max_concurrent_uploads * settings.max_upload_bytes < quantity(volume["emptyDir"]["sizeLimit"])
+        assert (settings.max_concurrent_uploads + MAX_FETCHES) * settings.max_file_bytes < quantity(volume["emptyDir"]["sizeLimit"])
     else:
         assert "WORKER_PROCESSES" in variables_of(name, pods.main)  # else one a core of the node
         rendering = (settings.worker_processes + 1) * settings.render_memory_bytes  # with the spare one
@@ -267,7 +268,7 @@ def test_the_ingress_lets_through_what_the_gateway_takes_and_waits_as_long(tmp_p
     annotations = of_kind(rendered("prod"), "Ingress")[0]["metadata"]["annotations"]
     nginx = {name.removeprefix("nginx.ingress.kubernetes.io/"): value for name, value in annotations.items()}
 
-    assert int(nginx["proxy-body-size"].removesuffix("m")) << 20 > settings.max_upload_bytes + (1 << 20)
+    assert int(nginx["proxy-body-size"].removesuffix("m")) << 20 > settings.max_file_bytes + (1 << 20)
     for timeout in ("proxy-read-timeout", "proxy-send-timeout"):
         assert int(nginx[timeout]) > LONGEST_WAIT_SECONDS
 

@@ -86,6 +86,14 @@ async def test_a_browser_loads_nothing_from_elsewhere_and_runs_nothing_inline() 
     assert not re.search(r"<style| style=| on[a-z]+=|<script>", page.text)
 
 
+async def test_the_page_may_send_direct_uploads_to_the_public_address_and_the_store():
+    async with running(public_url="https://img.example.com/shop") as world:
+        world.blobs.upload_origin = lambda _: "https://raw.store.example"
+        policy = (await world.http.get("/")).headers["Content-Security-Policy"]
+
+    assert "connect-src 'self' http://localhost:8080 https://img.example.com https://raw.store.example;" in policy
+
+
 @pytest.mark.parametrize("folder", ["/static", "/docs/assets"])
 async def test_an_unknown_file_is_not_looked_for_on_the_disk(folder: str) -> None:
     async with running() as world:

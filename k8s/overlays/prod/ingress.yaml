@@ -3,8 +3,8 @@ kind: Ingress
 metadata:
   name: gateway
   annotations:
-    # The gateway says itself, and as problem+json, what is too large: MAX_UPLOAD_BYTES (10 MiB) and the form around it have to come through.
-    nginx.ingress.kubernetes.io/proxy-body-size: 16m
+    # The gateway says itself, and as problem+json, what is too large: MAX_FILE_BYTES (50 MiB) and the form around it have to come through.
+    nginx.ingress.kubernetes.io/proxy-body-size: 56m
     # It judges an upload while it arrives, and refuses early; nothing is kept on the way.
     nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
     # Longer than `Prefer: wait=30`, and than the gateway waits for a slow client.

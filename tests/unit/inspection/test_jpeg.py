@@ -148,4 +148,4 @@ def test_a_long_search_for_a_marker_leaves_others_room(monkeypatch) -> None:
     monkeypatch.setattr(jpeg_format, "_MARKER", marker)
 
     assert find_marker(content, 0) is None
-    assert max(end - start for (_, start, end), _ in marker.search.call_args_list) < len(content) / 2
+    assert max(len(searched) for (searched,), _ in marker.search.call_args_list) < len(content) / 2

@@ -109,7 +109,7 @@ def _of_webp(file: FileBytes) -> Blocks:
 
 
 def _of_gif(file: FileBytes) -> Blocks:
-    if found := re.search(re.escape(XMP_IN_GIF) + rb"([^\x01]*)", file.content):
+    if found := re.search(re.escape(XMP_IN_GIF) + rb"([^\x01]*)", file.content[:]):
         yield in_xmp, found[1]
 
 
