@@ -61,3 +61,29 @@ export function settled(callback, milliseconds = 250) {
     timer = setTimeout(callback, milliseconds)
   }
 }
+
+// One of the drawings in icons.svg.
+export function icon(name) {
+  const [svg, use] = ["svg", "use"].map((each) => document.createElementNS("http://www.w3.org/2000/svg", each))
+  svg.setAttribute("class", "icon")
+  svg.ariaHidden = true
+  use.setAttribute("href", `static/icons.svg#${name}`)
+  svg.append(use)
+  return svg
+}
+
+// Opens a dialog with a form, and returns the value of the button that closed it. Escape gives "".
+export function answerOf(dialog) {
+  dialog.returnValue = ""
+  dialog.showModal()
+  return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue), { once: true }))
+}
+
+// Replaces the children if they differ. The focus goes to the new child with the same `data-name`.
+export function refill(parent, children) {
+  const html = (elements) => [...elements].map(({ outerHTML }) => outerHTML).join("")
+  if (html(parent.children) === html(children)) return
+  const focused = parent.querySelector(":focus")?.dataset.name
+  parent.replaceChildren(...children)
+  if (focused !== undefined) children.find(({ dataset }) => dataset.name === focused)?.focus()
+}

@@ -1,71 +1,60 @@
-// The list of pictures, newest first: pages that come as one scrolls, uploads on top, and changes as events tell of them.
+// The list of pictures: pages that come as one scrolls, uploads on top, and changes as events tell of them.
 
 import { IMAGES, patient, service, sleep } from "./api.js"
 import { confirmed, find, make, say, sayError } from "./dom.js"
-import { filter, hasChosenTags, isSameTag, isFiltered, matches, recount } from "./filter.js"
+import { filter, isFiltered, recount, showTags } from "./filter.js"
 import { Row } from "./row.js"
-import { chosenSizes } from "./sizes.js"
-import { upload } from "./uploads.js"
+import { Search, comesBefore, isSameTag, matches } from "./search.js"
+import { list, regroup, tiles } from "./tiles.js"
+import { note } from "./versions.js"
 import { isFinal } from "./words.js"
 
-const PAGE = 100
-const LONGEST_NAME = 255
-// Every number of columns in pictures.css divides this, so a group ends with a full row.
-const GROUP = 120
-const ID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i
 const LOOK_MILLISECONDS = 1500
 
-const list = find("pictures")
 const rows = new Map()
+// The rows of files that aren't images yet, top first, with the folder of each.
+let uploads = new Map()
+// For the names of the files that are on their way, a promise of the response.
 const sent = new Map()
-const newestFirst = (a, b) => (a.image.id < b.image.id ? 1 : -1)
 const does = { retry, remove }
-let cursor = null
+let search = null
 let reading = null
 let readingMore = null
+// While the list is read anew, the changes that it may not have yet.
+let meanwhile = null
+let isChanged = false
 
 export const imageOf = (id) => rows.get(id)?.image
 
-// If no name matches, the text may be a key, an id or a link.
-async function readPage(cursor) {
-  reading?.abort()
-  reading = new AbortController()
-  const { signal } = reading
-  const { name, ...others } = filter()
-  const search = (query) => service.read(IMAGES, { query: { limit: PAGE, ...others, ...query }, signal })
-  const page = name?.length > LONGEST_NAME ? { items: [] } : await search({ name, cursor })
-  if (!name || cursor || page.items.length || page.next_cursor) return page
-  const byKey = await search({ key: name })
-  if (byKey.items.length || !ID.test(name)) return byKey
-  try {
-    return { ...page, items: [await service.read(`${IMAGES}/${name.match(ID)[0]}`, { signal })].filter(matches) }
-  } catch (error) {
-    if (error.status !== 404) throw error
-    return page
-  }
-}
+const isInView = (folder) => folder.startsWith(filter().folder)
 
 // Reads the list anew. Uploads stay on top, and known rows are only updated.
 export async function readList() {
-  cursor = null
-  const page = await readPage().catch((error) => {
+  reading?.abort()
+  const { signal } = (reading = new AbortController())
+  const fresh = new Search(filter(), service, signal)
+  const changes = (meanwhile ??= [])
+  let images
+  try {
+    images = await fresh.next()
+  } catch (error) {
     // Somebody typed on, and a newer list is on its way.
-    if (error.name !== "AbortError") throw error
-  })
-  if (!page) return
-  const uploads = list.querySelectorAll(".row:has(.name:not([href]))")
+    if (signal.aborted) return
+    meanwhile = null
+    throw error
+  }
+  search = fresh
+  meanwhile = readingMore = null
   const known = new Map(rows)
   rows.clear()
-  list.replaceChildren(make("ul", {}, ...uploads, ...elementsOf(page, known)))
+  const onTop = [...uploads].filter(([, folder]) => isInView(folder)).map(([row]) => row.element)
+  list.replaceChildren(make("ul", {}, ...onTop, ...images.map((image) => listed(image, known.get(image.id)))))
+  for (const change of changes) change()
+  showTags()
   afterChange()
 }
 
-function elementsOf(page, known) {
-  cursor = page.next_cursor
-  return page.items.map((image) => listed(image, known.get(image.id)))
-}
-
-// It may be of an upload whose answer is still to come, and which has a row already.
+// It may be of an upload whose response is still to come, and which has a row already.
 function newRow({ filename }) {
   const row = new Row(filename, does)
   row.element.hidden = sent.has(filename)
@@ -73,27 +62,27 @@ function newRow({ filename }) {
   return row
 }
 
-function listed(image, row = newRow(image)) {
+// `place`: the id by which it is sorted.
+function listed(image, row = newRow(image), place = image.id) {
   row.show(image)
+  row.element.dataset.place = place
   rows.set(image.id, row)
   return row.element
 }
 
-async function readMore() {
-  const asked = cursor
-  cursor = null
-  try {
-    const page = await readPage(asked)
-    list.lastElementChild.append(...elementsOf(page, rows))
-  } catch (error) {
-    if (error.name === "AbortError") return
-    cursor = asked
-    await sleep(LOOK_MILLISECONDS)
+function readMore() {
+  const asked = search
+  const read = async () => {
+    const images = await asked.next().catch(() => sleep(LOOK_MILLISECONDS).then(() => []))
+    if (asked !== search) return
+    list.lastElementChild.append(...images.filter(({ id }) => !rows.has(id)).map((image) => listed(image)))
+    readingMore = null
+    afterChange()
   }
-  afterChange()
+  return (readingMore ??= read())
 }
 
-const end = new IntersectionObserver(([{ isIntersecting }]) => isIntersecting && cursor && (readingMore = readMore()), { rootMargin: "1500px" })
+const end = new IntersectionObserver((entries) => entries.at(-1).isIntersecting && search.hasMore && readMore(), { rootMargin: "1500px" })
 
 // Returns the id of the next (1) or previous (-1) picture, if there is one.
 export async function neighbour(id, step) {
@@ -102,65 +91,67 @@ export async function neighbour(id, step) {
     return ids[ids.indexOf(id) + step]
   }
   if (!rows.has(id)) return undefined
-  if (step > 0 && !look()) await (cursor ? (readingMore = readMore()) : readingMore)
+  if (step > 0 && !look() && search?.hasMore) await readMore()
   return look()
 }
 
-// The pictures are in groups, which the browser leaves out while they are far from the window.
-function regroup() {
-  const focused = document.activeElement
-  for (let group = list.firstElementChild; group; group = group.nextElementSibling) {
-    const surplus = [...group.children].slice(GROUP)
-    if (surplus.length) (group.nextElementSibling ?? list.appendChild(make("ul"))).prepend(...surplus)
-    while (group.childElementCount < GROUP && group.nextElementSibling) {
-      const next = group.nextElementSibling
-      if (next.firstElementChild) group.append(next.firstElementChild)
-      else next.remove()
-    }
-  }
-  if (focused !== document.activeElement) focused.focus({ preventScroll: true })
-}
-
-function afterChange() {
+// Once for all changes that come together.
+async function afterChange() {
+  if (isChanged) return
+  isChanged = true
+  await null
+  isChanged = false
   regroup()
   list.dispatchEvent(new Event("listed"))
-  find("empty").hidden = isFiltered() || Boolean(list.querySelector("li"))
-  find("nothing").hidden = !isFiltered() || rows.size > 0
-  find("reading").hidden = true
+  if (!search) return
+  const { folder } = search.filter
+  const isEmpty = !search.hasMore && !list.querySelector("li")
+  find("empty").hidden = !isEmpty || isFiltered() || Boolean(folder)
+  find("empty-folder").hidden = !isEmpty || isFiltered() || !folder
+  find("nothing").hidden = !isFiltered() || rows.size > 0 || search.hasMore
+  find("search-all").hidden = !folder || !find("search").value
+  find("reading").hidden = !search.hasMore
   // Observing it anew tells whether it is still near.
   end.unobserve(find("end"))
-  if (cursor) end.observe(find("end"))
+  if (search.hasMore) end.observe(find("end"))
 }
 
-export function add(files) {
-  for (const file of [...files].reverse()) {
-    const row = new Row(file.name || "pasted.png", does)
-    row.preview(file)
-    list.firstElementChild.prepend(row.element)
-    sent.set(file.name, send(file, row))
+// Puts rows for files on top, the first one first, and returns them. Each of `files` is `{ file, name, folder }`.
+export function addUploads(files) {
+  const added = files.map(({ file, name, folder }) => [new Row(name, does, file), folder])
+  uploads = new Map([...added, ...uploads])
+  for (const [row, folder] of added.toReversed()) {
+    if (isInView(folder)) list.firstElementChild.prepend(row.element)
   }
+  afterChange()
+  return added.map(([row]) => row)
+}
+
+export function dropUpload(row) {
+  if (!uploads.delete(row)) return
+  row.element.remove()
   afterChange()
 }
 
-async function send(file, row) {
-  const stopping = new AbortController()
-  const cancel = () => {
-    stopping.abort()
-    row.element.remove()
-    afterChange()
-  }
-  const tell = (part) => row.sending(part, cancel)
-  tell("Waiting to be sent …")
-  try {
-    const image = await upload(file, chosenSizes(), tell, stopping.signal)
-    // Its event may have been faster than the answer.
+// Makes the row of a file that of its image, and returns the image. `response`: a promise of it.
+export async function receive(row, name, response) {
+  const received = response.then((image) => {
+    if (image.replaces || !row.element.isConnected) {
+      dropUpload(row)
+      update(image)
+      return image
+    }
+    // Its event may have been faster than the response.
     const other = rows.get(image.id)
     other?.element.remove()
+    uploads.delete(row)
     listed(other?.image ?? image, row)
+    meanwhile?.push(() => update(row.image))
     afterChange()
-  } catch (error) {
-    row.refused(error, () => sent.set(file.name, send(file, row)), cancel)
-  }
+    return image
+  })
+  sent.set(name, received.catch(() => {}))
+  return received.finally(() => sent.delete(name))
 }
 
 export function tell({ data }) {
@@ -171,8 +162,12 @@ export function tell({ data }) {
   else if (data.id) forget(data.id)
 }
 
+// The selection hears of it, because it may have pictures that aren't loaded.
 export function forget(id) {
-  rows.get(id)?.element.remove()
+  meanwhile?.push(() => forget(id))
+  list.dispatchEvent(new CustomEvent("gone", { detail: id }))
+  if (!rows.has(id)) return
+  rows.get(id).element.remove()
   rows.delete(id)
   afterChange()
 }
@@ -182,23 +177,42 @@ export async function retag(image, tag, isAdded) {
   const isIt = (each) => isSameTag(each, tag)
   const added = (tags) => (tags.some(isIt) ? tags : [...tags, tag])
   const changed = await patient.update(image, ({ tags }) => ({ tags: isAdded ? added(tags) : tags.filter((each) => !isIt(each)) }))
-  if (hasChosenTags(changed)) update(changed)
+  if (isAdded || matches(changed, filter())) update(changed)
   else forget(changed.id)
   recount()
   return changed
 }
 
 export function update(image) {
-  const row = rows.get(image.id)
-  if (row) {
-    row.show(image)
-    return
-  }
-  if (!matches(image)) return
-  // Ids grow with time. What is older than all pages that were read will come with its own page.
-  const [older] = [...rows.values()].filter((each) => each.image.id < image.id).sort(newestFirst)
-  if (!older && cursor) return
-  if (older) older.element.before(listed(image))
+  meanwhile?.push(() => update(image))
+  note(image)
+  if (!search) return
+  if (image.replaces && search.filter.only !== "earlier") succeed(image)
+  if (rows.has(image.id)) rows.get(image.id).show(image)
+  else if (matches(image, search.filter) && search.hasPassed(image.id)) insert(image)
+}
+
+// A replacement shows its progress on the picture that it replaces, and then takes that row.
+function succeed(image) {
+  const isBefore = (row) => row.image.id < image.id && row.image.key === image.key && row.image.owner === image.owner
+  // Of several replacements at once, each names the first picture.
+  const row = rows.get(image.replaces) ?? (image.key && [...rows.values()].find(isBefore))
+  if (!row || search.filter.meant.some(({ id }) => id === row.image.id)) return
+  row.replacing(!isFinal(image))
+  if (!image.key || rows.has(image.id)) return
+  const { id } = row.image
+  rows.delete(id)
+  listed(image, row, row.element.dataset.place)
+  forget(id)
+  afterChange()
+}
+
+function insert(image) {
+  const isBefore = ({ dataset }) => !dataset.place || comesBefore(dataset.place, image.id, search.filter)
+  const all = tiles()
+  // The uploads on top aren't in order, so this starts at the other end if the oldest are first.
+  const next = search.filter.order === "oldest" ? all[all.findLastIndex(isBefore) + 1] : all.find((tile) => !isBefore(tile))
+  if (next) next.before(listed(image))
   else list.lastElementChild.append(listed(image))
   afterChange()
 }
@@ -210,10 +224,10 @@ export async function watchProgress() {
     const unfinished = [...rows.values()].filter(({ image }) => !isFinal(image))
     if (!unfinished.length || document.hidden) continue
     try {
-      const { items } = await service.read(`${IMAGES}?status=processing&limit=${PAGE}`)
+      const { items } = await service.read(`${IMAGES}?status=processing&limit=100`)
       const begun = new Map(items.map((image) => [image.id, image]))
       let before = 0
-      for (const row of unfinished.sort(newestFirst).reverse()) {
+      for (const row of unfinished.sort((a, b) => (a.image.id < b.image.id ? -1 : 1))) {
         if (isFinal(row.image)) continue
         row.show(begun.get(row.image.id) ?? row.image, before)
         if (!begun.has(row.image.id)) before += 1
@@ -236,7 +250,7 @@ async function retry({ image }) {
 }
 
 export async function remove({ image, element }) {
-  const question = `Delete ${image.filename}? Its pictures are deleted, too, and links to them stop working.`
+  const question = `Delete ${image.filename}? Links to it stop working.`
   if (!(await confirmed(question, "Delete"))) return false
   try {
     await service.delete(image)

@@ -1,10 +1,13 @@
 import { sleep } from "./api.js"
+import { catchUp, hasUnsent, tell as tellBatch } from "./batch.js"
 import { openAddressed, tell as tellDetail, watchDetail } from "./detail.js"
 import { button, find, make, sayError } from "./dom.js"
 import { follow } from "./events.js"
+import { takeFiles } from "./files.js"
 import { recount, watchFilter } from "./filter.js"
-import { add, readList, tell as tellList, watchProgress } from "./list.js"
-import { watchSelection } from "./selection.js"
+import { rereadFolders } from "./folders.js"
+import { readList, tell as tellList, watchProgress } from "./list.js"
+import { isWorking, narrowSelection, watchSelection } from "./selection.js"
 import { DEMO_USERS, become, logIn, logOut, login, returned, settings, token, user } from "./session.js"
 import { showSizes } from "./sizes.js"
 import { isSending } from "./uploads.js"
@@ -52,33 +55,22 @@ function showUser() {
   }
 }
 
-function takeFiles() {
-  find("files").onchange = ({ target }) => {
-    add(target.files)
-    target.value = ""
-  }
-  find("choose").onclick = () => find("files").click()
-  find("try-sample").onclick = async () => add([await sample()])
-  addEventListener("paste", ({ clipboardData }) => clipboardData.files.length && add(clipboardData.files))
-  addEventListener("dragover", (event) => {
-    event.preventDefault()
-    document.body.classList.toggle("dropping", event.dataTransfer.types.includes("Files"))
-  })
-  for (const end of ["dragleave", "drop"]) addEventListener(end, () => document.body.classList.remove("dropping"))
-  addEventListener("drop", (event) => {
-    event.preventDefault()
-    add(event.dataTransfer.files)
-  })
-  onbeforeunload = () => isSending() || null
+function watchFrame() {
+  find("open-sizes").onclick = () => find("sizes-dialog").showModal()
+  find("skip").onclick = () => find("pictures").querySelector(".name[href]")?.focus()
+  find("options").onclick = ({ target, currentTarget }) => target.closest("button") && currentTarget.hidePopover()
+  addEventListener("click", ({ target }) => target.closest("[data-does=close]")?.closest("dialog").close())
+  onbeforeunload = () => hasUnsent() || isSending() || isWorking() || null
 }
 
-// The sample is a drawing, and the service takes no SVG.
-async function sample() {
-  const picture = make("img", { src: "static/sample.svg" })
-  await picture.decode()
-  const canvas = new OffscreenCanvas(picture.width, picture.height)
-  canvas.getContext("2d").drawImage(picture, 0, 0)
-  return new File([await canvas.convertToBlob({ type: "image/jpeg", quality: 0.95 })], "sample.jpg")
+function onFilter() {
+  narrowSelection()
+  readList().then(() => scrollTo(0, 0), sayError)
+}
+
+function reread() {
+  recount()
+  rereadFolders()
 }
 
 // Tries again while the service can't be reached.
@@ -103,20 +95,23 @@ async function start() {
   await reached(showSizes)
   find("page").hidden = false
   takeFiles()
-  watchFilter(() => readList().catch(sayError))
+  watchFrame()
+  watchFilter(onFilter)
   watchSelection()
   watchDetail()
   openAddressed()
   watchProgress()
   await follow({
     begin() {
-      recount()
+      reread()
+      catchUp()
       return readList()
     },
     async tell(event) {
       try {
-        if (event.type.startsWith("image.")) recount()
+        if (event.type.startsWith("image.")) reread()
         tellList(event)
+        tellBatch(event)
         await tellDetail(event)
       } catch (error) {
         // Deleted meanwhile.

@@ -1,83 +1,185 @@
-// Selects several pictures, and tags, copies or deletes them together.
+// Selects pictures, also those that aren't loaded, and tags, copies or deletes them together.
 
 import { linkOf, patient } from "./api.js"
-import { confirmed, copy, find, say } from "./dom.js"
+import { answerOf, button, confirmed, copy, find, say, sayError } from "./dom.js"
+import { filter } from "./filter.js"
 import { forget, imageOf, retag } from "./list.js"
-import { plural } from "./words.js"
+import { limited } from "./pacing.js"
+import { Report } from "./report.js"
+import { Search, comesBefore, matches } from "./search.js"
+import { list } from "./tiles.js"
+import { outOf, plural } from "./words.js"
 
-const list = find("pictures")
-const boxes = (state = "") => [...list.querySelectorAll(`.row:not([hidden]) .pick:enabled${state}`)]
-const selected = () => boxes(":checked").map(({ value }) => imageOf(value))
+const AT_ONCE = 3
+const TAGS_OFFERED = 12
+
+const report = new Report("Work on the selection")
+// The images by their ids, as they were when they were selected.
+const chosen = new Map()
+const boxes = () => [...list.querySelectorAll(".row:not([hidden]) .pick:enabled")]
 let last = null
+// Stops "Select all" while it reads the list.
+let collecting = null
 let isBusy = false
 
+export const isWorking = () => isBusy
+
+function selected() {
+  const order = filter()
+  return [...chosen.values()].map((image) => imageOf(image.id) ?? image).sort((a, b) => (comesBefore(a.id, b.id, order) ? -1 : 1))
+}
+
 export function watchSelection() {
-  list.addEventListener("click", ({ target, shiftKey }) => {
-    if (!target.matches(".pick")) return
-    const all = boxes()
-    const ends = [all.indexOf(target), all.indexOf(shiftKey && all.includes(last) ? last : target)]
-    last = target
-    check(all.slice(Math.min(...ends), Math.max(...ends) + 1), target.checked)
-  })
-  list.addEventListener("listed", showCount)
-  addEventListener("keydown", ({ key }) => key === "Escape" && !document.querySelector("dialog[open]") && check(boxes(), false))
-  find("select-all").onclick = () => check(boxes(), true)
-  find("select-none").onclick = () => check(boxes(), false)
-  find("copy-selected").onclick = copyLinks
-  find("delete-selected").onclick = deleteAll
-  find("tag-selected").onsubmit = async (event) => {
-    event.preventDefault()
-    const [tag, isAdded] = [event.target.elements.tag.value, event.submitter.value === "add"]
-    if (await each(selected(), "changed", (image) => retag(image, tag, isAdded))) event.target.reset()
+  list.addEventListener("click", onClick)
+  list.addEventListener("listed", show)
+  list.addEventListener("gone", ({ detail }) => chosen.delete(detail) && showCount())
+  addEventListener("keydown", onKey)
+  for (const each of document.querySelectorAll("[data-does=select-all]")) each.onclick = selectAll
+  find("select-none").onclick = selectNone
+  for (const [id, action] of Object.entries({ "tag-selected": tagAll, "copy-selected": copyLinks, "delete-selected": deleteAll })) {
+    find(id).onclick = () => (isBusy || collecting ? say("One moment: the last step isn't finished.") : action(selected()))
   }
 }
 
-function check(some, checked) {
-  for (const box of some) box.checked = checked
+// After the filter has changed, nothing stays selected that the list doesn't show.
+export function narrowSelection() {
+  collecting?.abort()
+  const now = filter()
+  for (const image of selected()) {
+    if (!matches(image, now)) chosen.delete(image.id)
+  }
+  show()
+}
+
+// While something is selected, a click anywhere on a tile selects it.
+function onClick(event) {
+  const { target, shiftKey, detail } = event
+  const isOnTile = target.matches(".name[href]") && detail > 0 && (chosen.size > 0 || shiftKey)
+  if (!target.matches(".pick") && !isOnTile) return
+  if (isOnTile) event.preventDefault()
+  const box = target.closest(".row").querySelector(".pick")
+  const all = boxes()
+  const ends = [all.indexOf(box), all.indexOf(shiftKey && all.includes(last) ? last : box)]
+  const isAdded = !chosen.has(box.value)
+  last = box
+  for (const { value } of all.slice(Math.min(...ends), Math.max(...ends) + 1)) {
+    if (isAdded) chosen.set(value, imageOf(value))
+    else chosen.delete(value)
+  }
+  show()
+}
+
+function onKey(event) {
+  if (document.querySelector("dialog[open], :popover-open") || event.target.matches("input:not(.pick), select")) return
+  if (event.key === "Escape") selectNone()
+  if (event.key === "a" && (event.ctrlKey || event.metaKey)) {
+    event.preventDefault()
+    selectAll()
+  }
+}
+
+async function selectAll() {
+  if (collecting) return
+  const { signal } = (collecting = new AbortController())
+  const search = new Search(filter(), patient, signal)
+  try {
+    while (search.hasMore) {
+      show()
+      for (const image of await search.next()) chosen.set(image.id, image)
+    }
+  } catch (error) {
+    // A part of them could be taken for all.
+    chosen.clear()
+    if (!signal.aborted) sayError(error)
+  }
+  collecting = null
+  show()
+}
+
+function selectNone() {
+  collecting?.abort()
+  chosen.clear()
+  show()
+}
+
+function show() {
+  if (chosen.size || list.hasAttribute("data-selecting") || list.querySelector(":checked")) {
+    for (const box of boxes()) box.checked = chosen.has(box.value)
+  }
   showCount()
 }
 
 function showCount() {
-  const count = boxes(":checked").length
-  find("selection").hidden = !count
-  find("selected").textContent = `${count} selected`
-  list.toggleAttribute("data-selecting", count > 0)
+  find("selection").hidden = !chosen.size && !collecting
+  find("selected").textContent = `${chosen.size.toLocaleString("en")} ${collecting ? "so far …" : "selected"}`
+  list.toggleAttribute("data-selecting", chosen.size > 0)
 }
 
-// A picture that the service refuses doesn't stop the rest. Returns whether all succeeded.
-async function each(images, done, action) {
-  if (isBusy) return false
-  isBusy = true
-  let count = 0
-  let problem = ""
-  for (const image of images) {
-    say(`${count} of ${images.length} …`)
+// `doing` and `done` are words, such as "Deleting" and "deleted". A picture that the service refuses doesn't stop the rest, but an
+// unavailable service does. Returns whether all succeeded.
+async function each(images, doing, done, action) {
+  const inTurn = limited(AT_ONCE)
+  const failures = []
+  const left = new Set(images)
+  let isStopped = false
+  const step = async (image) => {
+    if (isStopped) return
+    const count = images.length - left.size + failures.length
+    report.running(`${doing} ${outOf(count + 1, images.length)}`, failures.length ? `${failures.length} failed` : "", count / images.length, () => (isStopped = true))
     try {
       await action(image)
-      count += 1
+      left.delete(image)
     } catch (error) {
-      problem ||= `${image.filename}: ${error.message}`
-      if (!error.status || error.status >= 500) break
+      failures.push([image.key ?? image.filename, error.message])
+      isStopped ||= !error.status || error.status >= 500
     }
   }
+  isBusy = true
+  await Promise.all(images.map((image) => inTurn(() => step(image))))
   isBusy = false
-  say(problem ? `${count} of ${images.length} ${done}. ${problem}` : `${plural(count, "picture")} ${done}.`)
-  return !problem
+  if (left.size) {
+    const untried = left.size - failures.length
+    const note = [failures.length && `${failures.length} failed`, untried && `${untried} not tried`].filter(Boolean).join(" · ")
+    report.ended(`${outOf(images.length - left.size, images.length)} ${done}`, note, [{ title: "Failed", lines: failures }])
+  } else {
+    report.close()
+    say(`${plural(images.length, "picture")} ${done}.`)
+  }
+  return !left.size
 }
 
-async function copyLinks() {
-  const links = []
-  const all = selected()
-  const usable = all.filter(({ status, result }) => result || status === "completed")
+async function tagAll(images) {
+  const dialog = find("tag-dialog")
+  const input = dialog.querySelector("input")
+  const take = (tag) => () => {
+    input.value = tag
+    input.focus()
+  }
+  const theirs = [...new Set(images.flatMap(({ tags }) => tags))].sort().slice(0, TAGS_OFFERED)
+  find("their-tags").replaceChildren(...theirs.map((tag) => button(tag, take(tag))))
+  dialog.querySelector("h2").textContent = `Tags of ${plural(images.length, "picture")}`
+  input.value = ""
+  const answer = await answerOf(dialog)
+  if (!answer) return
+  const [tag, isAdded] = [input.value, answer === "add"]
+  await each(images, isAdded ? "Tagging" : "Untagging", isAdded ? "tagged" : "untagged", async (image) => {
+    const changed = await retag(image, tag, isAdded)
+    if (chosen.has(image.id)) chosen.set(image.id, changed)
+  })
+}
+
+async function copyLinks(images) {
+  const usable = images.filter(({ status, result }) => result || status === "completed")
   if (!usable.length) return say("None of these pictures has a link yet.")
-  if (!(await each(usable, "linked", async (image) => links.push(await linkOf(image))))) return
-  await copy(links.join("\n"), (links.length < all.length ? `${links.length} of ` : "") + plural(all.length, "link"))
+  const links = new Map()
+  await each(usable, "Linking", "linked", async (image) => links.set(image, await linkOf(image)))
+  const text = usable.flatMap((image) => links.get(image) ?? []).join("\n")
+  if (text) await copy(text, (links.size < images.length ? `${links.size} of ` : "") + plural(images.length, "link"))
 }
 
-async function deleteAll() {
-  const images = selected()
+async function deleteAll(images) {
   if (!(await confirmed(`Delete ${plural(images.length, "picture")}? Links to them stop working.`, "Delete"))) return
-  await each(images, "deleted", async (image) => {
+  await each(images, "Deleting", "deleted", async (image) => {
     await patient.delete(image).catch((error) => {
       if (error.status !== 404) throw error
     })

@@ -84,14 +84,14 @@ async function ask(grant) {
   return true
 }
 
-// Goes to the login page and comes back to the same picture. If the page was in use, another window does that, and this one stays.
+// Goes to the login page and comes back to the same folder and picture. If the page was in use, another window does that, and this one stays.
 export async function logIn() {
   if (!endpoint("auth")) return refuse("The issuer has no login page.")
   const random = () => encoded(crypto.getRandomValues(new Uint8Array(32)))
   const verifier = random()
   const other = tokens && open("", "_blank", "popup,width=480,height=640")
   const state = (other ? "window-" : "page-") + random()
-  sessionStorage.setItem("login", JSON.stringify({ verifier, state, hash: location.hash }))
+  sessionStorage.setItem("login", JSON.stringify({ verifier, state, place: location.search + location.hash }))
   const challenge = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(verifier))
   const query = new URLSearchParams({
     client_id: settings.client_id,
@@ -113,7 +113,7 @@ const encoded = (bytes) => btoa(String.fromCharCode(...bytes)).replaceAll("+", "
 export async function returned() {
   const answer = Object.fromEntries(new URLSearchParams(location.search))
   if (!answer.state) return true
-  history.replaceState(null, "", location.pathname + (asked()?.hash ?? ""))
+  history.replaceState(null, "", location.pathname + (asked()?.place ?? ""))
   if (answer.state.startsWith("window-")) {
     returns.postMessage(answer)
     close()

@@ -5,7 +5,7 @@ const chosen = localStorage.getItem("theme")
 if (chosen) style.colorScheme = chosen
 
 addEventListener("click", ({ target }) => {
-  if (target.id !== "theme") return
+  if (!target.closest("#theme")) return
   const now = style.colorScheme || (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light")
   const next = now === "dark" ? "light" : "dark"
   style.colorScheme = next

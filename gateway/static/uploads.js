@@ -1,37 +1,35 @@
-// Sends pictures, a few at a time. Each upload is repeated until the service has answered.
+// Sends one picture. The upload is repeated until the service has responded.
 
 import { service } from "./api.js"
 import { settings } from "./session.js"
 import { bytes } from "./words.js"
 
-const AT_ONCE = 3
-
-const waiting = []
 let running = 0
 
-// `tell` gets a part of 1 while the file is on its way, or a text if it has to wait. Returns the image resource. Throws the
-// client's errors, or an AbortError if `signal` stops it.
-export function upload(file, sizes, tell, signal) {
-  const limit = settings.max_upload_bytes
+// Throws what the service would respond after the whole file was sent.
+export function checkSize(file) {
+  const limit = Math.max(settings.max_file_bytes, settings.max_upload_bytes)
   if (file.size > limit) throw Object.assign(new Error(`This file is larger than ${bytes(limit)}. Send a smaller one.`), { status: 413 })
-  return new Promise((resolve, reject) => {
-    waiting.push(() => send(file, sizes, tell, signal).then(resolve, reject))
-    next()
-  })
 }
 
-async function next() {
-  if (running >= AT_ONCE || !waiting.length) return
+// `renditions`: a list of [name, steps]. `tell` gets a part of 1 while the file is on its way, or a text if it has to wait.
+// `terms` may have `filename`, `key`, `replace`, `tags` and `metadata`.
+// Returns the image resource. Throws the client's errors, or an AbortError if `signal` stops it.
+export async function upload(file, renditions, tell, signal, terms = {}) {
+  checkSize(file)
+  const sending = { maxUploadBytes: settings.max_upload_bytes, onProgress: tell, ...untilAnswered(tell, signal) }
   running += 1
-  await waiting.shift()()
-  running -= 1
-  next()
+  try {
+    return await service.upload(file, { ...terms, renditions: Object.fromEntries(renditions), ...sending })
+  } finally {
+    running -= 1
+  }
 }
 
-function send(file, sizes, tell, signal) {
+// The client's options for a request that waits for the service, and tells why.
+export function untilAnswered(tell, signal) {
   const onRetry = (error) => tell(error.status ? error.message : `${error.message} Trying again …`)
-  const untilAnswered = { maxAttempts: Infinity, maxSeconds: Infinity, onRetry }
-  return service.upload(file, { renditions: Object.fromEntries(sizes), onProgress: tell, signal, ...untilAnswered })
+  return { maxAttempts: Infinity, maxSeconds: Infinity, onRetry, signal }
 }
 
 export const isSending = () => running > 0

@@ -12,6 +12,8 @@ export function bytes(count) {
 
 export const plural = (count, word) => `${number.format(count)} ${word}${count === 1 ? "" : "s"}`
 
+export const outOf = (count, total) => `${number.format(count)} of ${number.format(total)}`
+
 export const format = (type) => type.replace("image/", "").toUpperCase().replace("WEBP", "WebP")
 
 export const results = (image) =>
@@ -25,19 +27,10 @@ const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyl
 
 export const when = ({ created_at }) => times.format(new Date(created_at))
 
-// "3 pictures · 2.1 MB → 184 KB · 18 Dec 2026, 19:40", in parts. The grid has no room for the second and the fourth.
-export function done(image) {
-  const made = results(image)
-  if (!made.length) return ["Original only · ", "", bytes(image.size_bytes), ` · ${when(image)}`]
-  const total = made.reduce((sum, { size_bytes }) => sum + size_bytes, 0)
-  const saved = total < image.size_bytes ? `${bytes(image.size_bytes)} → ` : ""
-  return [`${plural(made.length, "picture")} · `, saved, bytes(total), ` · ${when(image)}`]
-}
-
 // `before`: how many of the user's pictures wait in front of this one.
 export function progress(status, before = 0) {
   if (status === "processing") return "Processing …"
-  return before < 5 ? "Waiting …" : `Waiting, with ${plural(before, "picture")} in front`
+  return before < 5 ? "Waiting …" : `Waiting, ${number.format(before)} ahead`
 }
 
 // After these, the same can succeed without a change. An admin may also have raised a limit.

@@ -1,0 +1,112 @@
+// All files that are being added, with one report. Files that come while it runs join it.
+
+import { patient } from "./api.js"
+import { openFolder } from "./folders.js"
+import { addUploads, dropUpload } from "./list.js"
+import { Report } from "./report.js"
+import { UploadTask } from "./upload-task.js"
+import { isFinal, outOf, plural } from "./words.js"
+
+const SHOW_MILLISECONDS = 100
+const GOOD_NEWS_MILLISECONDS = 6000
+
+const report = new Report("Uploads")
+const tasks = new Set()
+// The images that ended while files were being sent. An event may be faster than the upload's response.
+const ended = new Map()
+const having = (...states) => [...tasks].filter(({ state }) => states.includes(state))
+let showing = null
+let closing = null
+
+const batch = {
+  // The user's answer for all names that are taken.
+  ifTaken: null,
+  unsent: () => having("sending"),
+  changed(task) {
+    if (task.state === "processing" && ended.has(task.image.id)) task.take(ended.get(task.image.id))
+    clearTimeout(closing)
+    showing ??= setTimeout(show, SHOW_MILLISECONDS)
+  },
+}
+
+export const hasUnsent = () => batch.unsent().length > 0
+
+// Each of `files` is `{ file, path, ifTaken }`. Its path is below the open folder.
+export function add(files) {
+  if (!files.length) return
+  if (!having("sending", "processing").length) clear()
+  batch.ifTaken = null
+  const placed = files.map(({ path, ...others }) => {
+    // A Mac writes an accent apart from its letter.
+    const [, below, name] = path.normalize().match(/^(.*\/)?(.*)$/s)
+    return { ...others, name, folder: openFolder() + (below ?? "") }
+  })
+  for (const [index, row] of addUploads(placed).entries()) {
+    const task = new UploadTask(placed[index], row, batch)
+    tasks.add(task)
+    task.run()
+  }
+  scrollTo(0, 0)
+}
+
+// An event of the stream.
+export function tell({ type, data }) {
+  if (!type.startsWith("image.") || !data.id) return
+  const image = data.renditions && isFinal(data) ? data : { status: "failed", error: { detail: "It was deleted meanwhile." } }
+  if (type !== "image.deleted" && image !== data) return
+  if (hasUnsent()) ended.set(data.id, image)
+  for (const task of having("processing")) {
+    if (task.image.id === data.id) task.take(image)
+  }
+}
+
+// For when events were missed.
+export async function catchUp() {
+  for (const { image } of having("processing")) {
+    await patient.get(image).then(
+      (data) => tell({ type: "image.read", data }),
+      (error) => error.status === 404 && tell({ type: "image.deleted", data: { id: image.id } }),
+    )
+  }
+}
+
+function clear() {
+  for (const { row } of tasks) dropUpload(row)
+  tasks.clear()
+  ended.clear()
+  report.close()
+}
+
+function show() {
+  showing = null
+  const [unsent, processing] = [having("sending"), having("processing")]
+  const counted = [...tasks].filter(({ state }) => state !== "cancelled")
+  if (!counted.length) return clear()
+  if (!unsent.length && !processing.length) return showEnd()
+  const ready = counted.length - unsent.length - processing.length
+  // Sending is one half of a picture's way, and processing the other.
+  const part = (counted.reduce((sum, task) => sum + task.part, 0) + ready) / 2 / counted.length
+  const title = unsent.length ? `Uploading ${outOf(counted.length - unsent.length + 1, counted.length)}` : `Processing ${outOf(ready + 1, counted.length)}`
+  const note = [`${having("completed").length} ready`, ...others()].join(" · ")
+  const cancel = () => batch.unsent().forEach((task) => task.cancel())
+  report.running(title, note, part, unsent.length ? cancel : null)
+}
+
+const others = () => ["failed", "skipped", "cancelled"].flatMap((state) => (having(state).length ? `${having(state).length} ${state}` : []))
+
+function showEnd() {
+  const completed = having("completed")
+  const replaced = completed.filter(({ image }) => image.replaces).length
+  const added = completed.length - replaced
+  const done = [added && `${plural(added, "picture")} added`, replaced && `${plural(replaced, "picture")} replaced`].filter(Boolean)
+  const lists = [listOf("Failed", having("failed")), listOf("Skipped", having("skipped"))]
+  report.ended(done.join(", ") || "Nothing was added", others().join(" · "), lists, clear)
+  if (completed.length === tasks.size) closing = setTimeout(clear, GOOD_NEWS_MILLISECONDS)
+}
+
+function listOf(title, some) {
+  const remedies = some.map(({ remedy }) => remedy).filter(Boolean)
+  // A tile's own button may have been pressed since.
+  const all = () => some.forEach(({ remedy }) => remedy && remedy[1]())
+  return { title, lines: some.map(({ key, reason }) => [key, reason]), action: remedies.length > 0 && [remedies[0][0], all] }
+}

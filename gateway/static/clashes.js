@@ -1,0 +1,68 @@
+// Finds out before a file is sent whether the account has it already, or another picture has its name, and asks what to do.
+
+import { IMAGES, service, shown } from "./api.js"
+import { answerOf, find } from "./dom.js"
+import { folderOf, nameOf } from "./folders.js"
+import { user } from "./session.js"
+import { findSuccessors, isEarlier, note } from "./versions.js"
+import { bytes, isShownByBrowsers, results, when } from "./words.js"
+
+// Browsers compute hashes only over HTTPS and on localhost. Elsewhere this returns null, and every file is sent.
+export async function hashOf(file) {
+  const content = await file.arrayBuffer().catch((cause) => {
+    throw new Error("This file can't be read. It may have been moved or changed. Choose it again.", { cause })
+  })
+  if (!crypto.subtle) return null
+  return Array.from(new Uint8Array(await crypto.subtle.digest("SHA-256", content)), (byte) => byte.toString(16).padStart(2, "0")).join("")
+}
+
+// An admin's lists have everybody's pictures.
+async function own(query, sending) {
+  const { id, isAdmin } = user()
+  return (await service.read(IMAGES, { query: { ...query, owner: isAdmin ? id : null }, ...sending })).items
+}
+
+// Returns the image that has the key, if there is one. `sending`: the client's options.
+export const holderOf = async (key, sending) => (await own({ key }, sending))[0]
+
+// Returns a picture of the library that has these bytes. A source's copy may vanish, so it doesn't count.
+export async function twinOf(sha256, sending) {
+  const same = sha256 ? await own({ sha256 }, sending) : []
+  same.forEach(note)
+  await findSuccessors(same)
+  return same.find((image) => !image.is_copy && image.status !== "failed" && !isEarlier(image))
+}
+
+// "pan.jpg" becomes "pan-2.jpg".
+export const numbered = (name, number) => name.replace(/(\.[^.]*)?$/, `-${number}$1`)
+
+// Returns `answer`, which is "replace", "keep" or "skip", and whether it holds for all files. `signal` closes the question.
+export async function askAbout(file, holder, hasOthers, signal) {
+  const dialog = find("clash")
+  const folder = folderOf(holder.key)
+  const [before, after] = dialog.querySelectorAll("figure")
+  const result = results(holder).filter(isShownByBrowsers).sort((a, b) => a.width - b.width)
+  const old = result.find(({ width }) => width > 300) ?? result.at(-1)
+  const local = URL.createObjectURL(file)
+  dialog.querySelector("h2").textContent = `“${holder.key.slice(folder.length)}” exists already${folder && ` in ${nameOf(folder)}`}`
+  fill(before, old ? old.url : service.link(holder, "resize:400x400:fill:down|format:webp"), `${when(holder)}, ${bytes(holder.size_bytes)}`)
+  fill(after, local, bytes(file.size))
+  find("clash-all").checked = false
+  find("clash-all").parentNode.hidden = !hasOthers
+  const close = () => dialog.close()
+  signal.addEventListener("abort", close)
+  const answer = (await answerOf(dialog)) || "skip"
+  signal.removeEventListener("abort", close)
+  URL.revokeObjectURL(local)
+  return { answer, isForAll: find("clash-all").checked }
+}
+
+// `address` may be a promise. If there is no picture to show, its place stays empty.
+function fill(figure, address, caption) {
+  const picture = figure.querySelector("img")
+  const clear = () => picture.removeAttribute("src")
+  clear()
+  picture.onerror = clear
+  figure.querySelector("small").textContent = caption
+  Promise.resolve(address).then((url) => (picture.src = url.startsWith("blob:") ? url : shown(url)), clear)
+}

@@ -1,0 +1,83 @@
+// Takes the files and folders that somebody chooses, drops or pastes.
+
+import { add } from "./batch.js"
+import { find, make, say, sayError } from "./dom.js"
+
+// Hidden files, and those that Windows, macOS and Synology put into folders.
+const NOT_WANTED = /^(\.|(thumbs\.db|ehthumbs\.db|desktop\.ini|icon\r|__macosx|@eadir|\$recycle\.bin|system volume information)$)/i
+const byPath = new Intl.Collator(undefined, { numeric: true }).compare
+
+const loose = (file) => ({ file, path: file.name })
+
+export function takeFiles() {
+  for (const [chooser, input] of [["choose", "files"], ["choose-folder", "folder-files"]]) {
+    for (const each of document.querySelectorAll(`[data-does=${chooser}]`)) each.onclick = () => find(input).click()
+    find(input).onchange = ({ target }) => {
+      const files = [...target.files]
+      if (target.webkitdirectory) addFolders(files.map((file) => ({ file, path: file.webkitRelativePath })).filter(isWanted))
+      else add(files.map(loose))
+      target.value = ""
+    }
+  }
+  find("try-sample").onclick = async () => add([loose(await sample())])
+  addEventListener("paste", ({ clipboardData, defaultPrevented }) => defaultPrevented || add([...clipboardData.files].map(pasted)))
+  addEventListener("dragover", (event) => {
+    if (!event.dataTransfer.types.includes("Files") || event.defaultPrevented) return
+    event.preventDefault()
+    document.body.classList.add("dropping")
+  })
+  for (const end of ["dragleave", "drop"]) addEventListener(end, () => document.body.classList.remove("dropping"))
+  // A tile that is dragged a little would arrive as a new file.
+  find("pictures").ondragstart = () => false
+  addEventListener("drop", (event) => {
+    if (!event.dataTransfer.types.includes("Files") || event.defaultPrevented) return
+    event.preventDefault()
+    const entries = [...event.dataTransfer.items].map((item) => item.webkitGetAsEntry()).filter(Boolean)
+    if (entries.some(({ isDirectory }) => isDirectory)) filesOf(entries).then(addFolders, sayError)
+    else add([...event.dataTransfer.files].map(loose))
+  })
+}
+
+// The folder that was chosen may itself be hidden.
+const isWanted = ({ path }) => !path.split("/").slice(1).some((name) => NOT_WANTED.test(name))
+
+function addFolders(files) {
+  if (!files.length) say("This folder has no pictures.")
+  add(files.sort((a, b) => byPath(a.path, b.path)))
+}
+
+async function filesOf(entries) {
+  const found = await Promise.all(
+    entries.map(async (entry) => {
+      if (entry.isDirectory) return filesOf((await entriesOf(entry)).filter(({ name }) => !NOT_WANTED.test(name)))
+      return { file: await new Promise((...ends) => entry.file(...ends)), path: entry.fullPath.slice(1) }
+    }),
+  )
+  return found.flat()
+}
+
+// Browsers return a folder's entries a hundred at a time.
+async function entriesOf(folder) {
+  const reader = folder.createReader()
+  const entries = []
+  while (true) {
+    const some = await new Promise((...ends) => reader.readEntries(...ends))
+    if (!some.length) return entries
+    entries.push(...some)
+  }
+}
+
+// Browsers call every screenshot "image.png". Swedish writes a time as 2026-12-18 19:40:05.
+function pasted(file) {
+  const time = new Date().toLocaleString("sv").replace(" ", "-").replaceAll(":", "")
+  return { file, path: (file.name || "image.png").replace(/^image(?=\.\w+$)/, `pasted-${time}`), ifTaken: "keep" }
+}
+
+// The sample is a drawing, and the service takes no SVG.
+async function sample() {
+  const picture = make("img", { src: "static/sample.svg" })
+  await picture.decode()
+  const canvas = new OffscreenCanvas(picture.width, picture.height)
+  canvas.getContext("2d").drawImage(picture, 0, 0)
+  return new File([await canvas.convertToBlob({ type: "image/jpeg", quality: 0.95 })], "sample.jpg")
+}

@@ -1,0 +1,127 @@
+// Folders, which are the beginnings of keys, such as "kitchen/pans/". The address names the open one, and "" is the top.
+
+import { service } from "./api.js"
+import { button, find, icon, make, refill, sayError } from "./dom.js"
+import { throttled } from "./pacing.js"
+
+const AT_ONCE = 100
+const TOP = "All pictures"
+
+// For each folder that was read, its subfolders, and whether it has more.
+const levels = new Map()
+const wanted = new Map()
+// The service only knows folders that have a picture.
+const made = new Set(JSON.parse(sessionStorage.getItem("folders")))
+const byName = new Intl.Collator(undefined, { numeric: true }).compare
+let open = addressed()
+let onOpen
+
+function addressed() {
+  const folder = new URLSearchParams(location.search).get("folder") ?? ""
+  return folder && !folder.endsWith("/") ? `${folder}/` : folder
+}
+
+export const openFolder = () => open
+
+export const folderOf = (key) => key.slice(0, key.lastIndexOf("/") + 1)
+
+export const nameOf = (folder) => (folder ? folder.slice(0, -1).split("/").at(-1) || "/" : TOP)
+
+// "a/b/" gives "", "a/" and "a/b/".
+const pathTo = (folder) => ["", ...[...folder.matchAll(/\//g)].map(({ index }) => folder.slice(0, index + 1))]
+
+const addressOf = (folder) => location.pathname + (folder && `?folder=${encodeURIComponent(folder.toWellFormed()).replaceAll("%2F", "/")}`)
+
+export function subfolders(folder) {
+  const below = [open, ...made].filter((each) => each.startsWith(folder)).flatMap((each) => pathTo(each)[pathTo(folder).length] ?? [])
+  return [...new Set([...(levels.get(folder)?.found ?? []), ...below])].sort(byName)
+}
+
+export function watchFolders(opened) {
+  onOpen = opened
+  // Opening a picture also changes the address.
+  addEventListener("popstate", () => addressed() !== open && enter())
+  const dialog = find("folder-dialog")
+  const form = dialog.querySelector("form")
+  find("new-folder").onclick = () => {
+    form.reset()
+    dialog.showModal()
+  }
+  form.onsubmit = () => {
+    const parts = form.elements.folder.value.normalize().split(/[/\\]/).map((part) => part.trim())
+    const folder = `${open}${parts.filter(Boolean).join("/")}/`
+    // "Kitchen" beside "kitchen" is most likely a slip.
+    const known = subfolders(open).find((each) => each.toLowerCase() === folder.toLowerCase())
+    if (!known) sessionStorage.setItem("folders", JSON.stringify([...made.add(folder)]))
+    goTo(known ?? folder)
+  }
+  show()
+}
+
+export function goTo(folder) {
+  if (folder !== open) history.pushState(null, "", addressOf(folder))
+  enter()
+}
+
+function enter() {
+  open = addressed()
+  show()
+  onOpen()
+  read().catch(sayError)
+}
+
+async function read() {
+  await Promise.all(pathTo(open).map(readLevel))
+  show()
+}
+
+export const rereadFolders = throttled(read)
+
+async function readLevel(folder) {
+  const level = { found: [], hasMore: false }
+  for await (const { key_prefix } of service.folders(folder ? { keyPrefix: folder } : {})) {
+    level.hasMore = level.found.length === (wanted.get(folder) ?? AT_ONCE)
+    if (level.hasMore) break
+    level.found.push(key_prefix)
+  }
+  levels.set(folder, level)
+}
+
+function show() {
+  document.title = open ? `${nameOf(open)} · Image processor` : "Image processor"
+  find("search").placeholder = open ? `Search in ${nameOf(open)}` : "Search names, tags, folders"
+  find("drop-here").textContent = open ? `Drop to add to ${nameOf(open)}` : "Drop to add"
+  refill(find("path"), pathTo(open).map((folder) => link(folder)))
+  find("path").scrollLeft = find("path").scrollWidth
+  refill(find("folders"), branch("", 0))
+}
+
+// The tree is unfolded along the path. A narrow window shows only the open folder's children.
+function branch(folder, depth, isChild = false) {
+  const own = placed(link(folder, icon(folder ? "folder" : "pictures")), depth, isChild)
+  if (!open.startsWith(folder)) return [own]
+  const readMore = () => {
+    wanted.set(folder, 2 * levels.get(folder).found.length)
+    read().catch(sayError)
+  }
+  const more = levels.get(folder)?.hasMore ? [button("More folders …", readMore, { "data-name": `${folder} more` })] : []
+  const children = subfolders(folder).flatMap((each) => branch(each, depth + 1, folder === open))
+  return [own, ...children, ...more.map((each) => placed(each, depth + 1, folder === open))]
+}
+
+function placed(element, depth, isChild) {
+  element.style.setProperty("--depth", depth)
+  element.classList.toggle("child", isChild)
+  return element
+}
+
+function link(folder, drawing) {
+  const onclick = (event) => {
+    // With these keys, the browser opens another tab or window.
+    if (event.ctrlKey || event.metaKey || event.shiftKey) return
+    event.preventDefault()
+    goTo(folder)
+  }
+  const properties = { href: addressOf(folder), title: nameOf(folder), onclick, "data-name": folder, ariaCurrent: folder === open ? "page" : null }
+  return make("a", properties, drawing, make("bdi", {}, nameOf(folder)))
+}

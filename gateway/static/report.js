@@ -1,0 +1,63 @@
+// The box in the corner for work on many pictures: one bar for all, a count, Cancel, and what went wrong.
+
+import { button, find, icon, make } from "./dom.js"
+
+// More lines would only slow the page down.
+const MOST_LINES = 500
+
+export class Report {
+  #title = make("b")
+  #note = make("p")
+  #bar = make("progress", { max: 1, "aria-label": "Progress" })
+  #button = button("")
+  #lists = make("div", { className: "lists" })
+  #end = make("span", { role: "status", className: "unseen" })
+
+  constructor(label) {
+    const head = make("div", { className: "head" }, make("div", {}, this.#title, this.#note), this.#button)
+    this.element = make("section", { className: "report", "aria-label": label }, head, this.#bar, this.#lists, this.#end)
+  }
+
+  // `part` is from 0 to 1. Without `cancel`, nothing can be stopped any more.
+  running(title, note, part, cancel) {
+    this.#show(title, note, cancel, "Cancel")
+    this.#bar.value = part
+    this.#bar.hidden = false
+    this.#end.textContent = ""
+    this.#lists.replaceChildren()
+  }
+
+  // Each of `lists` is `{ title, lines, action }`, a line is [name, reason], and the action is [label, function].
+  ended(title, note, lists, onClose) {
+    const close = () => {
+      this.close()
+      onClose?.()
+    }
+    this.#show(title, note, close, icon("close"))
+    this.#button.ariaLabel = "Close"
+    this.#bar.hidden = true
+    // Screen readers tell the end, and not every step.
+    this.#end.textContent = `Finished: ${title}. ${note}`
+    this.#lists.replaceChildren(...lists.filter(({ lines }) => lines.length).map(listOf))
+  }
+
+  close() {
+    this.element.remove()
+  }
+
+  #show(title, note, onclick, label) {
+    if (!this.element.isConnected) find("dock").prepend(this.element)
+    this.#title.textContent = title
+    this.#note.textContent = note
+    Object.assign(this.#button, { onclick, hidden: !onclick, ariaLabel: null })
+    // A click is lost if the text under the pointer is replaced meanwhile.
+    if (this.#button.textContent !== label) this.#button.replaceChildren(label)
+  }
+}
+
+function listOf({ title, lines, action }) {
+  const items = lines.slice(0, MOST_LINES).map(([name, reason]) => make("li", {}, make("bdi", {}, name), make("span", {}, reason)))
+  if (lines.length > MOST_LINES) items.push(make("li", {}, `… and ${lines.length - MOST_LINES} more`))
+  const head = make("div", { className: "head" }, make("h2", {}, title), action && button(...action))
+  return make("div", {}, head, make("ul", { tabIndex: 0, "aria-label": title }, ...items))
+}

@@ -1,0 +1,80 @@
+// The square picture of a tile: first the chosen file or the placeholder, then a rendition, with the image's focus in view.
+
+import { patient, shown } from "./api.js"
+import { drawThumbHash } from "./client/index.js"
+import { make } from "./dom.js"
+import { isFinal, isShownByBrowsers, results } from "./words.js"
+
+const PIXELS = 200 * Math.min(devicePixelRatio, 2)
+const SQUARE = "resize:400x400:fill:down|format:webp"
+// The browser crops this one, so a new focus costs no further rendition.
+const WHOLE = "resize:640x640:down|format:webp"
+
+const inWindow = new IntersectionObserver((entries) => {
+  for (const { target } of entries.filter(({ isIntersecting }) => isIntersecting)) {
+    inWindow.unobserve(target)
+    target.dispatchEvent(new Event("seen"))
+  }
+})
+
+const isUncropped = ({ processing }) => !/(^|\|)(crop|trim|pad|rotate|flip|mirror)|:fill|:stretch/.test(processing)
+
+// Returns the `object-position` that brings the focus as near the middle of a square as the picture allows.
+function position({ focus, width, height }) {
+  const along = (point, ratio) => (ratio > 1 ? Math.max(0, Math.min(1, (point * ratio - 0.5) / (ratio - 1))) : 0.5)
+  return focus ? `${100 * along(focus[0], width / height)}% ${100 * along(focus[1], height / width)}%` : ""
+}
+
+export class Thumb {
+  #picture = make("img", { alt: "", loading: "lazy", decoding: "async" })
+  #placeholder = null
+  // Which image is shown, and whether it is one with a focus.
+  #showing = null
+  #onSeen = null
+  element = make("span", { className: "thumb" }, this.#picture)
+
+  // `file`: what is shown until the service has made a picture.
+  constructor(file) {
+    this.#picture.onload = this.#picture.onerror = ({ type }) => {
+      if (this.#picture.src.startsWith("blob:")) URL.revokeObjectURL(this.#picture.src)
+      // Not every browser shows every format. Then the colour stays.
+      if (type === "error") this.#picture.removeAttribute("src")
+      this.#picture.classList.toggle("loaded", type === "load")
+    }
+    this.element.addEventListener("seen", () => this.#onSeen?.())
+    if (file) this.#whenSeen(() => (this.#picture.src = URL.createObjectURL(file)))
+  }
+
+  show(image) {
+    this.element.style.setProperty("--focus", position(image))
+    if (image.placeholder && !this.#placeholder) {
+      this.element.style.background = image.placeholder.color
+      this.element.prepend((this.#placeholder = make("canvas")))
+      drawThumbHash(this.#placeholder, image.placeholder.thumbhash)
+    }
+    const made = results(image).filter(isShownByBrowsers).sort((a, b) => a.width - b.width)
+    const wanted = `${image.id} ${Boolean(image.focus)}`
+    if (this.#showing === wanted || !isFinal(image) || (image.error && !made.length)) return
+    this.#showing = wanted
+    this.#onSeen = null
+    const fitting = image.focus ? made.filter(isUncropped) : made
+    const sharp = fitting.find(({ width, height }) => Math.min(width, height) >= PIXELS) ?? fitting.at(-1)
+    if (sharp) this.#picture.src = shown(sharp.url)
+    // This costs a rendition, so it waits until somebody looks. If it fails, the tile stays empty.
+    else this.#whenSeen(() => this.#make(image, wanted).catch(() => {}))
+  }
+
+  #whenSeen(action) {
+    this.#onSeen = action
+    inWindow.observe(this.element)
+  }
+
+  async #make(image, wanted) {
+    const src = await patient.link(image, image.focus ? WHOLE : SQUARE).then(shown, async (error) => {
+      // The operator allows only presets.
+      if (error.status !== 422) throw error
+      return URL.createObjectURL(await patient.download(image, { original: true }))
+    })
+    if (this.#showing === wanted) this.#picture.src = src
+  }
+}

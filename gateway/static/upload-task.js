@@ -1,0 +1,146 @@
+// One file on its way into the library: it is checked, sent and processed, or it is skipped, cancelled or fails.
+
+import { askAbout, hashOf, holderOf, numbered, twinOf } from "./clashes.js"
+import { rereadFolders } from "./folders.js"
+import { dropUpload, receive } from "./list.js"
+import { limited } from "./pacing.js"
+import { chosenSizes } from "./sizes.js"
+import { checkSize, untilAnswered, upload } from "./uploads.js"
+import { isFinal } from "./words.js"
+
+// One check at a time keeps the order, and lets each see the names and bytes that earlier files have taken.
+const checking = limited(1)
+const asking = limited(1)
+const sending = limited(3)
+// The tasks that have passed the check, and of which the service doesn't know yet.
+const underWay = new Set()
+// Sending the same file again can't help after these.
+const HOPELESS = [400, 413, 415, 422]
+
+class Skipped extends Error {}
+
+export class UploadTask {
+  // "sending", "processing", "completed", "failed", "skipped" or "cancelled".
+  state = "sending"
+  // How much of the file is sent, from 0 to 1.
+  part = 0
+  reason = ""
+  image = null
+  // What the user can do about a file that failed or was skipped, as [label, function].
+  remedy = null
+  #stopping
+  #isTwinWanted = false
+
+  // `ifTaken`: what to do without asking if another picture has the name. `batch`: see batch.js.
+  constructor({ file, name, folder, ifTaken }, row, batch) {
+    Object.assign(this, { file, name, folder, ifTaken, row, batch, sizes: chosenSizes() })
+  }
+
+  get key() {
+    return this.folder + this.name
+  }
+
+  async run() {
+    const { signal } = (this.#stopping = new AbortController())
+    this.#become("sending")
+    this.#tell("Waiting to be sent …")
+    try {
+      checkSize(this.file)
+      while (!(await this.#attempt(signal))) signal.throwIfAborted()
+    } catch (error) {
+      if (!signal.aborted) this.#giveUp(error)
+    }
+  }
+
+  // Returns false if somebody else took the name after the check.
+  async #attempt(signal) {
+    const options = untilAnswered((text) => this.#tell(text), signal)
+    try {
+      const holder = await checking(() => this.#check(options))
+      const answer = holder && (await this.#answer(holder, signal))
+      if (answer === "skip") throw new Skipped("Another picture has this name.")
+      if (answer === "keep") await checking(() => this.#check(options, true))
+      const terms = { filename: this.name, key: this.key, ...(answer === "replace" && { replace: true }) }
+      const send = () => receive(this.row, this.name, upload(this.file, this.sizes, (part) => this.#tell(part), signal, terms))
+      this.take(await sending(send))
+      rereadFolders()
+      return true
+    } catch (error) {
+      if (error.slug !== "key-taken") throw error
+      return false
+    } finally {
+      underWay.delete(this)
+    }
+  }
+
+  // Returns the other picture that has the name, if the user has to decide. `isRenamed`: takes the next free name instead.
+  async #check(options, isRenamed = false) {
+    options.signal.throwIfAborted()
+    underWay.delete(this)
+    const others = [...underWay]
+    this.sha256 ??= await hashOf(this.file)
+    const isSame = (other) => this.sha256 && other.sha256 === this.sha256
+    const holderFor = async (key) => others.find((other) => other.key === key) ?? holderOf(key, options)
+    let [holder, twin] = await Promise.all([holderFor(this.key), others.find(isSame) ?? twinOf(this.sha256, options)])
+    if (holder && isSame(holder)) throw holder.error ? new Error(holder.error.detail) : new Skipped("It is here already.")
+    // Of two files with one name, neither replaces the other.
+    const mustAsk = holder && !isRenamed && !others.includes(holder)
+    if (twin && !mustAsk && !this.#isTwinWanted) throw Object.assign(new Skipped(`You have it already, as ${twin.key ?? twin.filename}.`), { twin })
+    for (let number = 2, { name } = this; holder && !mustAsk; number++) {
+      this.name = numbered(name, number)
+      holder = await holderFor(this.key)
+    }
+    underWay.add(this)
+    return holder
+  }
+
+  #answer(holder, signal) {
+    const { batch } = this
+    if (this.ifTaken) return this.ifTaken
+    this.#tell("Its name is taken …")
+    return asking(async () => {
+      signal.throwIfAborted()
+      if (batch.ifTaken) return batch.ifTaken
+      const { answer, isForAll } = await askAbout(this.file, holder, batch.unsent().length > 1, signal)
+      if (isForAll) batch.ifTaken = answer
+      return answer
+    }).finally(() => this.#tell("Waiting to be sent …"))
+  }
+
+  #giveUp(error) {
+    const state = error instanceof Skipped ? "skipped" : "failed"
+    const addAnyway = () => {
+      this.#isTwinWanted = true
+      this.run()
+    }
+    const mayRetry = state === "failed" && !HOPELESS.includes(error.status)
+    this.#become(state, error.message, error.twin ? ["Add anyway", addAnyway] : mayRetry && ["Try again", () => this.run()])
+    this.row.unsent(state, error.message, [this.remedy, ["Remove", () => dropUpload(this.row)]])
+  }
+
+  // Takes up what the service says of the image.
+  take(image) {
+    this.image = image
+    this.#become(isFinal(image) ? image.status : "processing", image.error?.detail)
+  }
+
+  // An image that the service has accepted stays.
+  cancel() {
+    if (this.state !== "sending") return
+    this.#stopping.abort()
+    dropUpload(this.row)
+    this.#become("cancelled")
+  }
+
+  #tell(part) {
+    if (this.state !== "sending") return
+    if (typeof part === "number") this.part = part
+    this.row.sending(part, () => this.cancel())
+    this.batch.changed(this)
+  }
+
+  #become(state, reason = "", remedy = null) {
+    Object.assign(this, { state, reason, remedy, part: state === "sending" ? 0 : 1 })
+    this.batch.changed(this)
+  }
+}
