@@ -83,6 +83,8 @@ class Client:
     get = _blocking(Operations.get)
     wait = _blocking(Operations.wait)
     images = _iterating(Operations.images)
+    folders = _iterating(Operations.folders)
+    sources = _blocking(Operations.sources)
     tags = _iterating(Operations.tags)
     download = _blocking(Operations.download)
     save = _blocking(Operations.save)

@@ -1,14 +1,19 @@
 """Pictures to send, and files to write."""
 
+import hashlib
 import io
 import os
-from collections.abc import Iterator
+import shutil
+from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, BinaryIO
+from tempfile import SpooledTemporaryFile
+from typing import Any, BinaryIO, cast
 from uuid import uuid4
 
 Picture = str | os.PathLike[str] | bytes | BinaryIO
+CHUNK_BYTES = 64 * 1024
+IN_MEMORY_BYTES = 10 * 1024 * 1024
 
 
 @contextmanager
@@ -19,8 +24,54 @@ def opened(picture: Picture) -> Iterator[tuple[str, BinaryIO]]:
     elif isinstance(picture, str | os.PathLike):
         with Path(picture).open("rb") as file:
             yield _name(picture), file
+    elif picture.seekable():
+        yield _name(getattr(picture, "name", "picture")), picture
     else:
-        yield _name(getattr(picture, "name", "picture")), picture if picture.seekable() else io.BytesIO(picture.read())
+        with SpooledTemporaryFile(IN_MEMORY_BYTES) as spool:
+            shutil.copyfileobj(picture, spool)
+            is_small = spool.tell() <= IN_MEMORY_BYTES
+            spool.seek(0)
+            # httpx would move a small spool to the disk too, which may be read-only.
+            yield _name(getattr(picture, "name", "picture")), io.BytesIO(spool.read()) if is_small else cast(BinaryIO, spool)
+
+
+def size_of(file: BinaryIO) -> int:
+    file.seek(0, os.SEEK_END)
+    return file.tell()
+
+
+def sha256_of(file: BinaryIO, size_bytes: int) -> str:
+    digest = hashlib.sha256()
+    for chunk in Body(file, size_bytes):
+        digest.update(chunk)
+    return digest.hexdigest()
+
+
+class Body:
+    """A file as the body of a request. Each attempt reads it from its beginning, in small pieces."""
+
+    def __init__(self, file: BinaryIO, size_bytes: int) -> None:
+        self._file, self.size_bytes = file, size_bytes
+
+    def __iter__(self) -> Iterator[bytes]:
+        self._file.seek(0)
+        left = self.size_bytes
+        while left:
+            if not (chunk := self._file.read(min(left, CHUNK_BYTES))):
+                raise OSError("The file became shorter while it was sent. Send it again when nothing writes to it.")
+            left -= len(chunk)
+            yield chunk
+
+
+class AsyncBody:
+    """httpx takes anything with `__iter__` for a blocking body, so asyncio needs a class of its own."""
+
+    def __init__(self, body: Body) -> None:
+        self._body = body
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        for chunk in self._body:
+            yield chunk
 
 
 def _name(path: Any) -> str:

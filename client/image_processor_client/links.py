@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import quote
 from uuid import UUID
 
-from image_processor_client.steps import Position, position_text
+from image_processor_client.steps import Position, position_text, with_focus
 
 ImageOrId = str | UUID | Mapping[str, Any]
 
@@ -26,9 +26,10 @@ class LinkSigner:
     def link(self, image_id: ImageOrId, processing: str, expires_in: int | None = None) -> str:
         """Returns a link to a picture made from the image, for `expires_in` seconds or for ever.
 
-        `image_id` may be the whole image. The service checks the steps when the link is used. Raises ValueError for a wrong id, an
-        empty step or a preset."""
-        steps = [step.strip() for step in re.split(r"[|/]", processing)]
+        `image_id` may be the whole image. Then a `fill` without a position keeps its focus. The service checks the steps when the
+        link is used. Raises ValueError for a wrong id, an empty step or a preset."""
+        focus = image_id.get("focus") if isinstance(image_id, Mapping) else None
+        steps = [step.strip() for step in re.split(r"[|/]", with_focus(processing, focus))]
         if not all(steps) or steps[0].startswith("@"):
             raise ValueError("A link needs steps, as in resize:400|format:auto. None may be empty or a preset.")
         if expires_in is not None:
@@ -52,7 +53,8 @@ class LinkSigner:
     ) -> str:
         """Returns the `srcset` of an `<img>`: a link for each width in pixels. `processing`: the steps after the resizing.
 
-        `ratio` (width / height, or text such as `16:9`) crops, and `position` says what stays: with `auto`, the subject.
+        `ratio` (width / height, or text such as `16:9`) crops, and `position` says what stays: by default the image's focus,
+        and with `auto` the subject.
 
         Given the whole image in place of its id, it offers nothing wider than that. Given an id, it enlarges a small picture,
         unless `down` is true."""

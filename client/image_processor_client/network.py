@@ -14,6 +14,8 @@ from typing import Any, TypeVar
 
 import httpx
 
+from image_processor_client.files import AsyncBody, Body
+
 T = TypeVar("T")
 
 
@@ -45,6 +47,13 @@ class Awaiting:
     async def call(self, function: Callable[[], Any]) -> Any:
         result = function()
         return await result if inspect.isawaitable(result) else result
+
+    async def compute(self, function: Callable[[], T]) -> T:
+        """Keeps long work away from the event loop."""
+        return await asyncio.to_thread(function)
+
+    def content(self, body: Body) -> AsyncBody:
+        return AsyncBody(body)
 
     @asynccontextmanager
     async def alone(self) -> AsyncIterator[None]:
@@ -79,6 +88,12 @@ class Blocking:
 
     async def call(self, function: Callable[[], Any]) -> Any:
         return function()
+
+    async def compute(self, function: Callable[[], T]) -> T:
+        return function()
+
+    def content(self, body: Body) -> Body:
+        return body
 
     @asynccontextmanager
     async def alone(self) -> AsyncIterator[None]:

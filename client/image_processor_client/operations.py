@@ -4,9 +4,10 @@ import json
 import math
 import os
 import time
-from collections.abc import AsyncGenerator, Iterable, Mapping
+from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from pathlib import Path
+from types import EllipsisType
 from typing import Any, cast
 from urllib.parse import quote
 
@@ -14,7 +15,8 @@ import httpx
 
 from image_processor_client.errors import NotFinished, ProcessingFailed, Refused
 from image_processor_client.files import replacing
-from image_processor_client.resources import Event, EventPage, Image, Rendition, Status, TagCount
+from image_processor_client.resources import Event, EventPage, Folder, Image, Order, Rendition, Source, Status, TagCount
+from image_processor_client.steps import with_focus
 from image_processor_client.subscriptions import Subscriptions
 from image_processor_client.uploads import IMAGES, Uploads, given, tag_list
 
@@ -45,14 +47,29 @@ class Operations(Uploads, Subscriptions):
         tags: Iterable[str] | None = None,
         key: str | None = None,
         name: str | None = None,
+        key_prefix: str | None = None,
+        sha256: str | None = None,
+        order: Order | None = None,
     ) -> AsyncGenerator[Image]:
-        """Iterates over your images, the newest first. An admin gets everybody's, or those of one `owner`.
+        """Iterates over your images, by default the newest first. An admin gets everybody's, or those of one `owner`.
 
-        `tags`: only images that have all of them. `key`: only the one with this key. `name`: a part of the file name."""
+        `tags`: only images that have all of them. `key`: only the one with this key. `name`: a part of the file name.
+        `key_prefix`: what the key begins with. `sha256`: that of the original, in hex. `order`: `newest` or `oldest`."""
         parameters = given(status=status or None, owner=owner or None, tag=tag_list(tags), key=key, name=name)
+        parameters |= given(key_prefix=key_prefix, sha256=sha256, order=order)
         async with aclosing(self._service.items(IMAGES, {"limit": 100, **parameters})) as images:
             async for image in images:
                 yield image
+
+    async def folders(self, key_prefix: str | None = None, *, owner: str | None = None) -> AsyncGenerator[Folder]:
+        """Iterates over the next level of keys below `key_prefix`, split at `/`. An admin may name another `owner`."""
+        async with aclosing(self._service.items("/api/v1/folders", given(key_prefix=key_prefix, owner=owner or None))) as folders:
+            async for folder in folders:
+                yield folder
+
+    async def sources(self) -> list[Source]:
+        """Returns the sources whose owner you are. `SourceUrls` takes the `url` of one."""
+        return cast(list[Source], (await self._service.request("GET", "/api/v1/sources")).json()["items"])
 
     async def tags(self) -> AsyncGenerator[TagCount]:
         """Iterates over the tags of your images, each with its count."""
@@ -67,12 +84,14 @@ class Operations(Uploads, Subscriptions):
         tags: Iterable[str] | None = None,
         metadata: Mapping[str, Any] | None = None,
         filename: str | None = None,
+        focus: Sequence[float] | EllipsisType | None = ...,
         if_match: str | None = None,
     ) -> Image:
         """Replaces an image's `tags` and `filename`, and merges `metadata` into its own: a value of None removes that field.
 
+        `focus`: the point that crops keep, as fractions from the left and the top, such as `(0.3, 0.7)`. None removes it.
         `if_match`: an ETag from `get_with_etag`. If the image has changed since, this raises Refused (`precondition-failed`)."""
-        changes = given(tags=tags, metadata=metadata, filename=filename)
+        changes = given(tags=tags, metadata=metadata, filename=filename) | ({} if focus is ... else {"focus": focus})
         headers = {} if if_match is None else {"If-Match": if_match}
         return cast(Image, (await self._service.request("PATCH", _address(image_id), json=changes, headers=headers)).json())
 
@@ -104,10 +123,12 @@ class Operations(Uploads, Subscriptions):
         await self._service.request("PUT", address, json={"processing": processing})
         return await self._wait(address, max_seconds)
 
-    async def link(self, image_id: str, processing: str, expires_in: int | None = None) -> str:
+    async def link(self, image_id: str | Mapping[str, Any], processing: str, expires_in: int | None = None) -> str:
         """Returns a link by which anybody can see a picture made from the image, for `expires_in` seconds or for ever.
 
-        The picture is made when the link is first used."""
+        The picture is made when the link is first used. Given the whole image, a `fill` without a position keeps its focus."""
+        if isinstance(image_id, Mapping):
+            image_id, processing = image_id["id"], with_focus(processing, image_id.get("focus"))
         wanted = {"processing": processing, **({"expires_in": expires_in} if expires_in is not None else {})}
         return str((await self._service.request("POST", _address(image_id, "links"), json=wanted)).json()["url"])
 

@@ -4,6 +4,7 @@ from typing import Any, Literal, TypedDict
 
 Status = Literal["uploaded", "queued", "processing", "completed", "failed"]
 Priority = Literal["high", "normal", "low"]
+Order = Literal["newest", "oldest"]
 
 
 class Failure(TypedDict):
@@ -62,6 +63,8 @@ class Image(TypedDict):
     tags: list[str]
     metadata: dict[str, Any]
     key: str | None
+    replaces: str | None
+    focus: list[float] | None
     is_copy: bool
     rendition: str | None
     result: Result | None
@@ -94,6 +97,21 @@ class TagCount(TypedDict):
 
     tag: str
     count: int
+
+
+class Folder(TypedDict):
+    """Some keys begin with `key_prefix`, which ends with a slash."""
+
+    key_prefix: str
+
+
+class Source(TypedDict):
+    """`url`, a slash and a path show the image whose key is `key_prefix` and that path. Unless it is `public`, URLs are signed."""
+
+    name: str
+    url: str
+    key_prefix: str
+    public: bool
 
 
 class Ticket(TypedDict):

@@ -3,6 +3,7 @@
 import base64
 import itertools
 import random
+import re
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Any, BinaryIO
@@ -11,6 +12,7 @@ from urllib.parse import quote_plus
 import httpx
 
 from image_processor_client.errors import Refused, Unreachable
+from image_processor_client.files import Body
 from image_processor_client.login import ClientCredentials, Password
 from image_processor_client.network import Awaiting, Blocking
 
@@ -79,10 +81,16 @@ class Service:
                 return
             parameters["cursor"] = page["next_cursor"]
 
-    async def request_signed(self, method: str, url: str, headers: dict[str, str], content: bytes) -> None:
+    async def request_signed(self, method: str, url: str, headers: dict[str, str], body: Body) -> None:
         """Sends a request to an address that the service has signed. That server gets no token. Raises Refused and Unreachable."""
-        address = self._url + url if url.startswith("/") else url
-        answer = await self._send(self.network.http.build_request(method, address, headers=headers, content=content))
+        # The gateway calls itself PUBLIC_URL, and this client may know it by another name.
+        path = own[0] if (own := re.search(r"/t/[^/?]+/file$", url)) else url
+        address = self._url + path if path.startswith("/") else url
+        sized = httpx.Headers(headers)
+        sized["Content-Length"] = str(body.size_bytes)
+        answer = await self._send(
+            self.network.http.build_request(method, address, headers=sized, content=self.network.content(body))
+        )
         if not answer.is_success:
             raise Refused(answer)
 

@@ -1,8 +1,15 @@
-"""Writes the step whose arguments are hard to remember. The others are plain text, as in `resize:400x400:fill:auto|effort:high`."""
+"""Writes a watermark's step and an image's focus. The others are plain text, as in `resize:400x400:fill:auto|effort:high`."""
 
+import re
+from collections.abc import Sequence
 from uuid import UUID
 
 Position = str | tuple[float, float]
+# After one of these steps, the focus is no longer where the image says. The JavaScript client has the same rules.
+_MOVING = re.compile(
+    r"(?:^|[|/])\s*(?:crop|trim|rotate|flip|mirror|pad|margin|(?P<fill>resize\s*:[^:|/]*:\s*fill))\b", re.IGNORECASE
+)
+_NO_POSITION = re.compile(r"\s*(:\s*down\s*)?($|[|/])", re.IGNORECASE)
 
 
 def watermark(image_id: str | UUID, position: Position = "bottom-right", scale: float = 0.2, opacity: float = 1) -> str:
@@ -17,6 +24,14 @@ def watermark(image_id: str | UUID, position: Position = "bottom-right", scale: 
     if not (0.001 <= scale <= 1 and 0 <= opacity <= 1):
         raise ValueError("The scale and the opacity are fractions up to 1, as in scale=0.2.")
     return f"watermark:{mark}:{position_text(position)}:{round(scale, 3):g}:{round(opacity, 3):g}"
+
+
+def with_focus(processing: str, focus: Sequence[float] | None) -> str:
+    """Gives an image's focus to a `fill` that names no position."""
+    first = _MOVING.search(processing)
+    if not (focus and first and first["fill"] and _NO_POSITION.match(processing, first.end())):
+        return processing
+    return f"{processing[: first.end()]}:{position_text((focus[0], focus[1]))}{processing[first.end() :]}"
 
 
 def position_text(position: Position) -> str:

@@ -1,19 +1,22 @@
 """The ways in which a picture gets into the service."""
 
-import hashlib
 import json
+import math
 import mimetypes
 from collections.abc import Iterable, Mapping
-from typing import Any, TypedDict, Unpack, cast
+from typing import Any, BinaryIO, TypedDict, Unpack, cast
 from urllib.parse import quote
 from uuid import uuid4
 
-from image_processor_client.files import Picture, opened
+from image_processor_client.errors import Refused, Unreachable
+from image_processor_client.files import Body, Picture, opened, sha256_of, size_of
 from image_processor_client.resources import DirectUpload, Image, Priority, Ticket
 from image_processor_client.service import Service
 
 IMAGES = "/api/v1/images"
 UPLOADS = "/api/v1/uploads"
+# The default of MAX_UPLOAD_BYTES. If the operator has chosen otherwise, a 413 names the route that takes the file.
+FORM_BYTES = 10 * 1024 * 1024
 
 
 class Terms(TypedDict, total=False):
@@ -29,6 +32,8 @@ class Terms(TypedDict, total=False):
 class Uploads:
     def __init__(self, service: Service) -> None:
         self._service = service
+        # The size of the smallest file that the service has refused in a form.
+        self._too_large_for_form = math.inf
 
     async def upload(
         self,
@@ -42,8 +47,11 @@ class Uploads:
         tags: Iterable[str] | None = None,
         metadata: Mapping[str, Any] | None = None,
         key: str | None = None,
+        replace: bool = False,
     ) -> Image:
         """Uploads a picture: a path, an open file or its bytes. When this returns, the service has it safely, and will process it.
+
+        A file that is too large for a form goes as a direct upload.
 
         `processing`: the steps, as in `resize:400|grayscale`, or one of the operator's presets, as in `@thumb`. With `none`, only
         the original is kept, and links make sizes later.
@@ -53,17 +61,18 @@ class Uploads:
         image. Without it, this still never makes two images, however often the connection breaks.
         `tags`: up to 20 texts by which `images` finds it. `metadata`: up to 4 KiB of your own, which the service only keeps.
         `key`: your own name for the image. The same key and bytes again return the image that is there; other bytes are refused.
+        `replace`: accept other bytes. The new image takes the key when it is completed, so `wait` for it. If it fails, nothing
+        changes. It gets the old tags and metadata unless you give some, and the old image stays without a key.
 
         Also raises OSError if the file can't be read."""
-        fields = given(processing=processing, priority=priority, key=key, tag=tag_list(tags))
-        fields["rendition"] = [f"{name}={steps}" for name, steps in (renditions or {}).items()]
-        if metadata:
-            fields["metadata"] = json.dumps(dict(metadata), ensure_ascii=False, separators=(",", ":"))
+        terms = given(processing=processing, renditions=renditions, priority=priority, tags=tags, metadata=metadata, key=key)
+        terms |= given(replace=replace or None)
+        once = idempotency_key or str(uuid4())
         with opened(picture) as (name, file):
-            answer = await self._service.request(
-                "POST", IMAGES, data=fields, files={"image": (filename or name, file)}, headers=_once(idempotency_key)
-            )
-        return cast(Image, answer.json())
+            name, size_bytes = filename or name, size_of(file)
+            if size_bytes <= FORM_BYTES and size_bytes < self._too_large_for_form:
+                return await self._upload_small(file, name, size_bytes, terms, once)
+            return await self._upload_large(file, name, size_bytes, terms, once)
 
     async def import_url(
         self,
@@ -71,11 +80,12 @@ class Uploads:
         *,
         filename: str | None = None,
         key: str | None = None,
+        replace: bool = False,
         idempotency_key: str | None = None,
         **terms: Unpack[Terms],
     ) -> Image:
         """Has the service fetch a picture from a host in its IMPORT_HOSTS. The other arguments are those of `upload`."""
-        wanted = given(url=url, filename=filename, key=key, **terms)
+        wanted = given(url=url, filename=filename, key=key, replace=replace or None, **terms)
         return cast(Image, (await self._service.request("POST", IMAGES, json=wanted, headers=_once(idempotency_key))).json())
 
     async def create_ticket(
@@ -88,16 +98,19 @@ class Uploads:
         return cast(Ticket, (await self._service.request("POST", "/api/v1/tickets", json=wanted)).json())
 
     async def upload_direct(
-        self, picture: Picture, *, filename: str | None = None, key: str | None = None, **terms: Unpack[Terms]
+        self,
+        picture: Picture,
+        *,
+        filename: str | None = None,
+        key: str | None = None,
+        replace: bool = False,
+        idempotency_key: str | None = None,
+        **terms: Unpack[Terms],
     ) -> Image:
-        """Uploads as `upload` does, but sends the bytes straight to the object store. Reads the whole file into memory."""
+        """Uploads as `upload` does, but sends the bytes straight to the object store, whatever their size."""
         with opened(picture) as (name, file):
-            file.seek(0)
-            content = file.read()
-        begun = await self.begin_upload(filename or name, len(content), hashlib.sha256(content).hexdigest(), key=key, **terms)
-        target = begun["upload"]
-        await self._service.request_signed(target["method"], target["url"], target["headers"], content)
-        return await self.complete_upload(begun["id"])
+            upload_id = await self._send_direct(file, filename or name, given(key=key, replace=replace, **terms))
+        return await self.complete_upload(upload_id, idempotency_key=idempotency_key)
 
     async def begin_upload(
         self,
@@ -107,6 +120,7 @@ class Uploads:
         *,
         content_type: str | None = None,
         key: str | None = None,
+        replace: bool = False,
         **terms: Unpack[Terms],
     ) -> DirectUpload:
         """Announces a file that somebody else will send, such as a phone. The answer's `upload` says where and how.
@@ -114,11 +128,70 @@ class Uploads:
         `sha256` is in hex. `content_type` follows from the name by default. The other arguments are those of `upload`."""
         content_type = content_type or mimetypes.guess_type(filename, strict=False)[0] or "application/octet-stream"
         wanted = given(filename=filename, size_bytes=size_bytes, sha256=sha256, content_type=content_type, key=key, **terms)
+        wanted |= given(replace=replace or None)
         return cast(DirectUpload, (await self._service.request("POST", UPLOADS, json=wanted)).json())
 
-    async def complete_upload(self, upload_id: str) -> Image:
-        """Makes an image of the file that `begin_upload` announced. Call it within an hour, after the file was sent."""
-        return cast(Image, (await self._service.request("POST", f"{UPLOADS}/{quote(str(upload_id), safe='')}/complete")).json())
+    async def complete_upload(self, upload_id: str, *, idempotency_key: str | None = None) -> Image:
+        """Makes an image of the file that `begin_upload` announced. Call it within an hour, after the file was sent.
+
+        `idempotency_key` is that of `upload`."""
+        address = f"{UPLOADS}/{quote(str(upload_id), safe='')}/complete"
+        headers = _once(idempotency_key) if idempotency_key else {}
+        return cast(Image, (await self._service.request("POST", address, headers=headers)).json())
+
+    async def _upload_small(self, file: BinaryIO, name: str, size_bytes: int, terms: dict[str, Any], once: str) -> Image:
+        try:
+            return await self._send_form(file, name, terms, once)
+        except Refused as error:
+            # Too many pixels are a 413 too, and no other way helps with them. One without a slug is from a proxy.
+            if error.status != 413 or (error.slug and UPLOADS not in error.detail):
+                raise
+            if error.slug:
+                self._too_large_for_form = min(self._too_large_for_form, size_bytes)
+        return await self.complete_upload(await self._send_direct(file, name, terms), idempotency_key=once)
+
+    async def _upload_large(self, file: BinaryIO, name: str, size_bytes: int, terms: dict[str, Any], once: str) -> Image:
+        try:
+            upload_id = await self._send_direct(file, name, terms)
+        except Refused as error:
+            if error.status != 413 or IMAGES not in error.detail:
+                raise
+            return await self._send_form(file, name, terms, once)
+        except _StoreUnreachable as unreachable:
+            # With a higher MAX_UPLOAD_BYTES, a client needs to reach only the gateway.
+            if size_bytes >= self._too_large_for_form:
+                raise
+            try:
+                return await self._send_form(file, name, terms, once)
+            except Refused as error:
+                if error.status == 413 and (UPLOADS in error.detail or not error.slug):
+                    raise unreachable from error
+                raise
+        return await self.complete_upload(upload_id, idempotency_key=once)
+
+    async def _send_form(self, file: BinaryIO, name: str, terms: dict[str, Any], once: str) -> Image:
+        fields = given(tag=terms.get("tags"), **{each: terms.get(each) for each in ("processing", "priority", "key", "replace")})
+        fields["rendition"] = [f"{each}={steps}" for each, steps in terms.get("renditions", {}).items()]
+        if terms.get("metadata"):
+            fields["metadata"] = json.dumps(terms["metadata"], ensure_ascii=False, separators=(",", ":"))
+        answer = await self._service.request("POST", IMAGES, data=fields, files={"image": (name, file)}, headers=_once(once))
+        return cast(Image, answer.json())
+
+    async def _send_direct(self, file: BinaryIO, name: str, terms: dict[str, Any]) -> str:
+        """Announces and sends a file, and returns the id to complete. The service refuses its size before any of it is sent."""
+        size_bytes = size_of(file)
+        sha256 = await self._service.network.compute(lambda: sha256_of(file, size_bytes))
+        begun = await self.begin_upload(name, size_bytes, sha256, **terms)
+        target = begun["upload"]
+        try:
+            await self._service.request_signed(target["method"], target["url"], target["headers"], Body(file, size_bytes))
+        except Unreachable as error:
+            raise _StoreUnreachable(f"The file of a direct upload can't be sent: {error}") from error
+        return begun["id"]
+
+
+class _StoreUnreachable(Unreachable):
+    """The service responds, but the address that it gave for the file doesn't."""
 
 
 def given(**fields: Any) -> dict[str, Any]:

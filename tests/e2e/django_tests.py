@@ -88,10 +88,17 @@ class Forms(TestCase):
         Image.new("RGB", (8, 8)).save(portable, "PPM")
         for name, content, code in (
             ("a.ppm", portable.getvalue(), "unsupported-media-type"),
-            ("a.jpg", jpeg() + bytes(11 * 2**20), "too-large"),
+            ("a.jpg", jpeg() + bytes(51 * 2**20), "too-large"),
         ):
             assert self.add(name, content).context["adminform"].form.has_error("photo", code)
         assert not Product.objects.exists()
+
+    def test_a_file_that_is_too_large_for_the_services_form_is_saved(self):
+        content = jpeg() + bytes(11 * 2**20)
+
+        assert self.add("large.jpg", content).status_code == 302
+
+        assert Product.objects.get().photo.read() == content
 
     def test_a_plain_image_field_keeps_to_its_max_length(self):
         form = forms.modelform_factory(Plain, fields=["photo"])
@@ -157,6 +164,17 @@ class Storage(TestCase):
         with pytest.raises(SuspiciousFileOperation):
             default_storage.delete("../private/a.jpg")
 
+    def test_a_folder_is_listed(self):
+        for name in ("list/b.jpg", "list/a.jpg", "list/ö %/c/d.jpg", "listed/e.jpg"):
+            default_storage.save(name, ContentFile(jpeg()))
+        default_storage.client.upload(jpeg(), processing="none", key="media/list//no-name.jpg")
+
+        assert default_storage.listdir("list") == default_storage.listdir("/list/") == (["ö %"], ["a.jpg", "b.jpg"])
+        assert {"list", "listed"} <= set(default_storage.listdir("")[0])
+        assert default_storage.listdir("none") == ImageProcessorStorage(login=Password("admin-user", "password")).listdir("list")
+        assert default_storage.listdir("none") == ([], [])
+        assert [source["key_prefix"] for source in default_storage.client.sources()] == ["media/"]
+
     def test_a_long_name_is_cut_to_fit_a_key(self):
         name = default_storage.save(f"{'a' * 300}/{'b' * 240}.jpg", ContentFile(jpeg()))
 
@@ -168,8 +186,6 @@ class Storage(TestCase):
                 default_storage.save("prices.csv", ContentFile(content))
         with pytest.raises(ValueError, match="only be read"):
             default_storage.open("a.jpg", "wb")
-        with pytest.raises(NotImplementedError, match="no folders"):
-            default_storage.listdir("")
         with pytest.raises(ImproperlyConfigured, match="no option prefix"):
             ImageProcessorStorage(prefix="a/")
         with pytest.raises(ImproperlyConfigured, match="LINK_KEYS"):

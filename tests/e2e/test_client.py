@@ -86,6 +86,26 @@ async def test_an_image_is_found_by_its_tags_and_key(client):
     assert (await client.update(image["id"], tags=[]))["tags"] == []
 
 
+async def test_a_large_picture_replaces_one_and_gets_a_focus(client):
+    folder, large = f"{uuid4()}/", photo_jpeg(64, 48) + os.urandom(11 * 2**20)
+    terms = {"processing": "none", "key": f"{folder}a/b.jpg"}
+    old = await client.upload(photo_jpeg(32, 32), tags="kept", **terms)
+
+    first, again = [await client.upload(large, replace=True, idempotency_key=folder, **terms) for _ in range(2)]
+
+    new = await client.wait(first["id"])
+    assert (again["id"], new["replaces"], new["key"], new["tags"]) == (new["id"], old["id"], terms["key"], ["kept"])
+    for wanted in ({"key_prefix": folder, "order": "oldest"}, {"sha256": new["sha256"]}):
+        assert [found["id"] for found in await client.first(9, "images", **wanted)] == [new["id"]]
+    assert await client.first(9, "folders", folder) == [{"key_prefix": f"{folder}a/"}]
+    await client.update(new["id"], focus=(0.3, 0.7))
+    focused = await client.update(new["id"], filename="c.jpg")
+    assert await client.link(focused, "resize:8x8:fill") == await client.link(new["id"], "resize:8x8:fill:0.3x0.7")
+    assert (await client.update(new["id"], focus=None))["focus"] is None
+    for send in (client.upload, client.upload_direct):
+        assert (await send(photo_jpeg(16, 16) + os.urandom(8), replace=True, **terms))["replaces"]
+
+
 async def test_the_other_ways_in(client, stack):
     picture = photo_jpeg(64, 48)
 

@@ -15,11 +15,13 @@ import pytest
 
 from common.domain.resources import ImageResource, ImageResult, Placeholder, RenditionResource
 from common.usecases.describe_event import EventResource
+from gateway.answers.schemas import Folder, SourceResource
 from gateway.routes.webhooks import DeliveryResource, NewWebhook, WebhookResource
 from image_processor_client import (
     AsyncClient,
     Client,
     ClientCredentials,
+    LinkSigner,
     NotFinished,
     Password,
     ProcessingFailed,
@@ -397,6 +399,8 @@ async def test_an_address_without_http_is_refused_at_once() -> None:
         (resources.Rendition, RenditionResource),
         (resources.Result, ImageResult),
         (resources.Placeholder, Placeholder),
+        (resources.Folder, Folder),
+        (resources.Source, SourceResource),
         (resources.Event, EventResource),
         (resources.Webhook, WebhookResource),
         (resources.NewWebhook, NewWebhook),
@@ -436,3 +440,19 @@ async def test_a_link_for_zero_seconds_does_not_last_for_ever(client: Either, se
         await client.link(ID, "resize:9", expires_in=0)
 
     assert json.loads(server.requests[0].content)["expires_in"] == 0
+
+
+def test_a_fill_without_a_position_gets_the_images_focus():
+    signer, image = LinkSigner(URL, "ab" * 16), {"id": ID, "focus": [0.3, 1.0]}
+    changed = {
+        "resize:4x4:fill": "resize:4x4:fill:0.3x1",
+        "grayscale/ Resize:4×4:FILL:down|flip": "grayscale|Resize:4×4:FILL:0.3x1:down|flip",
+        "resize:9|resize:8x4:fill|resize:4x4:fill": "resize:9|resize:8x4:fill:0.3x1|resize:4x4:fill",
+    }
+    moving = ("crop:9x9+0+0", "trim", "rotate:90", "flip", "mirror", "pad:9x9", "margin:1", "resize:9x9:fill:top")
+    kept = ["resize:4x4", "resize:4x4:fill:center", "resize:4x4:fill:auto:down", *(f"{step}|resize:4x4:fill" for step in moving)]
+
+    for given, signed in (changed | {steps: steps for steps in kept}).items():
+        assert signer.link(image, given) == signer.link(ID, signed)
+    assert signer.srcset(image, [4], ratio=1, down=True) == signer.srcset(ID, [4], ratio=1, position=(0.3, 1), down=True)
+    assert signer.link(image | {"focus": None}, "resize:4x4:fill") == signer.link(ID, "resize:4x4:fill")

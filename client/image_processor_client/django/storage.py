@@ -163,7 +163,14 @@ class ImageProcessorStorage(Storage):
         return super().get_available_name(name, min(max_length or longest, longest))
 
     def listdir(self, path: str) -> tuple[list[str], list[str]]:
-        raise NotImplementedError("The service has no folders. Query your models, or iterate over storage.client.images().")
+        """Returns the names of the folders and of the files in a folder. A folder exists only while it has files."""
+        folder = _normal(path)
+        prefix = self._prefix + (f"{folder}/" if folder else "")
+        if len(prefix) >= LONGEST_KEY:
+            return [], []
+        folders = (each["key_prefix"][len(prefix) : -1] for each in self.client.folders(prefix, owner=self.owner))
+        files = ((image["key"] or "")[len(prefix) :] for image in self.client.images(owner=self.owner, key_prefix=prefix))
+        return sorted(filter(_is_name, folders)), sorted(filter(_is_name, files))
 
     def _find(self, name: str) -> Image | None:
         # The service takes an empty key for no filter.
@@ -189,6 +196,11 @@ def _normal(name: str) -> str:
     """Returns the one spelling of a name, as a file system would. Raises SuspiciousFileOperation if it leaves the prefix."""
     parts = PurePosixPath(str(name).replace("\\", "/").lstrip("/")).parts
     return str(validate_file_name("/".join(parts), allow_relative_path=True)) if parts else ""
+
+
+def _is_name(part: str) -> bool:
+    """Keys from other programs may have parts that no name leads to. With them, a walk through the folders would never end."""
+    return part not in ("", ".", "..") and "/" not in part and "\\" not in part
 
 
 def _picture(content: IO[Any]) -> Picture:
