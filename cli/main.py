@@ -329,6 +329,7 @@ def import_(
     processing: Annotated[str, typer.Option(metavar="STEPS", help="a picture to make at once")] = "none",
     rendition: RENDITION = None,
     verify: Annotated[bool, typer.Option("--verify", help="fetch what is there already, and report what differs")] = False,
+    replace: Annotated[bool, typer.Option("--replace", help="fetch what is there already, and replace what differs")] = False,
     encoding: Annotated[str | None, typer.Option(metavar="NAME", help="of a list that isn't Unicode, as in cp1252")] = None,
     url_column: Annotated[list[str] | None, typer.Option(metavar="NAME", help="a list's column of URLs; may be repeated")] = None,
     key_column: Annotated[
@@ -345,6 +346,7 @@ def import_(
     A CSV as the source is a product export of Shopify or WooCommerce, or has the columns url, key and tags; others become metadata.
     A bucket is read with your AWS credentials, AWS_REGION and AWS_ENDPOINT_URL.
     If this was interrupted, run it again: it goes by key, and stores nothing twice.
+    With --replace, a changed file takes over its key, tags and metadata. The old image and its links stay.
 
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options or an unreadable list, 130 after Ctrl-C."""
     from cli.connection import login_of
@@ -360,7 +362,7 @@ def import_(
     login = login_of(settings, user, password, client_id, client_secret)
     steps = None if processing.strip().lower() == "none" else processing
     renditions = wanted_renditions(steps, rendition or []) if steps or rendition else {}
-    wanted = Wanted(renditions, link.replace("/", "|"), wanted_tags(tag or []), key_prefix or "", verify)
+    wanted = Wanted(renditions, link.replace("/", "|"), wanted_tags(tag or []), key_prefix or "", verify, replace)
     options = ListOptions(encoding, url_column or [], key_column, MAX_TAGS - len(wanted.tags))
     opening = open_source(settings, source, exclude or [], options)
     quiet = settings.model_copy(update={"log_level": "error"})

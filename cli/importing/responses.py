@@ -46,7 +46,7 @@ def content(response: httpx.Response, max_bytes: int) -> AsyncIterator[bytes]:
 
 def check_size(size_bytes: int, max_bytes: int) -> None:
     if size_bytes > max_bytes:
-        raise BadFile(f"The file is over {readable_size(max_bytes)}. If the service takes more, set MAX_UPLOAD_BYTES here too.")
+        raise BadFile(f"The file is over {readable_size(max_bytes)}. If the service takes more, set MAX_FILE_BYTES here too.")
 
 
 async def _unpacked(chunks: AsyncIterator[bytes], max_bytes: int) -> AsyncIterator[bytes]:

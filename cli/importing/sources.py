@@ -1,11 +1,12 @@
 """Where an import gets its files: a folder, a bucket, or the addresses in a list."""
 
 import asyncio
+import filecmp
 import mimetypes
 import os
 import unicodedata
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
@@ -37,11 +38,13 @@ async def open_source(settings: Settings, given: str, exclude: Sequence[str], op
     """Raises WrongUsage."""
     if (options.url_columns or options.key_column) and (given.lower().startswith("s3://") or _is_folder(given)):
         raise WrongUsage("--url-column and --key-column are for a list, not for a folder or a bucket")
+    # It bounds downloads. A folder needs no limit here, because the service refuses a large file before it is sent.
+    max_bytes = max(settings.max_file_bytes, settings.max_upload_bytes)
     if given.lower().startswith("s3://"):
-        async with _open_bucket(given, exclude, settings.max_upload_bytes) as bucket:
+        async with _open_bucket(given, exclude, max_bytes) as bucket:
             yield bucket
     elif _is_folder(given):
-        yield Folder(Path(given), exclude, settings.max_upload_bytes)
+        yield Folder(Path(given), exclude)
     else:
         async with httpx.AsyncClient(
             timeout=SILENCE_SECONDS,
@@ -49,7 +52,7 @@ async def open_source(settings: Settings, given: str, exclude: Sequence[str], op
             verify=trusting_also(settings.tls_ca_file),
             headers={"User-Agent": "image-processor", "Accept-Encoding": "identity"},
         ) as http:
-            yield UrlList(Path(given), options, http, exclude, settings.max_upload_bytes)
+            yield UrlList(Path(given), options, http, exclude, max_bytes)
 
 
 def _is_folder(given: str) -> bool:
@@ -69,7 +72,6 @@ def _is_folder(given: str) -> bool:
 class Folder:
     path: Path
     exclude: Sequence[str]
-    max_bytes: int
 
     async def entries(self) -> AsyncGenerator[Entry]:
         for found in find([self.path], None, self.exclude):
@@ -78,15 +80,18 @@ class Folder:
             yield Entry(key, str(found.path), error=str(found.error.strerror) if found.error else "")
 
     async def fetch(self, entry: Entry, scratch: Path) -> Path:
-        return await asyncio.to_thread(self._checked, Path(entry.address))
+        return await asyncio.to_thread(self._checked, Path(entry.address), self.path / entry.key)
 
     async def may_differ(self, entry: Entry, size_bytes: int) -> bool:
         return True
 
-    def _checked(self, path: Path) -> Path:
+    def _checked(self, path: Path, namesake: Path) -> Path:
         if not is_picture(path) and not (path.is_file() and _is_named_like_a_picture(path.name)):
             raise NoPicture
-        check_size(path.stat().st_size, self.max_bytes)
+        # Otherwise the two would replace each other in every run.
+        with suppress(OSError):
+            if namesake != path and not namesake.samefile(path) and not filecmp.cmp(path, namesake, shallow=False):
+                raise BadFile("Another file has the same name, in another Unicode spelling. Rename one of them.")
         return path
 
 

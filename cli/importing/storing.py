@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Literal
 from uuid import uuid4
 
 from cli.importing.entry import BadFile, Entry, NoPicture, Source
@@ -19,16 +20,20 @@ from image_processor_client import AsyncClient, Image, NotFinished, ProcessingFa
 # How many files may overtake a slow one. This bounds the memory.
 AHEAD = 256
 
+Done = Literal["imported", "replaced", "there already"]
+
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """`renditions`: steps by name. `link`: the steps of the report's links. `verify`: fetch and compare what is there already."""
+    """`renditions`: steps by name. `link`: the steps of the report's links. `verify`: fetch and compare what is there already.
+    `replace`: do that too, and give the key to a file that differs."""
 
     renditions: Mapping[str, str]
     link: str
     tags: Sequence[str]
     key_prefix: str
     verify: bool
+    replace: bool = False
 
 
 class Storing:
@@ -60,48 +65,92 @@ class Storing:
             return Outcome("failed", key, error=entry.error)
         if not entry.address:
             return Outcome("without a picture", key)
+        old: Image | None = None
         try:
             async with self._free:
-                # A source's copy goes when its origin's file does, so it doesn't count.
-                found = self._client.images(owner=self._owner, key=checked_key(key))
-                there = [image async for image in found if not image.get("is_copy")]
-                image = await self._store(entry, key, there[0] if there else None)
+                old = await self._holder(key)
+                image, done = await self._store(entry, key, old)
                 image_id = image["id"]
                 if image["status"] != "completed":
                     await self._client.wait(image_id, WAIT_SECONDS)
                 link = await self._client.link(image_id, self._wanted.link)
         except NoPicture:
             return Outcome("without a picture", key)
-        except OSError as error:
-            return Outcome("failed", key, error=error.strerror or str(error))
-        except (BadFile, InvalidParameter, Refused, ProcessingFailed, NotFinished) as error:
+        except (OSError, BadFile, InvalidParameter, Refused, ProcessingFailed, NotFinished) as error:
             if isinstance(error, Refused) and (error.status in HOPELESS_STATUSES or error.slug == "quota-exceeded"):
                 raise
-            return Outcome("failed", key, image_id, error=str(error))
-        return Outcome("there already" if there else "imported", key, image_id, link, warning="" if there else entry.warning)
+            reason = (error.strerror if isinstance(error, OSError) else None) or str(error)
+            if old and self._wanted.replace and not image_id:
+                state = "Not replaced yet." if isinstance(error, NotFinished) else "Not replaced; the old picture is kept."
+                return Outcome("failed", key, old["id"], error=f"{state} {reason}")
+            return Outcome("failed", key, image_id, error=reason)
+        if old and done == "replaced":
+            return Outcome(done, key, image_id, link, warning=f"replaced; the old image {old['id']} stays, without a key")
+        return Outcome(done, key, image_id, link, warning=entry.warning if done == "imported" else "")
 
-    async def _store(self, entry: Entry, key: str, there: Image | None) -> Image:
-        if there and not self._wanted.verify and not await self._source.may_differ(entry, there["size_bytes"]):
-            return there
+    async def _holder(self, key: str) -> Image | None:
+        # A source's copy goes when its origin's file does, so it doesn't count.
+        found = [image async for image in self._client.images(owner=self._owner, key=checked_key(key)) if not image.get("is_copy")]
+        return found[0] if found else None
+
+    async def _store(self, entry: Entry, key: str, old: Image | None) -> tuple[Image, Done]:
+        """`old`: the image that has the key."""
+        is_compared = self._wanted.verify or self._wanted.replace
+        if old and not is_compared and not await self._source.may_differ(entry, old["size_bytes"]):
+            return old, "there already"
         scratch = self._scratch / uuid4().hex
         try:
             file = await self._source.fetch(entry, scratch)
-            if there:
-                if await asyncio.to_thread(_sha256, file) != there["sha256"]:
-                    raise BadFile(f"Another picture has this key. Delete the image {there['id']}, or use --key-prefix.")
-                return there
-            return await self._client.upload(
-                file,
-                filename=entry.filename,
-                processing=None if self._wanted.renditions else "none",
-                renditions=self._wanted.renditions,
-                priority="low" if self._wanted.renditions else None,
-                key=key,
-                tags=checked_tags([*self._wanted.tags, *entry.tags]),
-                metadata=checked_metadata(entry.metadata),
-            )
+            if not old:
+                return await self._upload(entry, key, file), "imported"
+            if (sha256 := await asyncio.to_thread(_sha256, file)) == old["sha256"]:
+                return old, "there already"
+            if not self._wanted.replace:
+                raise BadFile(
+                    f"Another picture has this key: the image {old['id']}. Add --replace to update it, or use --key-prefix."
+                )
+            new = await self._begun(old, sha256) or await self._upload(entry, key, file, replace=True)
+            return await self._taken_over(new, key), "replaced"
         finally:
             scratch.unlink(missing_ok=True)
+
+    async def _upload(self, entry: Entry, key: str, file: Path, *, replace: bool = False) -> Image:
+        """A replacement has no tags or metadata of its own, so it gets those that the old image has when the key passes."""
+        return await self._client.upload(
+            file,
+            filename=entry.filename,
+            processing=None if self._wanted.renditions else "none",
+            renditions=self._wanted.renditions,
+            priority="low" if self._wanted.renditions or replace else None,
+            key=key,
+            replace=replace,
+            tags=None if replace else checked_tags([*self._wanted.tags, *entry.tags]),
+            metadata=None if replace else checked_metadata(entry.metadata),
+        )
+
+    async def _begun(self, old: Image, sha256: str) -> Image | None:
+        """Returns the replacement that an interrupted run has left waiting. Deletes those that have failed since."""
+        begun = None
+        for image in [each async for each in self._client.images(owner=self._owner, sha256=sha256)]:
+            if image["replaces"] != old["id"] or image["status"] == "completed":
+                continue
+            if image["status"] == "failed":
+                await self._client.delete(image["id"])
+            else:
+                begun = image
+        return begun
+
+    async def _taken_over(self, new: Image, key: str) -> Image:
+        """Waits until a worker has read the new picture, and returns it with its key. Deletes it if it fails."""
+        try:
+            new = await self._client.wait(new["id"], WAIT_SECONDS)
+        except ProcessingFailed:
+            await self._client.delete(new["id"])
+            raise
+        holder = new if new["key"] == key else await self._holder(key)
+        if not holder or holder["sha256"] != new["sha256"]:
+            raise BadFile("Somebody else is replacing this picture too. Run the same command again if this file should win.")
+        return holder
 
 
 def _sha256(path: Path) -> str:

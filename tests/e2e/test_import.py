@@ -97,9 +97,33 @@ def test_a_folder_is_stored_once(collection):
     collection.write({"in/b.jpg": DOG})
     assert "0 imported, 1 there already, 2 failed" in collection.run("in", exit_code=1)
     assert collection.rows()["a/Öl.jpg"] == rows["a/Öl.jpg"]
-    assert "Another picture has this key" in collection.rows()["b.jpg"]["error"]
+    assert "Add --replace" in collection.rows()["b.jpg"]["error"]
     # An admin sees these keys too, but they aren't theirs.
     assert "2 imported." in collection.run("in", "--user", "admin-user", "--exclude", "*.txt", "--exclude", "empty*")
+
+
+def test_a_changed_file_replaces_its_picture_unless_it_is_damaged(collection):
+    damaged, large = photo_jpeg(640, 480)[:9000] + uuid4().bytes, DOG + bytes(11 * 2**20)
+    collection.write({"in/a.jpg": CAT, "in/b.jpg": CAT, "in/Öl.jpg": CAT})
+    collection.run("in")
+    old, http, user = collection.rows(), collection.stack.http, collection.stack.as_user()
+    http.patch(f"/api/v1/images/{old['a.jpg']['id']}", json={"metadata": {"alt": "A cat"}}, headers=user)
+    collection.write({"in/a.jpg": large, "in/b.jpg": damaged, "in/O\u0308l.jpg": DOG})
+
+    assert "0 imported, 1 replaced" in collection.run("in", "--replace", exit_code=1)
+
+    rows = collection.rows()
+    new = http.get(f"/api/v1/images/{rows['a.jpg']['id']}", headers=user).json()
+    assert (new["size_bytes"], new["tags"], new["metadata"]) == (len(large), [collection.name], {"alt": "A cat"})
+    assert http.get(old["a.jpg"]["link"]).status_code == 200
+    assert rows["b.jpg"]["id"] == old["b.jpg"]["id"]
+    assert "the old picture is kept. corrupt-image" in rows["b.jpg"]["error"]
+    # As if a run was interrupted before its replacement failed.
+    left = collection.stack.upload(user, damaged, key=f"{collection.name}b.jpg", replace="true").json()
+    http.get(left["links"]["self"], headers=user | {"Prefer": "wait=30"})
+    said = collection.run("in", "--replace", exit_code=1)
+    assert ("2 there already" in said, "Unicode spelling" in said, collection.rows()) == (True, True, rows)
+    assert http.get(f"/api/v1/images?sha256={left['sha256']}", headers=user).json()["items"] == []
 
 
 def test_with_steps_a_damaged_picture_is_reported(collection):
@@ -119,7 +143,7 @@ def test_no_bad_row_stops_the_rest(collection, shop, monkeypatch):
     assert "2 imported, 7 failed" in collection.run("list.csv", exit_code=1, MAX_UPLOAD_BYTES=str(len(CAT)))
 
     rows, stored = collection.rows(), collection.stored()
-    for key, cause in {"port": "port", "tag": "64", "gone": "404", "page": "415", "large": "MAX_UP", "cut": "download"}.items():
+    for key, cause in {"port": "port", "tag": "64", "gone": "404", "page": "415", "large": "MAX_FI", "cut": "download"}.items():
         assert cause in rows[key]["error"]
     assert sorted(stored) == ["busy", "moved"]
     assert (set(stored["busy"]["tags"]), stored["busy"]["metadata"]) == ({collection.name, "red", "sale"}, {"alt": "Öl"})
@@ -157,6 +181,7 @@ def test_it_goes_on_and_fetches_only_what_is_missing(collection, shop, number, e
     assert {row["id"] for row in collection.rows().values()} == {image["id"] for image in collection.stored().values()}
     shop.picture = DOG
     assert "3 failed" in collection.run("list.txt", "--verify", exit_code=1)
+    assert "3 replaced" in collection.run("list.txt", "--replace")
 
 
 def test_a_folder_of_a_bucket(collection, settings):
@@ -182,6 +207,8 @@ def test_a_folder_of_a_bucket(collection, settings):
         }
         store.put_object(bucket, "in/b", io.BytesIO(DOG), len(DOG))
         assert "1 imported, 1 there already, 1 failed" in collection.run(f"s3://{bucket}", exit_code=1, **aws)
+        store.put_object(bucket, "in/a/Ö +%.jpg", io.BytesIO(CAT[:14] + b"\1" + CAT[15:]), len(CAT))
+        assert "2 replaced" in collection.run(f"s3://{bucket}/in", "--replace", **aws)
     finally:
         for key in objects:
             store.remove_object(bucket, key)

@@ -35,7 +35,7 @@ def fetch(settings, tmp_path):
             await writer.drain()
 
         (tmp_path / "list").write_text("url")
-        limited = settings.model_copy(update={"max_upload_bytes": LIMIT})
+        limited = settings.model_copy(update={"max_upload_bytes": 1, "max_file_bytes": LIMIT})
         async with Server(serve) as server, open_source(limited, str(tmp_path / "list"), [], ListOptions()) as source:
             tracemalloc.start()
             try:
@@ -65,7 +65,7 @@ async def test_a_compressed_response_is_not_unpacked_beyond_the_limit(fetch, lay
     for _ in range(layers):
         body = gzip.compress(body)
 
-    with pytest.raises(BadFile, match="MAX_UPLOAD_BYTES"):
+    with pytest.raises(BadFile, match="MAX_FILE_BYTES"):
         await fetch(encoded(body, ", ".join(["gzip"] * layers)))
 
     assert fetch.peak_bytes < 10_000_000
@@ -82,7 +82,7 @@ async def test_a_response_that_cannot_be_read_names_the_cause(fetch):
     for cause, responses in {
         "damaged": [encoded(FILE, "gzip")],
         "incomplete": [encoded(gzip.compress(FILE)[:1000], "gzip")],
-        "MAX_UPLOAD_BYTES": [encoded(gzip.compress(endless), "gzip, gzip")],
+        "MAX_FILE_BYTES": [encoded(gzip.compress(endless), "gzip, gzip")],
         "Content-Encoding: br": [encoded(FILE, "br")],
         "Content-Encoding: gzip, gzip": [encoded(FILE, "gzip, " * 1000)],
         "redirects": [redirect()] * 21,
