@@ -78,8 +78,10 @@ export class Client {
 
   // The service calls itself PUBLIC_URL, and this client may know it by another name or below another path.
   #reachable(url) {
-    const own = url.match(/\/t\/[^/?]+\/file$/)
-    return new URL(own ? this.#url + own[0] : url, this.#url)
+    const { href } = new URL(url, this.#url)
+    const start = this.#limits.publicUrl && `${addressOf(this.#limits.publicUrl)}/`
+    const path = start && href.startsWith(start) ? href.slice(start.length) : href.match(/\/(t\/[^/?]+\/file)$/)?.[1]
+    return path ? `${this.#url}/${path}` : href
   }
 
   async importUrl(url, options = {}) {

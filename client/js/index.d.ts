@@ -150,7 +150,8 @@ export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata" | "fo
 
 /** Every method can throw Refused and Unreachable. */
 export class Client {
-  constructor(url: string | URL, login: Login, limits?: Limits & FormLimit)
+  /** `publicUrl`: the service's PUBLIC_URL, if `url` is another address of the same proxy. Direct uploads then go to `url` too. */
+  constructor(url: string | URL, login: Login, limits?: Limits & FormLimit & { publicUrl?: string })
   /** Sends a form, or a large file as a direct upload. Returns as soon as the image is stored. */
   upload(picture: Picture, options?: UploadOptions & FormLimit): Promise<Image>
   /** Sends the bytes straight to the object store. */

@@ -10,12 +10,12 @@ const login = (refused) =>
     throw new Unreachable("The login service can't be reached.", { cause })
   })
 
-const limits = { maxUploadBytes: settings.max_upload_bytes }
+const known = { maxUploadBytes: settings.max_upload_bytes, publicUrl: settings.public_url }
 
 // The address is relative, so the page also works below a path of a proxy. A click that fails says so at once.
-export const service = new Client(".", login, { ...limits, maxAttempts: 1 })
+export const service = new Client(".", login, { ...known, maxAttempts: 1 })
 // For many requests in a row, which may have to wait for the rate limit.
-export const patient = new Client(".", login, limits)
+export const patient = new Client(".", login, known)
 
 // A public link on this page's own origin, whatever PUBLIC_URL is.
 export const shown = (url) => url.slice(url.lastIndexOf("/i/") + 1)

@@ -44,6 +44,46 @@ for (const way of ["upload", "uploadDirect"]) {
   })
 }
 
+test("a large file goes another way by itself, and makes one image with one idempotency key", async () => {
+  const [large, parts] = [Buffer.concat([photo, Buffer.alloc(11e6)]), []]
+  const options = { ...small, idempotencyKey: "large" }
+  const image = await service.upload(large, { ...options, onProgress: (part) => parts.push(part) })
+  assert.equal(image.size_bytes, large.length)
+  assert.ok(parts.at(-1) === 1 && parts.every((part, index) => !index || part > parts[index - 1]), "it is sent once")
+  // The service's limit is lower than the client thinks.
+  assert.equal((await service.upload(new Blob([large]), { ...options, maxUploadBytes: 20e6 })).id, image.id)
+})
+
+test("a direct upload goes to the address by which the client knows the service", async (t) => {
+  const puts = []
+  let offered
+  const url = await serving(t, ({ method, url }, response) => {
+    if (method === "PUT") puts.push(url)
+    response.end(JSON.stringify({ id: "a", upload: { method: "PUT", url: offered, headers: {} } }))
+  })
+  const publicUrl = `${url}/public`
+  for (const [path, known] of [["/public/t/a/file"], ["/public/raw/a?b", { publicUrl }], ["/public/raw/a?b"], ["/publicity/a", { publicUrl }]]) {
+    offered = url + path
+    await new Client(`${url}/mine`, "token", { maxUploadBytes: 5, ...known }).upload(photo)
+  }
+  assert.deepEqual(puts, ["/mine/t/a/file", "/mine/raw/a?b", "/public/raw/a?b", "/publicity/a"])
+})
+
+test("a picture in a folder is replaced in both ways, and gets a focus", async () => {
+  const options = { ...small, key: "kitchen/cups/a.jpg", replace: true }
+  const ids = [(await service.upload(photo, options)).id]
+  for (const way of ["upload", "uploadDirect"]) {
+    const upload = await service[way](Buffer.concat([photo, Buffer.from(way)]), options)
+    assert.deepEqual([upload.key, upload.replaces], [null, ids.at(-1)])
+    ids.push((await service.wait(upload)).id)
+  }
+  const image = (await service.images({ keyPrefix: "kitchen/", order: "oldest" }).next()).value
+  assert.equal(image.id, ids.at(-1))
+  assert.deepEqual((await service.folders({ keyPrefix: "kitchen/" }).next()).value, { key_prefix: "kitchen/cups/" })
+  assert.deepEqual(await service.sources(), [])
+  assert.match(await service.link(await service.update(image, { focus: [0.3, 0.7] }), "resize:4x3:fill"), /fill:0.3x0.7$/)
+})
+
 test("a ticket allows its uploads and no more", async () => {
   const ticket = await service.ticket({ ...small, maxUploads: 1, expiresIn: 120 })
   assert.equal((await uploadWithTicket(ticket, photo)).result.width, 30)
