@@ -128,7 +128,8 @@ class Operations(Uploads, Subscriptions):
 
         The picture is made when the link is first used. Given the whole image, a `fill` without a position keeps its focus."""
         if isinstance(image_id, Mapping):
-            image_id, processing = image_id["id"], with_focus(processing, image_id.get("focus"))
+            processing = with_focus(processing, image_id.get("focus"))
+            image_id = str(image_id["id"])
         wanted = {"processing": processing, **({"expires_in": expires_in} if expires_in is not None else {})}
         return str((await self._service.request("POST", _address(image_id, "links"), json=wanted)).json()["url"])
 

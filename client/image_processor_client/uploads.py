@@ -29,6 +29,12 @@ class Terms(TypedDict, total=False):
     metadata: Mapping[str, Any] | None
 
 
+class ImageTerms(Terms, total=False):
+    """The terms of a picture that may have a key."""
+
+    replace: bool
+
+
 class Uploads:
     def __init__(self, service: Service) -> None:
         self._service = service
@@ -66,7 +72,7 @@ class Uploads:
 
         Also raises OSError if the file can't be read."""
         terms = given(processing=processing, renditions=renditions, priority=priority, tags=tags, metadata=metadata, key=key)
-        terms |= given(replace=replace or None)
+        terms |= given(replace=replace)
         once = idempotency_key or str(uuid4())
         with opened(picture) as (name, file):
             name, size_bytes = filename or name, size_of(file)
@@ -80,12 +86,11 @@ class Uploads:
         *,
         filename: str | None = None,
         key: str | None = None,
-        replace: bool = False,
         idempotency_key: str | None = None,
-        **terms: Unpack[Terms],
+        **terms: Unpack[ImageTerms],
     ) -> Image:
         """Has the service fetch a picture from a host in its IMPORT_HOSTS. The other arguments are those of `upload`."""
-        wanted = given(url=url, filename=filename, key=key, replace=replace or None, **terms)
+        wanted = given(url=url, filename=filename, key=key, **terms)
         return cast(Image, (await self._service.request("POST", IMAGES, json=wanted, headers=_once(idempotency_key))).json())
 
     async def create_ticket(
@@ -98,19 +103,12 @@ class Uploads:
         return cast(Ticket, (await self._service.request("POST", "/api/v1/tickets", json=wanted)).json())
 
     async def upload_direct(
-        self,
-        picture: Picture,
-        *,
-        filename: str | None = None,
-        key: str | None = None,
-        replace: bool = False,
-        idempotency_key: str | None = None,
-        **terms: Unpack[Terms],
+        self, picture: Picture, *, filename: str | None = None, key: str | None = None, **terms: Unpack[ImageTerms]
     ) -> Image:
         """Uploads as `upload` does, but sends the bytes straight to the object store, whatever their size."""
         with opened(picture) as (name, file):
-            upload_id = await self._send_direct(file, filename or name, given(key=key, replace=replace, **terms))
-        return await self.complete_upload(upload_id, idempotency_key=idempotency_key)
+            upload_id = await self._send_direct(file, filename or name, given(key=key, **terms))
+        return await self.complete_upload(upload_id)
 
     async def begin_upload(
         self,
@@ -120,15 +118,13 @@ class Uploads:
         *,
         content_type: str | None = None,
         key: str | None = None,
-        replace: bool = False,
-        **terms: Unpack[Terms],
+        **terms: Unpack[ImageTerms],
     ) -> DirectUpload:
         """Announces a file that somebody else will send, such as a phone. The answer's `upload` says where and how.
 
         `sha256` is in hex. `content_type` follows from the name by default. The other arguments are those of `upload`."""
         content_type = content_type or mimetypes.guess_type(filename, strict=False)[0] or "application/octet-stream"
         wanted = given(filename=filename, size_bytes=size_bytes, sha256=sha256, content_type=content_type, key=key, **terms)
-        wanted |= given(replace=replace or None)
         return cast(DirectUpload, (await self._service.request("POST", UPLOADS, json=wanted)).json())
 
     async def complete_upload(self, upload_id: str, *, idempotency_key: str | None = None) -> Image:
@@ -197,6 +193,8 @@ class _StoreUnreachable(Unreachable):
 def given(**fields: Any) -> dict[str, Any]:
     """Returns the fields that have a value, in types that JSON has."""
     fields["tags"] = tag_list(fields.get("tags"))
+    # Earlier releases of the service refuse this field, even if it is false.
+    fields["replace"] = fields.get("replace") or None
     return {name: dict(value) if isinstance(value, Mapping) else value for name, value in fields.items() if value is not None}
 
 
