@@ -161,7 +161,7 @@ def direct(
     quick: Annotated[bool, typer.Option("--quick", help="one short turn each: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
-    """The gateway's CPU time for a direct upload, beside an upload as a form."""
+    """The gateway's CPU time for a direct upload, beside a form, and its memory for large files."""
     direct_uploads.run(out, quick=quick)
 
 

@@ -1,12 +1,19 @@
-"""The gateway's CPU time for a direct upload of a JPEG, beside an upload of the same file as a form."""
+"""The gateway's CPU time for a direct upload of a JPEG, beside an upload of the same file as a form, and its memory
+for a small and a large file on each way in."""
 
+import json
+import random
 import statistics
 import tempfile
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import httpx
+from PIL import Image
 from rich.console import Console
 from rich.table import Table
 
@@ -22,6 +29,9 @@ from tests.support.pictures import photo_jpeg
 MEGABYTES = (0.2, 2, 10)
 # The system counts CPU time in hundredths of a second, so one turn has many uploads.
 ROUNDS, REPEATS = 3, 20
+# The first only warms the gateway up.
+MEBIBYTES = (1, 5, 50)
+WAYS = ("form", "ticket", "import", "source", "direct, to the store", "direct, to the gateway")
 
 
 def run(out: Path, *, quick: bool) -> None:
@@ -40,7 +50,7 @@ def run(out: Path, *, quick: bool) -> None:
             costs = {request: statistics.median(turn[request] for turn in turns) for request in turns[0]}
             table.add_row(f"{size:g}", *(f"{cpu:.1f}" for cpu in costs.values()), f"{costs['complete'] / costs['form']:.2f}")
             rows += [{"megabytes": size, "request": request, "cpu_ms": cpu} for request, cpu in costs.items()]
-    show(console, out, "direct", [table])
+    show(console, out, "direct", [table, _memory_table(WAYS[:1] if quick else WAYS)])
     console.print(f"Written: {write_results(out, 'direct', rows, x='megabytes', y='cpu_ms', by='request')}")
 
 
@@ -67,3 +77,68 @@ def _turn(system: Running, content: bytes, count: int) -> dict[str, float]:
         for image in images:
             http.delete(image.raise_for_status().headers["Location"], headers=user)
     return costs
+
+
+def _memory_table(ways: tuple[str, ...]) -> Table:
+    """Each way has a gateway of its own. The files are PNGs, because the gateway reads all of those for their checksums."""
+    table = Table("", *(f"{size} MiB" for size in MEBIBYTES[1:]), title="The gateway's peak resident MB", title_justify="left")
+    with tempfile.TemporaryDirectory(prefix="bench-") as name, tempfile.TemporaryDirectory(prefix="bench-") as origin:
+        files = [_noise_png(Path(origin), size) for size in MEBIBYTES]
+        settings = {
+            "max_upload_bytes": "50MB",
+            "import_hosts": "127.0.0.1",
+            "sources": json.dumps({"a": {"origin": origin, "public": True}}),
+        }
+        with _served(origin) as url:
+            for way in ways:
+                endpoint = load().minio_endpoint if way == "direct, to the store" else "off"
+                with running(Path(name), workers=int(way == "source"), minio_upload_endpoint=endpoint, **settings) as system:
+                    peaks = [_peak_bytes_after(system, way, file, url) for file in files]
+                table.add_row(way, *(f"{peak / 1e6:.0f}" for peak in peaks[1:]))
+    return table
+
+
+def _noise_png(folder: Path, mebibytes: int) -> Path:
+    side = int((0.99 * (mebibytes << 20) / 3) ** 0.5)
+    file = folder / f"{mebibytes}.png"
+    Image.frombytes("RGB", (side, side), random.Random(0).randbytes(3 * side * side)).save(file, compress_level=0)  # noqa: S311 - noise
+    return file
+
+
+class _Files(SimpleHTTPRequestHandler):
+    def log_message(self, *_: object) -> None:
+        """Keeps requests out of the tables."""
+
+
+@contextmanager
+def _served(folder: str) -> Iterator[str]:
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(_Files, directory=folder)) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+def _peak_bytes_after(system: Running, way: str, file: Path, origin_url: str) -> int:
+    user, content = system.as_user(), file.read_bytes()
+    with httpx.Client(base_url=system.gateway_url, mounts=DIRECT, timeout=60) as http:
+
+        def here(url: str) -> str:
+            """The gateway doesn't know its port as PUBLIC_URL."""
+            return url[url.index("/t/") :] if "/t/" in url else url
+
+        if way == "form":
+            answer = http.post(IMAGES, headers=user, files={"image": content})
+        elif way == "ticket":
+            answer = http.post(here(http.post("/api/v1/tickets", headers=user).json()["url"]), files={"image": content})
+        elif way == "import":
+            answer = http.post(IMAGES, headers=user, json={"url": f"{origin_url}/{file.name}"})
+        elif way == "source":
+            answer = http.get(f"/s/a/{file.name}?w=32")
+        else:
+            upload = http.post(UPLOADS, headers=user, json=announcement(content)).raise_for_status().json()
+            http.put(here(upload["upload"]["url"]), headers=upload["upload"]["headers"], content=content).raise_for_status()
+            answer = http.post(upload["links"]["complete"], headers=user)
+        answer.raise_for_status()
+    return processes.peak_rss_bytes(system.gateways[0].pid)

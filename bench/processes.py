@@ -20,6 +20,12 @@ def rss_bytes(*roots: int) -> int:
     return sum(_resident_pages(pid) for pid in tree(*roots)) * PAGE_BYTES
 
 
+def peak_rss_bytes(pid: int) -> int:
+    """The most that this one process has had resident, mapped files included."""
+    status = (PROC / str(pid) / "status").read_text(encoding="utf-8")
+    return 1024 * int(status.partition("VmHWM:")[2].split()[0])
+
+
 def socket_bytes(*roots: int) -> int:
     """What waits in the buffers of their TCP connections. A container's limit counts it, too."""
     own = {link for pid in tree(*roots) for link in _links(pid)}

@@ -211,3 +211,12 @@ async def test_two_uploads_with_one_idempotency_key_give_one_image(client):
     first, second, other = [await client.complete(await client.sent(content), once) for content in (PICTURE, PICTURE, OTHER)]
 
     assert (second.json()["id"], other.status_code) == (first.json()["id"], 409)
+
+
+async def test_a_file_over_the_limit_of_forms_goes_to_an_origin_that_the_page_may_reach(client):
+    content = PICTURE.ljust(11 << 20, b"\0")
+    upload = await client.sent(content)
+
+    assert (await client.complete(upload)).json()["size_bytes"] == len(content)
+    is_outside = upload["upload"]["url"].startswith(f"{client.blobs.upload_origin(Bucket.RAW)}/")
+    assert is_outside == (not isinstance(client.blobs, FileBlobStore) and client.blobs._upload_proxy is None)
