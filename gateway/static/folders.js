@@ -92,7 +92,6 @@ function show() {
   find("search").placeholder = open ? `Search in ${nameOf(open)}` : "Search names, tags, folders"
   find("drop-here").textContent = open ? `Drop to add to ${nameOf(open)}` : "Drop to add"
   refill(find("path"), pathTo(open).map((folder) => link(folder)))
-  find("path").scrollLeft = find("path").scrollWidth
   refill(find("folders"), branch("", 0))
 }
 

@@ -1,7 +1,7 @@
 // Selects pictures, also those that aren't loaded, and tags, copies or deletes them together.
 
 import { linkOf, patient } from "./api.js"
-import { answerOf, button, confirmed, copy, find, say, sayError } from "./dom.js"
+import { answerOf, button, confirmed, copy, find, make, say, sayError } from "./dom.js"
 import { filter } from "./filter.js"
 import { forget, imageOf, retag } from "./list.js"
 import { limited } from "./pacing.js"
@@ -111,7 +111,7 @@ function show() {
 
 function showCount() {
   find("selection").hidden = !chosen.size && !collecting
-  find("selected").textContent = `${chosen.size.toLocaleString("en")} ${collecting ? "so far …" : "selected"}`
+  find("selected").replaceChildren(chosen.size.toLocaleString("en"), " ", make("span", {}, collecting ? "so far …" : "selected"))
   list.toggleAttribute("data-selecting", chosen.size > 0)
 }
 

@@ -115,7 +115,7 @@ export class UploadTask {
     }
     const mayRetry = state === "failed" && !HOPELESS.includes(error.status)
     this.#become(state, error.message, error.twin ? ["Add anyway", addAnyway] : mayRetry && ["Try again", () => this.run()])
-    this.row.unsent(state, error.message, [this.remedy, ["Remove", () => dropUpload(this.row)]])
+    this.row.unsent(state, error.message, [this.remedy || ["Remove", () => dropUpload(this.row)]])
   }
 
   // Takes up what the service says of the image.
