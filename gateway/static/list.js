@@ -16,6 +16,8 @@ const rows = new Map()
 let uploads = new Map()
 // For the names of the files that are on their way, a promise of the response.
 const sent = new Map()
+// By the id of a replacement, the row that shows its progress, or null once it has ended.
+const replacing = new Map()
 const does = { retry, remove }
 let search = null
 let reading = null
@@ -45,6 +47,9 @@ export async function readList() {
   }
   search = fresh
   meanwhile = readingMore = null
+  // Their ends may have been missed.
+  for (const row of replacing.values()) row?.replacing(false)
+  replacing.clear()
   const known = new Map(rows)
   rows.clear()
   const onTop = [...uploads].filter(([, folder]) => isInView(folder)).map(([row]) => row.element)
@@ -165,6 +170,7 @@ export function tell({ data }) {
 // The selection hears of it, because it may have pictures that aren't loaded.
 export function forget(id) {
   meanwhile?.push(() => forget(id))
+  replacing.get(id)?.replacing(false)
   list.dispatchEvent(new CustomEvent("gone", { detail: id }))
   if (!rows.has(id)) return
   rows.get(id).element.remove()
@@ -198,9 +204,12 @@ function succeed(image) {
   // Of several replacements at once, each names the first picture.
   const row = rows.get(image.replaces) ?? (image.key && [...rows.values()].find(isBefore))
   if (!row || search.filter.meant.some(({ id }) => id === row.image.id)) return
-  row.replacing(!isFinal(image))
-  if (!image.key || rows.has(image.id)) return
+  // The upload's response may be slower than the event of its end.
+  if (replacing.get(image.id) !== null) replacing.set(image.id, isFinal(image) ? null : row)
+  row.replacing(Boolean(replacing.get(image.id)))
+  if (!image.key) return
   const { id } = row.image
+  rows.get(image.id)?.element.remove()
   rows.delete(id)
   listed(image, row, row.element.dataset.place)
   forget(id)

@@ -39,7 +39,9 @@ chance = random.Random(4)  # noqa: S311 - the same picture every time
 with Client(address, Password("user", "password")) as service, Image.open(ROOT / "samples/sample.jpg") as sample:
     for number, mood in enumerate(chance.sample([*MOODS] * 5, 18), 1):
         name, content = f"{mood}-{number}.jpg", variation(sample, mood, chance)
-        service.wait(service.upload(content, filename=name, key=name, tags=[mood], processing="resize:480|format:webp")["id"])
+        service.wait(
+            service.upload(content, filename=name, key=f"landscapes/{name}", tags=[mood], processing="resize:480|format:webp")["id"]
+        )
 
 with sync_playwright() as playwright:
     browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), chromium_sandbox=False)

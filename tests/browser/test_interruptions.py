@@ -8,7 +8,7 @@ from uuid import uuid4
 import pytest
 from playwright.sync_api import Page, Route, expect
 
-from tests.browser.test_page import PHOTO, file, row, send
+from tests.browser.test_page import PHOTO, expect_done, file, row, send
 from tests.support.stack import Stack
 
 UPLOADS = re.compile("/api/v1/images$")
@@ -37,13 +37,13 @@ def test_an_expired_token_is_renewed(page: Page, stack: Stack) -> None:
         send(page, file("renewed.jpg"))
 
     assert "grant_type=refresh_token" in str(renewal.value.post_data)
-    expect(row(page, "renewed.jpg")).to_contain_text("3 pictures")
+    expect_done(page, "renewed.jpg")
 
 
 def test_the_service_goes_away_and_comes_back(page: Page, own_stack: Stack) -> None:
     page.goto(own_stack.url)
     send(page, file("before.jpg"))
-    expect(row(page, "before.jpg")).to_contain_text("3 pictures")
+    expect_done(page, "before.jpg")
 
     own_stack.kill()
     expect(page.get_by_role("status").filter(has_text="can't be reached")).to_be_visible()
@@ -51,7 +51,7 @@ def test_the_service_goes_away_and_comes_back(page: Page, own_stack: Stack) -> N
     expect(row(page, "meanwhile.jpg")).to_contain_text("Trying again")
     own_stack.start()
 
-    expect(row(page, "meanwhile.jpg")).to_contain_text("3 pictures")
+    expect_done(page, "meanwhile.jpg")
     expect(page.locator("#connection")).to_be_empty()
 
 
@@ -68,7 +68,7 @@ def test_without_a_stream_it_asks(page: Page, stack: Stack) -> None:
 
     stack.upload(stack.as_user(), PHOTO, "asked-for.jpg")
 
-    expect(row(page, "asked-for.jpg")).to_contain_text("1 picture ·")
+    expect_done(page, "asked-for.jpg")
 
 
 @pytest.mark.parametrize(("is_the_same", "rows"), [(True, 1), (False, 2)])
@@ -84,21 +84,25 @@ def test_an_event_that_comes_before_the_answer_adds_no_second_row(page: Page, st
     expect(page.get_by_text(name, exact=True).locator("visible=true")).to_have_count(1)
 
     held[0].fulfill(status=202, json=early if is_the_same else stack.upload(user, PHOTO, name).json())
-    expect(row(page, name).filter(has_text="1 picture")).to_have_count(rows)
+    expect(row(page, name).filter(has=page.get_by_text("Copy link"))).to_have_count(rows)
     expect(row(page, name)).to_have_count(rows)
 
 
-def test_a_further_rendition_is_shown_without_a_request(page: Page, stack: Stack) -> None:
+def test_a_further_rendition_costs_no_request(page: Page, stack: Stack) -> None:
     """An admin gets everybody's events. With a request for each, one account could keep that page ever further behind."""
     user, asked = stack.as_user(), list[str]()
     page.goto(stack.url)
     image = stack.upload(user, PHOTO, "further.jpg").json()
-    expect(row(page, "further.jpg")).to_contain_text("1 picture ·")
+    expect_done(page, "further.jpg")
     page.on("request", lambda request: asked.append(request.url))
 
-    stack.http.put(f"/api/v1/images/{image['id']}/renditions/more", headers=user, json={"processing": "resize:9"})
+    stack.http.put(
+        f"/api/v1/images/{image['id']}/renditions/more", headers=user | {"Prefer": "wait=30"}, json={"processing": "resize:9"}
+    )
 
-    expect(row(page, "further.jpg")).to_contain_text("2 pictures")
+    # Events come in their order.
+    stack.upload(user, PHOTO, "afterwards.jpg")
+    expect_done(page, "afterwards.jpg")
     assert not any(url.endswith(image["id"]) for url in asked)
 
 
@@ -118,7 +122,7 @@ def test_an_event_of_an_image_that_is_gone_does_not_hold_up_later_ones(page: Pag
 
     stack.upload(stack.as_user(), PHOTO, f"after-{kind}.jpg")
 
-    expect(row(page, f"after-{kind}.jpg")).to_contain_text("1 picture ·", timeout=15_000)
+    expect_done(page, f"after-{kind}.jpg", timeout=15_000)
     page.unroute_all(behavior="ignoreErrors")
 
 
@@ -126,7 +130,8 @@ def test_leaving_during_an_upload_asks_first(page: Page, stack: Stack) -> None:
     held: list[Route] = []
     page.route(UPLOADS, held.append)
     page.goto(stack.url)
-    send(page, file("held.jpg"))
+    with page.expect_request(UPLOADS):
+        send(page, file("held.jpg"))
     expect(row(page, "held.jpg")).to_have_attribute("data-state", "sending")
 
     with page.expect_event("dialog") as asked:
@@ -135,8 +140,8 @@ def test_leaving_during_an_upload_asks_first(page: Page, stack: Stack) -> None:
     asked.value.dismiss()
 
     # It also goes on while the list is read again.
-    page.get_by_label("Search by name").fill("something else")
+    page.get_by_role("searchbox").fill("something else")
     expect(page.get_by_text("No picture matches.")).to_be_visible()
     expect(page.locator(".row")).to_have_count(1)
     held[0].continue_()
-    expect(row(page, "held.jpg")).to_contain_text("3 pictures")
+    expect_done(page, "held.jpg")

@@ -14,7 +14,7 @@ from playwright.sync_api import Page, expect
 from common.config.settings import Settings
 from tests.browser.services import migrated_services
 from tests.browser.test_interruptions import UPLOADS, refuse_once
-from tests.browser.test_page import file, row, send
+from tests.browser.test_page import expect_done, file, row, send
 from tests.support.keycloak_realm import KeycloakRealm
 from tests.support.stack import Stack
 
@@ -63,7 +63,7 @@ def test_a_session_from_the_login_to_its_end(page: Page, services_stack: Stack, 
     log_in(page)
     send(page, file("over-services.jpg"))
     # The worker has only just been started.
-    expect(row(page, "over-services.jpg")).to_contain_text("3 pictures", timeout=60_000)
+    expect_done(page, "over-services.jpg", timeout=60_000)
     assert "code=" not in page.url
 
     # When the session ends while a picture is on its way, that costs one click.
@@ -74,7 +74,7 @@ def test_a_session_from_the_login_to_its_end(page: Page, services_stack: Stack, 
     with page.expect_popup() as window:
         page.get_by_role("button", name="Log in and go on").click()
     log_in(window.value)
-    expect(row(page, "in-between.jpg")).to_contain_text("3 pictures")
+    expect_done(page, "in-between.jpg")
     expect(page.get_by_text("Your session has ended")).to_be_hidden()
     assert window.value.is_closed()
 
@@ -91,7 +91,7 @@ def test_a_picture_that_waits_for_a_login_does_not_go_to_another_user(
     page.get_by_role("button", name="Log in").click()
     log_in(page)
     send(page, file("first.jpg"))
-    expect(row(page, "first.jpg")).to_contain_text("3 pictures", timeout=60_000)
+    expect_done(page, "first.jpg", timeout=60_000)
     [user] = realm.admin("GET", "/users?username=user&exact=true")
     realm.admin("POST", f"/users/{user['id']}/logout")
     refuse_once(page, UPLOADS)
@@ -107,5 +107,5 @@ def test_a_picture_that_waits_for_a_login_does_not_go_to_another_user(
 
     expect(page.locator("#user")).to_contain_text("other")
     send(page, file("own.jpg"))
-    expect(row(page, "own.jpg")).to_contain_text("3 pictures")
+    expect_done(page, "own.jpg")
     expect(row(page, "private.jpg")).to_have_count(0)

@@ -1,8 +1,11 @@
-"""The page as a library: tags, a selection, next and previous, and sizes without the grammar."""
+"""The page as a library: folders, many files at once, search, tags and a selection."""
+
+import re
 
 from playwright.sync_api import expect
 
 from tests.browser.test_looks import assert_accessible
+from tests.browser.test_page import CUT_OFF, PHOTO, expect_done, file, row, send
 from tests.support.pictures import photo_jpeg
 
 SMALL = photo_jpeg(400, 200)
@@ -14,18 +17,161 @@ def stored(stack, name, processing="resize:100", **form):
     return stack.final(user, stack.upload(user, SMALL, name, processing=processing, **form).json()["id"])
 
 
+def retag(page, tag, action):
+    page.get_by_role("region", name="Selection", exact=True).get_by_role("button", name="Tags").click()
+    page.get_by_label("Name of the tag").fill(tag)
+    page.get_by_role("dialog").get_by_role("button", name=action, exact=True).click()
+
+
+def keys_below(stack, prefix):
+    found = stack.http.get("/api/v1/images", params={"key_prefix": prefix, "limit": 100}, headers=stack.as_user())
+    return sorted(image["key"].removeprefix(prefix) for image in found.json()["items"])
+
+
+def test_a_folder_is_uploaded_with_a_report(page, stack, tmp_path):
+    contents = {
+        "pans/large.jpg": PHOTO + bytes(11 * 2**20),
+        "pans/wok.jpg": PHOTO + b"wok",
+        "sale/wok.jpg": PHOTO + b"wok",
+        "damaged.jpg": CUT_OFF + b"!",
+        "huge.jpg": bytes(50 * 2**20 + 1),
+        "Thumbs.db": b"no",
+        ".cache/hidden.jpg": PHOTO,
+    }
+    for path, content in contents.items():
+        (tmp_path / "kitchen" / path).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "kitchen" / path).write_bytes(content)
+    page.goto(stack.url)
+    page.get_by_role("button", name="New folder").click()
+    page.get_by_label("Name of the folder").fill(" <b>shop & co#1 / ")
+    page.keyboard.press("Enter")
+    expect(page.get_by_text("This folder is empty")).to_be_visible()
+
+    page.set_input_files("#folder-files", tmp_path / "kitchen")
+
+    report, top = page.get_by_role("region", name="Uploads"), "<b>shop & co#1/kitchen/"
+    expect(report).to_contain_text("2 pictures added")
+    expect(report.get_by_role("listitem")).to_contain_text(
+        [
+            f"{top}damaged.jpgThe file is damaged",
+            "huge.jpgThis file is larger than 50 MB",
+            f"You have it already, as {top}pans/wok.jpg",
+        ]
+    )
+    assert keys_below(stack, top) == ["damaged.jpg", "pans/large.jpg", "pans/wok.jpg"]
+    report.get_by_role("button", name="Add anyway").click()
+    expect(report).to_contain_text("3 pictures added")
+    report.get_by_label("Close").click()
+
+    # The address has the folder.
+    names, folders = page.locator(".row .name"), page.get_by_role("navigation", name="Folders")
+    for name in ("kitchen", "sale"):
+        folders.get_by_role("link", name=name, exact=True).click()
+    page.reload()
+    expect(page.locator("#path a")).to_have_text(["All pictures", "<b>shop & co#1", "kitchen", "sale"])
+    expect(names).to_have_text(["wok.jpg"])
+    page.go_back()
+    expect(names).to_have_count(4)
+
+
+def test_a_name_that_is_taken_is_replaced_kept_or_skipped(page, stack):
+    old = [stored(stack, f"taken-{name}.jpg", key=f"taken/taken-{name}.jpg") for name in "abcd"]
+    page.goto(f"{stack.url}/?folder=taken")
+    names, report = page.locator(".row .name"), page.get_by_role("region", name="Uploads")
+    expect(names).to_have_count(4)
+
+    send(page, *(file(f"taken-{name}.jpg") for name in "abcd"))
+    for name, answer in (("a", "Skip"), ("b", "Keep both"), ("c", "Replace")):
+        expect(page.get_by_role("dialog")).to_contain_text(f"“taken-{name}.jpg” exists already in taken")
+        page.get_by_label("Do the same for all").set_checked(name == "c")
+        page.get_by_role("dialog").get_by_role("button", name=answer).click()
+
+    expect(report).to_contain_text("1 picture added, 2 pictures replaced")
+    report.get_by_label("Close").click()
+    expect(names).to_have_text([f"taken-{name}.jpg" for name in ("b-2", "d", "c", "b", "a")])
+    expect(page.get_by_role("link", name="taken-c.jpg")).not_to_have_attribute("href", f"#{old[2]['id']}")
+
+    # Pasted pictures all have one name.
+    paste = """async () => {
+        const clipboardData = new DataTransfer()
+        const canvas = new OffscreenCanvas(9, 9)
+        canvas.getContext("2d")
+        for (const end of "ab") clipboardData.items.add(new File([await canvas.convertToBlob(), end], "image.png"))
+        dispatchEvent(new ClipboardEvent("paste", { clipboardData }))
+    }"""
+    page.evaluate(paste)
+    expect(report).to_contain_text("2 pictures added")
+    assert sum(key.startswith("pasted-") for key in keys_below(stack, "taken/")) == 2
+
+    # Those that were replaced are listed apart, also if the search doesn't find their successors.
+    successor = page.get_by_role("link", name="taken-c.jpg").get_attribute("href")[1:]
+    stack.http.patch(f"/api/v1/images/{successor}", headers=stack.as_user(), json={"filename": "renamed.jpg"})
+    page.route(re.compile(r"images\?limit=100&order=newest$"), lambda route: route.fulfill(json={"items": []}))
+    page.goto(stack.url)
+    page.get_by_role("searchbox").fill("taken-")
+    page.get_by_label("Order").select_option("Oldest first")
+    expect(names).to_have_text([f"taken-{name}.jpg" for name in ("a", "b", "b-2", "d")])
+    page.get_by_role("button", name="Earlier versions").click()
+    expect(names).to_have_text(["taken-c.jpg", "taken-d.jpg"])
+
+
+def test_one_search_finds_names_tags_and_keys_and_all_are_selected(page, stack):
+    user = stack.as_user()
+    # Several pages of each, mixed, and some are found twice.
+    ways = [("a-Teapot.jpg", "", ""), ("b.jpg", "teapot", ""), ("c.jpg", "", "teapot/"), ("d-teapot.jpg", "teapot", "teapot/")]
+    for number in range(104):
+        name, tag, folder = ways[number % 4]
+        stack.upload(user, PHOTO, name, processing="none", key=f"{folder}{number}", **({"tag": tag} if tag else {}))
+    other = stored(stack, "kettle.jpg")
+    page.route("**/links", lambda route: route.abort())
+    page.route("**/images?*", lambda route: route.continue_(url=route.request.url.replace("limit=100", "limit=20")))
+    page.goto(stack.url)
+    expect_done(page, "kettle.jpg")
+    page.get_by_role("searchbox").fill("teapot")
+    expect(page.locator(".row .name").first).to_have_text("d-teapot.jpg")
+    assert page.locator(".row .name").all_text_contents()[:8] == [name for name, _, _ in ways[::-1]] * 2
+    assert page.locator(".row").count() < 104
+
+    page.locator("#bar").get_by_role("button", name="Select all").click()
+    selection = page.get_by_role("region", name="Selection", exact=True)
+    expect(selection).to_contain_text("104 selected")
+    refused = page.locator(".pick").first.get_attribute("value")
+    page.route(f"**/images/{refused}", lambda route: route.fulfill(status=403, json={"detail": "Not this one."}))
+    selection.get_by_role("button", name="Delete").click()
+    page.get_by_role("dialog").get_by_role("button", name="Delete").click()
+
+    report = page.get_by_role("region", name="Work on the selection")
+    expect(report).to_contain_text("103 of 104 deleted", timeout=120_000)
+    expect(report.get_by_role("listitem")).to_have_text(["teapot/103Not this one."])
+    expect(selection).to_contain_text("1 selected")
+    assert keys_below(stack, "teapot/") == ["103"]
+    assert stack.http.get(other["links"]["self"], headers=user).status_code == 200
+
+
+def test_a_tile_keeps_the_focus_in_view_and_has_a_link_without_a_rendition(page, stack):
+    image = stored(stack, "focused.jpg", "none")
+    stack.http.patch(image["links"]["self"], headers=stack.as_user(), json={"focus": [0.7, 0.1]})
+    page.goto(stack.url)
+
+    picture = row(page, "focused.jpg").locator("img")
+    expect(picture).to_have_js_property("naturalWidth", 400)
+    expect(picture).to_have_css("object-position", "90% 50%")
+    page.get_by_label("Copy link: focused.jpg").click()
+    expect(page.get_by_text("Link copied.")).to_be_visible()
+    assert stack.http.get(page.evaluate("navigator.clipboard.readText()")).status_code == 200
+
+
 def test_several_are_tagged_found_copied_and_deleted(page, stack):
     images = [stored(stack, f"several-{number}.jpg") for number in range(4)]
     page.goto(stack.url)
-    selection = page.get_by_role("region", name="Selection")
+    selection = page.get_by_role("region", name="Selection", exact=True)
     page.get_by_label("Select several-3.jpg").check()
     page.get_by_label("Select several-1.jpg").click(modifiers=["Shift"])
     expect(selection).to_contain_text("3 selected")
     # The page doesn't know of this tag, and must not remove it.
     stack.http.patch(images[1]["links"]["self"], headers=stack.as_user(), json={"tags": ["meanwhile"]})
 
-    selection.get_by_label("Tag").fill(" Shoes & <B> ")
-    selection.get_by_label("Tag").press("Enter")
+    retag(page, " Shoes & <B> ", "Add")
     page.get_by_role("button", name="shoes & <b> 3").click()
 
     expect(page.locator(".row")).to_have_count(3)
@@ -42,8 +188,7 @@ def test_several_are_tagged_found_copied_and_deleted(page, stack):
     page.get_by_role("dialog").get_by_role("button", name="Delete").click()
     expect(page.get_by_text("2 pictures deleted.")).to_be_visible()
     page.get_by_label("Select several-3.jpg").check()
-    selection.get_by_label("Tag").fill("SHOES & <b>")
-    selection.get_by_role("button", name="Untag").click()
+    retag(page, "SHOES & <b>", "Remove")
     expect(page.get_by_text("No picture matches.")).to_be_visible()
     expect(selection).to_be_hidden()
     assert [stack.http.get(each["links"]["self"], headers=stack.as_user()).status_code for each in images] == [200, 404, 404, 200]
@@ -52,14 +197,12 @@ def test_several_are_tagged_found_copied_and_deleted(page, stack):
 def test_the_page_compares_names_and_tags_as_the_service_does(page, stack):
     stored(stack, "ΡΟΔΟΣ.jpg", tag="İzmir")
     page.goto(stack.url)
-    page.get_by_label("Search by name").fill("ροδος")
+    page.get_by_role("searchbox").fill("ροδος")
     expect(page.locator(".row .name")).to_have_text(["ΡΟΔΟΣ.jpg"])
     stored(stack, "ΡΟΔΟΣ.jpeg", tag="izmir")
     expect(page.locator(".row .name")).to_have_text(["ΡΟΔΟΣ.jpeg", "ΡΟΔΟΣ.jpg"])
 
     page.get_by_role("button", name="izmir 1", exact=True).click()
     page.get_by_label("Select ΡΟΔΟΣ.jpg").check()
-    selection = page.get_by_role("region", name="Selection")
-    selection.get_by_label("Tag").fill("izmir")
-    selection.get_by_role("button", name="Untag").click()
+    retag(page, "izmir", "Remove")
     expect(page.locator(".row .name")).to_have_text(["ΡΟΔΟΣ.jpeg"])

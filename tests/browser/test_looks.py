@@ -9,7 +9,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]  # it has no types
 from playwright.sync_api import Page, Route, expect
 
-from tests.browser.test_page import CUT_OFF, LARGE, PHOTO, file, row, send
+from tests.browser.test_page import CUT_OFF, LARGE, PHOTO, expect_done, file, row, send
 from tests.support.stack import Stack
 
 RULES = {"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]}
@@ -25,10 +25,14 @@ def test_accessible(page: Page, stack: Stack, scheme: Any) -> None:
     page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
     page.goto(stack.url)
     send(page, file(f"good-{scheme}.jpg"), file(f"bad-{scheme}.jpg", CUT_OFF))
-    expect(row(page, f"good-{scheme}.jpg")).to_contain_text("3 pictures")
+    expect_done(page, f"good-{scheme}.jpg")
     expect(row(page, f"bad-{scheme}.jpg")).to_contain_text("damaged")
+    expect(page.get_by_role("region", name="Uploads")).to_contain_text("Finished")
+    assert_accessible(page)
+    page.get_by_role("button", name="Sizes").click()
     page.get_by_role("button", name="+ size").click()
     assert_accessible(page)
+    page.keyboard.press("Escape")
 
     page.get_by_role("link", name=f"good-{scheme}.jpg").first.click()
     expect(page.get_by_alt_text("Original")).to_be_visible()
@@ -39,8 +43,10 @@ def test_accessible(page: Page, stack: Stack, scheme: Any) -> None:
 def test_nothing_is_cut_off(page: Page, stack: Stack, width: int) -> None:
     page.set_viewport_size({"width": width, "height": 800})
     page.goto(stack.url)
-    send(page, file(f"{width}-picture-with-a-very-long-name-that-does-not-fit-into-a-small-window-at-all.jpg", LARGE))
-    expect(row(page, f"{width}-picture")).to_contain_text("3 pictures")
+    send(
+        page, file(f"{width}-picture-with-a-very-long-name-that-does-not-fit-into-a-small-window-at-all.jpg", LARGE + bytes(width))
+    )
+    expect_done(page, f"{width}-picture")
     fits = "document.documentElement.scrollWidth <= innerWidth"
     assert page.evaluate(fits)
 
@@ -48,6 +54,20 @@ def test_nothing_is_cut_off(page: Page, stack: Stack, width: int) -> None:
     expect(page.get_by_role("dialog")).to_be_visible()
     assert page.evaluate(fits)
     assert page.get_by_role("dialog").evaluate("(dialog) => dialog.scrollWidth <= dialog.clientWidth")
+
+
+def test_pictures_fill_a_phone(page: Page, stack: Stack) -> None:
+    user = stack.as_user()
+    stack.final(user, stack.upload(user, PHOTO, "phone.jpg", key="phone/a/b/phone.jpg", tag="phone").json()["id"])
+    page.set_viewport_size({"width": 390, "height": 660})
+    page.goto(f"{stack.url}/?folder=phone/a/")
+    expect(page.get_by_role("navigation", name="Folders").get_by_role("link")).to_have_text(["b"])
+    page.get_by_label("Select phone.jpg").check()
+
+    assert row(page, "phone.jpg").evaluate("(row) => row.getBoundingClientRect().top") <= 660 / 4
+    middles = page.locator("#selection > *").evaluate_all("(all) => all.map((each) => each.offsetTop + each.offsetHeight / 2)")
+    assert max(middles) - min(middles) <= 1
+    assert_accessible(page)
 
 
 @pytest.mark.slow

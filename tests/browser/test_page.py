@@ -15,12 +15,13 @@ LARGE = photo_jpeg(1200, 900)
 CUT_OFF = photo_jpeg(800, 600)[:30_000]
 
 
-def file(name: str, content: bytes = PHOTO) -> FilePayload:
-    return {"name": name, "mimeType": "", "buffer": content}
+def file(name: str, content: bytes | None = None) -> FilePayload:
+    """By default, each name has bytes of its own, because the page skips a file that the account has already."""
+    return {"name": name, "mimeType": "", "buffer": content or PHOTO + name.encode()}
 
 
 def send(page: Page, *files: FilePayload) -> None:
-    expect(page.get_by_text("Drop pictures here")).to_be_visible()
+    expect(page.locator("#page")).to_be_visible()
     page.set_input_files("#files", list(files))
 
 
@@ -28,10 +29,14 @@ def row(page: Page, name: str) -> Locator:
     return page.locator(".row:not([hidden])", has_text=name)
 
 
+def expect_done(page: Page, name: str, timeout: float | None = None) -> None:
+    expect(row(page, name)).to_have_attribute("data-state", "completed", timeout=timeout)
+
+
 @pytest.fixture
 def opened(page: Page, stack: Stack) -> Page:
     page.goto(stack.url)
-    expect(page.get_by_text("Drop pictures here")).to_be_visible()
+    expect(page.locator("#page")).to_be_visible()
     return page
 
 
@@ -41,7 +46,7 @@ def test_a_first_visit(page: Page, stack: Stack) -> None:
 
     page.get_by_role("button", name="Try a sample").click()
 
-    expect(row(page, "sample.jpg")).to_contain_text("3 pictures")
+    expect_done(page, "sample.jpg")
     expect(page.get_by_role("button", name="Try a sample")).to_be_hidden()
 
 
@@ -51,7 +56,7 @@ def test_many_pictures_are_dropped_at_once(opened: Page) -> None:
         const data = new DataTransfer()
         const picture = document.createElement("canvas")
         picture.toBlob((blob) => {
-            for (const name of names) data.items.add(new File([blob], name))
+            for (const name of names) data.items.add(new File([blob, name], name))
             document.getElementById("drop").dispatchEvent(new DragEvent("drop", { dataTransfer: data, bubbles: true }))
         })
     }"""
@@ -59,12 +64,13 @@ def test_many_pictures_are_dropped_at_once(opened: Page) -> None:
     opened.evaluate(drop, names)
 
     for name in names:
-        expect(row(opened, name)).to_contain_text("3 pictures")
+        expect_done(opened, name)
     assert opened.locator(".row .name").all_text_contents()[:7] == names
 
 
 def test_deleting_asks_first(opened: Page) -> None:
     send(opened, file("unwanted.jpg"))
+    expect_done(opened, "unwanted.jpg")
     delete = row(opened, "unwanted.jpg").get_by_role("button", name="Delete")
     delete.click()
     opened.get_by_role("button", name="Cancel").click()
@@ -77,6 +83,7 @@ def test_deleting_asks_first(opened: Page) -> None:
 
 
 def test_a_size_is_checked_while_it_is_typed(opened: Page) -> None:
+    opened.get_by_role("button", name="Sizes").click()
     opened.get_by_role("button", name="+ size").click()
     opened.get_by_text("More options").click()
     opened.get_by_label("Name", exact=True).fill("gray")
@@ -91,15 +98,16 @@ def test_a_size_is_checked_while_it_is_typed(opened: Page) -> None:
     expect(opened.get_by_role("checkbox", name="gray", exact=True)).to_be_checked()
     for name in ("large", "medium", "thumb"):
         opened.get_by_role("checkbox", name=name, exact=True).uncheck()
-    send(opened, file("gray.jpg"))
-    expect(row(opened, "gray.jpg")).to_contain_text("1 picture ·")
+    opened.get_by_role("button", name="Done").click()
+    with opened.expect_response("**/api/v1/images") as sent:
+        send(opened, file("gray.jpg"))
+    assert list(sent.value.json()["renditions"]) == ["gray"]
 
 
 def test_what_cannot_become_a_picture_says_why(opened: Page) -> None:
-    send(opened, file("notes.txt", b"Buy milk."), file("huge.jpg", b"x" * 10_485_761), file("broken.jpg", CUT_OFF))
+    send(opened, file("notes.txt", b"Buy milk."), file("broken.jpg", CUT_OFF))
 
     expect(row(opened, "notes.txt")).to_contain_text("not an image of an allowed format")
-    expect(row(opened, "huge.jpg")).to_contain_text("This file is larger than 10 MB")
     expect(row(opened, "broken.jpg")).to_contain_text("damaged or cut off")
     row(opened, "notes.txt").get_by_role("button", name="Remove").click()
     expect(row(opened, "notes.txt")).to_have_count(0)
@@ -107,14 +115,14 @@ def test_what_cannot_become_a_picture_says_why(opened: Page) -> None:
 
 def test_pictures_are_found_by_name_and_state(opened: Page) -> None:
     send(opened, file("needle.jpg"), file("hay.jpg"), file("rotten-needles.jpg", CUT_OFF))
-    expect(row(opened, "needle.jpg")).to_contain_text("3 pictures")
+    expect_done(opened, "needle.jpg")
     expect(row(opened, "rotten-needles.jpg")).to_have_attribute("data-state", "failed")
 
-    opened.get_by_label("Search by name").fill("NEEDLE")
+    opened.get_by_role("searchbox").fill("NEEDLE")
     expect(opened.locator(".row")).to_have_count(2)
-    opened.get_by_label("Show", exact=True).select_option("Failed")
+    opened.get_by_role("button", name="Failed").click()
     expect(opened.locator(".row")).to_have_count(1)
-    opened.get_by_label("Search by name").fill("nothing of that name")
+    opened.get_by_role("searchbox").fill("nothing of that name")
     expect(opened.get_by_text("No picture matches.")).to_be_visible()
 
 
@@ -129,7 +137,7 @@ def test_a_long_queue_says_how_many_are_in_front(opened: Page, stack: Stack) -> 
     opened.route("**/api/v1/images?*", queued)
     opened.reload()
 
-    expect(opened.locator(".row").first).to_contain_text("Waiting, with 6 pictures in front")
+    expect(opened.locator(".row").first).to_contain_text("Waiting, 6 ahead")
 
 
 def test_what_others_send_appears_by_itself(opened: Page, stack: Stack) -> None:
@@ -137,7 +145,7 @@ def test_what_others_send_appears_by_itself(opened: Page, stack: Stack) -> None:
 
     image_id = stack.upload(stack.as_user(), PHOTO, "from-elsewhere.jpg").json()["id"]
 
-    expect(row(opened, "from-elsewhere.jpg")).to_contain_text("1 picture ·")
+    expect_done(opened, "from-elsewhere.jpg")
     stack.http.delete(f"/api/v1/images/{image_id}", headers=stack.as_user())
     expect(row(opened, "from-elsewhere.jpg")).to_have_count(0)
 
@@ -164,12 +172,12 @@ def test_an_admin_sees_everybodys_pictures_and_tries_again(opened: Page, stack: 
     with opened.expect_request(lambda request: request.method == "PUT") as asked:
         picture.get_by_role("button", name="Try again").click()
     assert asked.value.url.endswith(f"{image_id}/renditions/default")
-    expect(picture).to_contain_text("1 picture ·")
+    expect_done(opened, "of-a-user.jpg")
 
 
 def test_the_list_shows_the_result_if_browsers_cannot_show_the_file(opened: Page) -> None:
-    send(opened, file("listed.heic", stored("alpha.heic")))
-    expect(row(opened, "listed.heic")).to_contain_text("3 pictures")
+    send(opened, file("listed.heic", stored("alpha.heic") + b"\0\0\0\x08free"))
+    expect_done(opened, "listed.heic")
 
     expect(row(opened, "listed.heic").locator("img")).to_be_visible(timeout=5000)
 
@@ -181,6 +189,10 @@ def test_an_upload_that_waits_is_cancelled_at_once(opened: Page) -> None:
     opened.get_by_label("Cancel: waits-0.jpg").click()
 
     assert row(opened, "waits-").count() == 3
+    report = opened.get_by_role("region", name="Uploads")
+    expect(report).to_contain_text("Uploading 1 of 3")
+    report.get_by_role("button", name="Cancel").click()
+    expect(row(opened, "waits-")).to_have_count(0)
 
 
 def test_a_long_name_fits_into_the_question(opened: Page) -> None:

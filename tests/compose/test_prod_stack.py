@@ -10,13 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 import httpx
 import pytest
 from PIL import Image
-from playwright.sync_api import expect
 from rich.console import Console
 
 from bench.workers import QUICK, measure
 from tests.browser.conftest import started_browser
 from tests.browser.test_keycloak import log_in
-from tests.browser.test_page import file, row, send
+from tests.browser.test_page import expect_done, file, send
 from tests.support.docker_engine import ROOT, ProductionStack, docker
 from tests.support.logins import code_after, cookies_of, login_page
 from tests.support.pictures import photo_jpeg
@@ -122,7 +121,7 @@ def test_the_administrator_logs_in_to_the_web_page_on_any_port(stack: Production
         page.get_by_role("button", name="Log in").click()
         log_in(page, "administrator", stack.secret("administrator_password"))
         send(page, file("in-containers.jpg"))
-        expect(row(page, "in-containers.jpg")).to_contain_text("3 pictures")
+        expect_done(page, "in-containers.jpg")
 
 
 def test_keycloak_remembers_only_five_login_pages_of_a_browser(stack: ProductionStack) -> None:
