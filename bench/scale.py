@@ -25,7 +25,7 @@ from bench import processes
 from bench.results import show, write_results
 from bench.running import stopped_by_signals
 from bench.scale_pages import pages, pages_table
-from bench.scale_rows import fill_postgres, fill_sqlite
+from bench.scale_rows import fill_folders, fill_postgres, fill_sqlite
 from bench.services import own_names, server_processes
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql import SqlImageStore
@@ -68,24 +68,29 @@ def run(out: Path, counts: list[int] | None, *, quick: bool) -> None:
             rows += asyncio.run(_statements(names["POSTGRES_URL"], there, count, QUICK_CALLS if quick else CALLS))
             there = count
             progress.advance(task)
-        progress.update(task, description="pages by tag and key")
-        filtered = _pages(names["POSTGRES_URL"], there, PAGE_CALLS)
+        progress.update(task, description="pages with filters")
+        filtered, migration = _pages(names["POSTGRES_URL"], there, PAGE_CALLS)
         progress.advance(task)
         for backlog in (0, QUICK_BACKLOG if quick else BACKLOG):
             progress.update(task, description=f"{backlog:,} messages")
             rows.append(asyncio.run(_messages(names["RABBITMQ_URL"], backlog, QUICK_MESSAGES if quick else MESSAGES)))
             progress.advance(task)
-    show(console, out, "scale", [_table(rows), pages_table(filtered)])
+    show(console, out, "scale", [_table(rows), pages_table(filtered), migration])
     console.print(f"Written: {write_results(out, 'scale', rows + filtered, x='what', y='median_ms', by='there')}")
 
 
-def _pages(postgres_url: str, count: int, calls: int) -> list[dict[str, Any]]:
+def _pages(postgres_url: str, count: int, calls: int) -> tuple[list[dict[str, Any]], str]:
+    """Returns the pages' times, and a sentence about the migration that they need."""
+    on_postgres = asyncio.run(fill_folders(postgres_url))
     found = asyncio.run(pages("PostgreSQL", postgres_url, count, calls))
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:
         path = Path(folder, "images.db")
         upgrade(f"sqlite:///{path}")
         fill_sqlite(path, 0, count)
-        return found + asyncio.run(pages("SQLite", f"sqlite:///{path}", count, calls))
+        on_sqlite = asyncio.run(fill_folders(f"sqlite:///{path}"))
+        found += asyncio.run(pages("SQLite", f"sqlite:///{path}", count, calls))
+    took = f"{on_postgres:.0f} s on PostgreSQL and {on_sqlite:.0f} s on SQLite"
+    return found, f"With {count:,} rows, the upgrade from revision 0021 takes {took}."
 
 
 async def _statements(url: str, there: int, count: int, calls: int) -> list[dict[str, Any]]:

@@ -1,21 +1,33 @@
 """Fills PostgreSQL and SQLite with the same images, for `scale`. Indexes are built afterwards, which is much quicker."""
 
+import asyncio
 import sqlite3
+import time
 from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+from alembic import command
+
+from common.adapters.sql.engine import open_engine
+from common.adapters.sql.migrate import config_for, upgrade
+
 # One image a second of 200 owners: of 1,000, one failed and one waits. Ten, of the first 500, are due, however many there are.
 # Of each owner's images, half have a key and the tag `common`. Among those are the tags `sale` (one image in 10) and `rare` (one in
 # 400). Among the others are `apart` (one in 100) and tags of their own (one in 10).
+# Half of the keys are in a folder of their own in `products/`, except a few in `small/`. The others are in `archive/` up to image
+# 400,000, and then in `photos/`, a few of them in its three subfolders.
 _IMAGES = """
 INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, priority, fence,
                     attempts, outages, version, result_key, failure_code, created_at, updated_at, due_at, request_id, queued_at,
                     key, tags)
-SELECT {id}, 'owner-' || (n % 200), status, 'cat.jpg', 'image/jpeg', 1, '{sha256}', 1, 1, '', 'normal', 1, 1, 0, 1,
+SELECT {id}, 'owner-' || (n % 200), status, 'cat.jpg', 'image/jpeg', 1, {sha256}, 1, 1, '', 'normal', 1, 1, 0, 1,
        CASE WHEN status = 'completed' THEN 'a/1' END, CASE WHEN status = 'failed' THEN 'corrupt-image' END, {time}, {time},
        CASE WHEN status = 'queued' THEN {due} END, '', CASE WHEN status = 'queued' THEN CURRENT_TIMESTAMP END,
-       CASE WHEN turn % 2 = 0 THEN 'products/' || n END,
+       CASE WHEN turn % 2 = 1 THEN NULL WHEN turn % 400 = 4 THEN 'small/' || n || '.jpg'
+            WHEN turn % 4 = 0 THEN 'products/' || n || '/front.jpg' WHEN n <= 400000 THEN 'archive/' || n || '.jpg'
+            WHEN turn % 1000 = 2 THEN 'photos/' || substr('Aaz', CAST(turn % 3 + 1 AS integer), 1) || '/' || n || '.jpg'
+            ELSE 'photos/IMG_' || n || '.jpg' END,
        CASE WHEN turn % 400 = 0 THEN '["common","sale","rare"]' WHEN turn % 10 = 0 THEN '["common","sale"]'
             WHEN turn % 2 = 0 THEN '["common"]' WHEN turn % 100 = 1 THEN '["apart"]'
             WHEN turn % 10 = 3 THEN '["product-' || n || '"]' END
@@ -26,14 +38,14 @@ FROM (SELECT n, n / 200 AS turn,
 """
 _POSTGRES = _IMAGES.format(
     id="(lpad(to_hex(1700000000000 + n * 1000), 12, '0') || '70008000000000000000')::uuid",
-    sha256="0" * 64,
+    sha256="rpad(lpad(to_hex(n * 2654435761 % 4294967296), 8, '0'), 64, '0')",
     time="to_timestamp(1700000000 + n)",
     due="now() + CASE WHEN n % 50 = 9 THEN - interval '1 s' ELSE interval '1 h' END",
     numbers="generate_series($1::bigint, $2::bigint) AS n",
 )
 _SQLITE = _IMAGES.format(
     id="printf('%012x70008000000000000000', 1700000000000 + n * 1000)",
-    sha256="0" * 64,
+    sha256="printf('%08x%056d', n * 2654435761 % 4294967296, 0)",
     time="datetime(1700000000 + n, 'unixepoch')",
     due="datetime('now', '+1 hour')",
     numbers="(WITH RECURSIVE counted(n) AS (SELECT ? UNION ALL SELECT n + 1 FROM counted WHERE n < ?) SELECT n FROM counted)",
@@ -41,8 +53,28 @@ _SQLITE = _IMAGES.format(
 _TAGS = "INSERT INTO image_tags (owner, tag, image_id) SELECT owner, value, images.id FROM images, {} WHERE tags IS NOT NULL"
 
 
+def sha256_of(number: int) -> str:
+    return f"{number * 2654435761 % 2**32:08x}".ljust(64, "0")
+
+
+async def fill_folders(url: str) -> float:
+    """Fills `image_folders` as an upgrade does, by running its migration again. Returns how many seconds that takes."""
+    engine = open_engine(url, 1, 60)
+    try:
+        async with engine.connect() as connection:
+            await connection.run_sync(lambda plain: command.downgrade(config_for(plain), "0021"))
+            began = time.perf_counter()
+            await asyncio.to_thread(upgrade, url)
+            seconds = time.perf_counter() - began
+            if engine.dialect.name == "postgresql":
+                await connection.exec_driver_sql("VACUUM image_folders")
+    finally:
+        await engine.dispose()
+    return seconds
+
+
 async def fill_postgres(connection: Any, there: int, count: int) -> None:
-    """Adds images to those that are `there`, up to `count`."""
+    """Adds images to those that are `there`, up to `count`, without their rows in `image_folders`."""
     indexes = await connection.fetch(
         "SELECT indexname, indexdef FROM pg_indexes WHERE tablename IN ('images', 'image_tags') AND indexname NOT LIKE '%pkey'"
     )

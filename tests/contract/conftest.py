@@ -54,7 +54,9 @@ async def images(
         shutil.copy(url.removeprefix("sqlite:///"), tmp_path / "images.db")
         url = f"sqlite:///{tmp_path / 'images.db'}"
     else:
-        await execute(url, "TRUNCATE images, image_tags, idempotency_keys, chores, events, webhooks, deliveries, tickets")
+        await execute(
+            url, "TRUNCATE images, image_tags, image_folders, idempotency_keys, chores, events, webhooks, deliveries, tickets"
+        )
     store = SqlImageStore(url, POOL_SIZE, 20)
     yield store
     await store.close()

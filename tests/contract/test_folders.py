@@ -4,6 +4,8 @@ import random
 
 import pytest
 
+from common.adapters.sql import folders
+from common.domain.ids import uuid7
 from tests.support.builders import image
 from tests.support.image_stores import HOUR, RESULT
 
@@ -31,6 +33,27 @@ async def stored(images):
         else:
             found.append(await images.get(added.id))
     return sorted(found, key=lambda each: each.id)
+
+
+@pytest.fixture(autouse=True)
+def small_limits(monkeypatch):
+    """So that these few keys take every way through the SQL store."""
+    monkeypatch.setattr(folders, "FEW_KEYS", 2)
+    monkeypatch.setattr(folders, "NEXT_IMAGES", 6)
+
+
+async def test_a_folder_follows_a_key_that_moves(images):
+    async def listed(owner):
+        page = await images.page(owner=owner, status=None, before=None, limit=9, key_prefix="a/b/")
+        return [each.id for each in page], await images.folders(owner=owner, key_prefix="a/", after=None, limit=9)
+
+    old = await images.add(image(key="a/b/c", sha256="a" * 64), HOUR)
+    new = await images.add(image(key="a/b/c", sha256="b" * 64, replaces=uuid7()), HOUR)
+    assert await listed("alice") == await listed(None) == ([old.id], ["a/b/"])
+    await images.complete(new.id, (await images.claim(new.id, HOUR)).fence, RESULT)
+    assert await listed("alice") == await listed(None) == ([new.id], ["a/b/"])
+    await images.mark_deleted(new.id, None, HOUR)
+    assert await listed("alice") == await listed(None) == ([], [])
 
 
 async def test_pages_and_folders_have_exactly_what_matches(images, stored):

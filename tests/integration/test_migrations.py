@@ -16,7 +16,7 @@ from sqlalchemy import Connection, column, exc, inspect, select, table
 
 from common.adapters.sql.engine import open_engine
 from common.adapters.sql.migrate import config_for, current_revision, head_revision, upgrade
-from common.adapters.sql.rows import IMAGES, METADATA, new_row
+from common.adapters.sql.rows import FOLDERS, IMAGES, METADATA, new_row
 from common.config.settings import Settings
 from common.domain.image import IdempotencyKey
 from common.domain.rendition import ImageStatus
@@ -62,6 +62,7 @@ async def test_up_down_and_up_again(url: str) -> None:
     assert await on(url, _tables) == {
         "alembic_version",
         "idempotency_keys",
+        "image_folders",
         "image_tags",
         "images",
         "chores",
@@ -141,6 +142,22 @@ async def test_images_in_every_state_survive_the_revisions(url: str) -> None:
     async with opened(url) as store:
         assert {row.filename for row in await store.page(owner="alice", status=None, before=None, limit=10)} == left
         assert {row.filename for row in await store.take_due(10, timedelta(0), deleted=True)} == {"processing", "completed"}
+
+
+async def test_keys_from_before_get_their_folders_and_few_rows(url: str) -> None:
+    await on(url, lambda connection: command.upgrade(config_for(connection), "0021"))
+    async with opened(url) as store:
+        kept, gone, *_ = [await store.add(image(key=key), timedelta(0)) for key in ("a/b/c", "gone/c", "/" * 512, None)]
+        await store.mark_deleted(gone.id, None, timedelta(0))
+
+    await asyncio.to_thread(upgrade, url)
+
+    async with opened(url) as store:
+        assert await store.folders(owner="alice", key_prefix="", after=None, limit=9) == ["/", "a/"]
+        assert [each.id for each in await store.page(owner=None, status=None, before=None, limit=9, key_prefix="a/b/")] == [kept.id]
+        assert len((await store.execute(select(FOLDERS))).all()) == 2 * (3 + 9)
+        await store.execute(IMAGES.delete())
+        assert (await store.execute(select(FOLDERS))).all() == []
 
 
 @pytest.mark.parametrize("change", ["deleted = true, due_at = NULL", "status = 'lost'", "status = 'failed'", "size_bytes = 0"])

@@ -5,11 +5,15 @@ is held against a limit is how many rows were read, so that a sort or a filter o
 """
 
 import asyncio
+import sqlite3
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from hashlib import md5
+from itertools import product
+from operator import methodcaller
 from typing import Any
 from uuid import UUID
 
@@ -17,6 +21,7 @@ import asyncpg
 import pytest
 
 from common.adapters.sql import SqlImageStore
+from common.adapters.sql.folders import FEW_KEYS, NEXT_IMAGES
 from common.adapters.sql.migrate import upgrade
 from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey
@@ -234,6 +239,53 @@ async def test_keys_and_replacements_are_found_by_their_indexes(empty: str) -> N
     assert ("using images_key" in by_key.plan, by_key.rows_read) == (True, 1)
     assert ("images_replacing" in ended.plan, ended.rows_read) == (True, 0)
     assert evicted.rows_read <= 5, evicted.plan
+
+
+# Of 20,000 images, the oldest 5,000 are in `archive/`, and a few others have the tag `rare`.
+_MANY_FOLDERS = """
+UPDATE images SET sha256 = md5(id::text) || md5(''), tags = CASE WHEN n % 2000 = 1 THEN '["common","rare"]' ELSE '["common"]' END,
+    key = CASE WHEN n <= 5000 THEN 'archive/' || n WHEN n % 2000 = 0 THEN 'small/' || n WHEN n % 2000 = 2 THEN 'photos/z/' || n
+               WHEN n % 2 = 0 THEN 'photos/IMG_' || n ELSE 'products/' || n || '/front' END
+FROM (SELECT id AS its_id, row_number() OVER (ORDER BY id) AS n FROM images) AS numbered WHERE id = its_id
+"""
+# Filters, and how many rows a page may read.
+BY_FOLDER: list[tuple[dict[str, Any], int]] = [
+    *(
+        ({"key_prefix": prefix}, 50)
+        for prefix in ("small/", "photos/", "archive/", "nothing/", "products/", "sm", "photos/IMG_600")
+    ),
+    *(({"key_prefix": prefix}, FEW_KEYS + 100) for prefix in ("arch", "products")),
+    ({"key_prefix": "p"}, FEW_KEYS + 2 * NEXT_IMAGES + 100),
+    ({"key_prefix": "archive/", "status": ImageStatus.COMPLETED, "name": "cat"}, 50),
+    ({"key_prefix": "archive/", "status": ImageStatus.FAILED}, 50),
+    ({"key_prefix": "archive/", "tags": ["common"]}, 300),
+    ({"key_prefix": "products/", "tags": ["rare"]}, 300),
+    ({"sha256": "f" * 64}, 5),
+    ({"sha256": "f" * 64, "key_prefix": "photos/", "tags": ["common"]}, 5),
+    ({}, 21),
+]
+
+
+async def test_folders_and_hashes_are_found_without_reading_other_images(empty: str) -> None:
+    await execute(empty, _MANY_ROWS.replace("100000", "20000").replace("n % 200", "(n % 100 = 0)::int"))
+    await execute(empty, _MANY_FOLDERS)
+    await execute(empty, "VACUUM ANALYZE")
+    calls: list[tuple[Call, int]] = []
+    for owner, oldest_first in (("owner-0", False), (None, True)):
+        for filters, most in BY_FOLDER:
+            asked = {"owner": owner, "status": None, "before": None, "limit": 21, "oldest_first": oldest_first} | filters
+            # At the old end of the top level, no image begins with `p`, so all that do are sorted.
+            if not (oldest_first and filters == {"key_prefix": "p"}):
+                calls.append((methodcaller("page", **asked), most))
+        for prefix in ("", "products/", "products/1", "photos/"):
+            calls.append((methodcaller("folders", owner=owner, key_prefix=prefix, after=None, limit=101), 310))
+
+    many = []
+    for call, most in calls:
+        found = await explained(empty, call)
+        if sum(each.rows_read for each in found) > most:
+            many += [str(call), *(each.plan for each in found)]
+    assert not many, "\n".join(many)
 
 
 @pytest.mark.parametrize("before", [None, uuid7()], ids=["first", "later"])
@@ -496,6 +548,38 @@ async def test_sqlite_neither_reads_nor_sorts_the_whole_table(sqlite_url: str, c
         # a scan of an index in its order ends with the page
         assert not step.startswith("SCAN images") or " USING INDEX " in step, steps
         assert "FOR ORDER BY" not in step, steps
+
+
+OF_FOLDERS: list[tuple[dict[str, Any], str]] = [
+    ({"key_prefix": "a/"}, "USING PRIMARY KEY (owner=? AND depth=? AND folder=? AND image_id"),
+    ({"key_prefix": "a"}, "USING COVERING INDEX image_folders_keys (owner=? AND depth=? AND rest>? AND rest<?)"),
+    ({"sha256": "f" * 64}, "USING INDEX images_sha256 (sha256=?"),
+]
+
+
+@pytest.mark.parametrize("owner", [None, "alice"])
+async def test_sqlite_looks_for_prefixes_folders_and_hashes_in_their_indexes(sqlite_url: str, owner: str | None) -> None:
+    async with opened(sqlite_url, 1) as store:
+        ran = recorded(store)
+        for (filters, search), oldest_first in product(OF_FOLDERS, (False, True)):
+            await store.page(owner=owner, status=None, before=WAITING, limit=21, oldest_first=oldest_first, **filters)
+            steps = "\n".join(await _steps(store, *ran[-1]))
+            assert (search in steps, "SCAN" in steps) == (True, False), steps
+        await store.folders(owner=owner, key_prefix="a/", after=None, limit=101)
+        steps = "\n".join(await _steps(store, *ran[-1]))
+        assert steps.count("USING PRIMARY KEY (owner=? AND depth=? AND folder>? AND folder<?)") == 2, steps
+
+
+async def test_sqlite_removes_a_key_without_reading_other_folders(sqlite_url: str) -> None:
+    async with opened(sqlite_url, 1) as store:
+        await store.add(image(key="a/b/c"), HOUR)
+    with closing(sqlite3.connect(sqlite_url.removeprefix("sqlite:///"))) as connection:
+        connection.executemany("INSERT INTO image_folders VALUES ('alice', 1, 'a/', ?, 'x')", [(n,) for n in range(10_000)])
+        # A plan doesn't show what triggers do, so this counts SQLite's instructions.
+        instructions: list[None] = []
+        connection.set_progress_handler(lambda: instructions.append(None), 1)
+        assert connection.execute("UPDATE images SET key = NULL WHERE key = 'a/b/c'").rowcount == 1
+    assert len(instructions) < 5000
 
 
 async def _steps(store: SqlImageStore, statement: str, parameters: tuple[Any, ...]) -> list[str]:

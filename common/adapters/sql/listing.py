@@ -1,4 +1,4 @@
-"""The part of the ImageStore that reads many rows: whole images, pages of them, and their tags."""
+"""The part of the ImageStore that reads many rows: whole images, pages of them, their tags and their folders."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -6,12 +6,14 @@ from functools import cache
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Integer, Select, Text, bindparam, case, exists, func, literal_column, or_, select, tuple_
+from sqlalchemy import ColumnElement, Select, Text, bindparam, case, exists, func, or_, select, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.folders import Matches, folders_in, ids_in_folder, matches
+from common.adapters.sql.paging import Paging, written_out
 from common.adapters.sql.published import SqlPublished
 from common.adapters.sql.rows import IMAGES, NOT_COMPLETED, TAGS, UPLOAD_FIRST, to_job
-from common.adapters.sql.tags import spellings, tagged
+from common.adapters.sql.tags import is_any_rarer, spellings, tagged
 from common.domain.image import Image
 from common.domain.job import Job, image_of
 from common.domain.labels import compared_name
@@ -23,6 +25,7 @@ _UPLOADS = bindparam("of_uploads", type_=_C.id.type, expanding=True)
 # With the uploads' own rows, because all rows of an upload have to be as they were at the same moment.
 _SEEN = or_(_C.id.in_(_UPLOADS), _C.upload_id.in_(_UPLOADS) & (_C.asked_by != AskedBy.LINK))
 _ROWS_OF = select(IMAGES).where(_SEEN, ~_C.deleted).order_by(*UPLOAD_FIRST)
+_ITS_TAGS = TAGS.alias()
 
 
 class SqlListing(SqlPublished):
@@ -49,27 +52,24 @@ class SqlListing(SqlPublished):
         oldest_first: bool = False,
     ) -> Sequence[Image]:
         await self.mark_batch()
+        paging = Paging(owner=owner, before=before, limit=limit, oldest_first=oldest_first)
+        conditions = [column == value for column, value in ((_C.key, key), (_C.sha256, sha256)) if value is not None]
+        is_exact = bool(conditions)
+        if name is not None:
+            conditions.append(self._compared_filename().contains(compared_name(name), autoescape=True))
         async with self.connected() as connection:
             spelt = [await spellings(connection, tag, owner) for tag in tags]
-            if tags and key is None:
-                uploads, searches = _by_tags(spelt, owner, before, limit, oldest_first=oldest_first)
+            # The search reads through one index, and checks the other filters. A key, a hash and a rare status have the fewest.
+            keys = None
+            if key_prefix is not None and not is_exact and status in (None, ImageStatus.COMPLETED):
+                keys = await _unless_a_tag_is_rarer(connection, await matches(connection, key_prefix, paging), spelt)
+            if keys is not None:
+                conditions += [*map(_has_one_of, spelt), *([] if status is None else [joint_status_is(status)])]
+                found = await self._by_prefix(connection, keys, conditions)
             else:
-                uploads, searches = (
-                    self._newest(owner, status, before, key, oldest_first=oldest_first)
-                    .limit(limit)
-                    .where(*map(_has_one_of, spelt)),
-                    [{}],
-                )
-            if key_prefix is not None:
-                uploads = uploads.where(func.substr(_C.key, 1, len(key_prefix)) == key_prefix)
-            if sha256 is not None:
-                uploads = uploads.where(_C.sha256 == sha256)
-            if name is not None:
-                uploads = uploads.where(self._compared_filename().contains(compared_name(name), autoescape=True))
-            results = [await connection.execute(each, search) for each in _with_status(uploads, status) for search in searches]
-            # An image may have two spellings of a tag.
-            jobs = {job.id: job for result in results for job in map(to_job, result.mappings())}
-            found = sorted(jobs.values(), key=lambda job: job.id, reverse=not oldest_first)[:limit]
+                if key_prefix is not None:
+                    conditions.append(func.substr(_C.key, 1, len(key_prefix)) == key_prefix)
+                found = await self._by_others(connection, paging, status, spelt, conditions, is_exact=is_exact)
             images: list[Image] = []
             # A few at a time, so that other requests are answered in between.
             while found and sum(image.rendition_count for image in images) < PAGE_ROWS:
@@ -79,33 +79,53 @@ class SqlListing(SqlPublished):
                 images += [whole.get(job.id) or replace(image_of([job]), deleted=True) for job in some]
         return images
 
-    def _newest(
-        self, owner: str | None, status: ImageStatus | None, before: UUID | None, key: str | None, *, oldest_first: bool
-    ) -> Select[Any]:
-        uploads = select(IMAGES).where(~_C.deleted, _C.upload_id.is_(None))
-        if key is not None:
-            uploads = uploads.where(_C.key == key)
-        elif owner is not None and status in (None, ImageStatus.COMPLETED) and self._is_postgres:
+    async def _by_prefix(self, connection: AsyncConnection, keys: Matches, conditions: list[ColumnElement[bool]]) -> list[Job]:
+        limit = keys.paging.limit
+        for uploads in keys.statements(is_postgres=self._is_postgres, is_filtered=bool(conditions)):
+            rows = (
+                (await connection.execute(uploads.where(*conditions).limit(written_out(limit)), keys.parameters)).mappings().all()
+            )
+            if len(rows) == limit:
+                break
+        return [to_job(row) for row in rows]
+
+    async def _by_others(
+        self,
+        connection: AsyncConnection,
+        paging: Paging,
+        status: ImageStatus | None,
+        spelt: list[list[str]],
+        conditions: list[ColumnElement[bool]],
+        *,
+        is_exact: bool,
+    ) -> list[Job]:
+        """`is_exact`: a condition names a key or a hash."""
+        if spelt and not is_exact:
+            uploads, searches = _by_tags(spelt, paging)
+        else:
+            uploads = self._in_order(paging, is_most=not is_exact and status in (None, ImageStatus.COMPLETED))
+            uploads, searches = uploads.limit(paging.limit).where(*map(_has_one_of, spelt)), [paging.parameters]
+        statements = _with_status(uploads.where(*conditions), status)
+        results = [await connection.execute(each, search) for each in statements for search in searches]
+        # An image may have two spellings of a tag.
+        jobs = {job.id: job for result in results for job in map(to_job, result.mappings())}
+        return sorted(jobs.values(), key=lambda job: job.id, reverse=not paging.oldest_first)[: paging.limit]
+
+    def _in_order(self, paging: Paging, *, is_most: bool) -> Select[Any]:
+        """`is_most`: no other index than the owner's serves the filters."""
+        uploads, owner, before = select(IMAGES).where(~_C.deleted, _C.upload_id.is_(None)), paging.owner, paging.before
+        if owner is not None and is_most and self._is_postgres:
             # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all newer images of others.
-            if oldest_first:
+            if paging.oldest_first:
                 since = _C.owner >= owner if before is None else tuple_(_C.owner, _C.id) > (owner, before)
                 return uploads.where(since, _C.owner <= owner).order_by(_C.owner, _C.id)
             until = _C.owner <= owner if before is None else tuple_(_C.owner, _C.id) < (owner, before)
             return uploads.where(_C.owner >= owner, until).order_by(_C.owner.desc(), _C.id.desc())
-        if owner is not None:
-            uploads = uploads.where(_C.owner == owner)
-        if before is not None:
-            uploads = uploads.where(_C.id > before if oldest_first else _C.id < before)
-        return uploads.order_by(_C.id if oldest_first else _C.id.desc())
+        return paging.order.applied(uploads if owner is None else uploads.where(_C.owner == owner), _C.id)
 
     async def folders(self, *, owner: str | None, key_prefix: str, after: str | None, limit: int) -> Sequence[str]:
-        slash = (func.strpos if self._is_postgres else func.instr)(func.substr(_C.key, len(key_prefix) + 1), "/")
-        folder = func.substr(_C.key, 1, slash + len(key_prefix), type_=Text).collate("C" if self._is_postgres else "BINARY")
-        keys = select(folder.label("folder")).where(~_C.deleted, func.substr(_C.key, 1, len(key_prefix)) == key_prefix, slash > 0)
-        found = (keys if owner is None else keys.where(_C.owner == owner)).subquery().c.folder
-        return list(
-            (await self.execute(select(found).distinct().where(found > (after or "")).order_by(found).limit(limit))).scalars()
-        )
+        async with self.connected() as connection:
+            return await folders_in(connection, owner, key_prefix, after, limit)
 
     def _compared_filename(self) -> ColumnElement[str]:
         """`compared_name` in SQL. Names are stored as they were sent, and a Mac sends an accent apart from its letter."""
@@ -134,24 +154,27 @@ class SqlListing(SqlPublished):
         return [to_job(row) for row in (await self.execute(rows)).mappings()]
 
 
-def _by_tags(
-    spelt: list[list[str]], owner: str | None, before: UUID | None, limit: int, *, oldest_first: bool
-) -> tuple[Select[Any], list[dict[str, Any]]]:
+async def _unless_a_tag_is_rarer(connection: AsyncConnection, keys: Matches, spelt: list[list[str]]) -> Matches | None:
+    if not spelt or keys.folder is None:
+        return keys
+    tags, ids = [each[0] for each in spelt], ids_in_folder(keys.paging.order)
+    return None if await is_any_rarer(connection, tags, ids, keys.paging, keys.parameters) else keys
+
+
+def _by_tags(spelt: list[list[str]], paging: Paging) -> tuple[Select[Any], list[dict[str, Any]]]:
     """Returns a statement, and its parameters for each run. `spelt`: the spellings of each tag.
 
     An index has the images of one spelling in order, so the statement runs once for each spelling of the first tag."""
     first, *others = sorted(spelt, key=len, reverse=True)
     plain = [each[0] for each in others if len(each) == 1]
-    uploads = tagged(1 + len(plain), has_owner=owner is not None, has_before=before is not None, oldest_first=oldest_first)
+    uploads = tagged(1 + len(plain), paging.order, has_owner=paging.owner is not None)
     uploads = uploads.where(*(_has_one_of(each) for each in others if len(each) > 1))
-    parameters = {"of_owner": owner, "before": before} | {f"tag_{number}": tag for number, tag in enumerate(plain, 1)}
-    # The limit is written out, so that PostgreSQL needn't plan the statement again for each page.
-    return uploads.limit(literal_column(f"{limit:d}", Integer)), [parameters | {"tag_0": tag} for tag in first]
+    parameters = paging.parameters | {f"tag_{number}": tag for number, tag in enumerate(plain, 1)}
+    return uploads.limit(written_out(paging.limit)), [parameters | {"tag_0": tag} for tag in first]
 
 
 def _has_one_of(tags: list[str]) -> ColumnElement[bool]:
-    table = TAGS.alias()
-    return exists().where(table.c.tag.in_(tags), table.c.image_id == _C.id)
+    return exists().where(_ITS_TAGS.c.tag.in_(tags), _ITS_TAGS.c.image_id == _C.id)
 
 
 def _with_status(uploads: Select[Any], status: ImageStatus | None) -> list[Select[Any]]:

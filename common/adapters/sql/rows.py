@@ -121,6 +121,19 @@ class TagRow(SQLModel, table=True):
     image_id: UUID = Field(primary_key=True)
 
 
+class FolderRow(SQLModel, table=True):
+    """A folder that contains an image's key, which is `folder` and then `rest`. `depth`: how many slashes `folder` has. Triggers
+    write these rows: see migrations/versions/0022_folders.py."""
+
+    __tablename__ = "image_folders"
+
+    owner: str = Field(sa_type=Text, primary_key=True)
+    depth: int = Field(primary_key=True)
+    folder: str = Field(sa_type=Text, primary_key=True)
+    image_id: UUID = Field(primary_key=True)
+    rest: str = Field(sa_type=Text)
+
+
 class IdempotencyKeyRow(SQLModel, table=True):
     """A key that an owner has used, the fingerprint of the upload, and its image."""
 
@@ -230,6 +243,7 @@ UPLOAD_FIRST = (IMAGES.c.upload_id.is_not(None), IMAGES.c.id)
 KEYS: Table = METADATA.tables["idempotency_keys"]
 TICKETS: Table = METADATA.tables["tickets"]
 TAGS: Table = METADATA.tables["image_tags"]
+FOLDERS: Table = METADATA.tables["image_folders"]
 CHORES: Table = METADATA.tables["chores"]
 EVENTS: Table = METADATA.tables["events"]
 WEBHOOKS: Table = METADATA.tables["webhooks"]

@@ -1,24 +1,23 @@
 """The statements that find images by their tags. A page reads one tag's index in the page's order, until it is full."""
 
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 from sqlalchemy import (
     ColumnElement,
     FromClause,
-    Integer,
     Select,
     Text,
     TextClause,
     bindparam,
     func,
-    literal_column,
     select,
     text,
     union_all,
 )
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.paging import Order, Paging, written_out
 from common.adapters.sql.rows import IMAGES, TAGS
 from common.domain.labels import OTHER_LOWER_CASE, compared_tag
 
@@ -63,22 +62,20 @@ def _spellings(*, has_owner: bool) -> TextClause:
 
 
 @cache  # to make it takes longer than to execute it
-def tagged(count: int, *, has_owner: bool, has_before: bool, oldest_first: bool) -> Select[Any]:
+def tagged(count: int, order: Order, *, has_owner: bool) -> Select[Any]:
     """Selects the rows that have all of `count` tags, in order. Parameters: `tag_0` and so on, `of_owner` and `before`."""
     tags = [bindparam(f"tag_{number}", type_=Text) for number in range(count)]
 
-    def having(table: FromClause, tag: ColumnElement[str]) -> Select[Any]:
-        ids = select(table.c.image_id).where(table.c.tag == tag)
-        return ids.where(table.c.owner == bindparam("of_owner")) if has_owner else ids
+    having = partial(_having, has_owner=has_owner)
 
-    def newest(table: FromClause, tag: ColumnElement[str]) -> Select[Any]:
-        return in_order(having(table, tag), table.c.image_id, has_before=has_before, oldest_first=oldest_first)
+    def ordered(table: FromClause, tag: ColumnElement[str]) -> Select[Any]:
+        return order.applied(having(table, tag), table.c.image_id)
 
     if count == 1:
-        found = newest(TAGS, tags[0])
+        found = ordered(TAGS, tags[0])
     else:
         other = TAGS.alias()
-        found = newest(TAGS, _rarest({tag: newest(other, tag) for tag in tags}, oldest_first=oldest_first))
+        found = ordered(TAGS, _rarest({tag: ordered(other, tag) for tag in tags}, order))
         for tag in tags:
             # Not EXISTS, which PostgreSQL may turn into a join that reads all images of a common tag.
             found = found.where(having(other, tag).where(other.c.image_id == TAGS.c.image_id).scalar_subquery().is_not(None))
@@ -87,18 +84,36 @@ def tagged(count: int, *, has_owner: bool, has_before: bool, oldest_first: bool)
     return found.with_only_columns(IMAGES).join_from(TAGS, IMAGES, IMAGES.c.id == image_id)
 
 
-def in_order(rows: Select[Any], image_id: ColumnElement[Any], *, has_before: bool, oldest_first: bool) -> Select[Any]:
-    """Sorts the rows, and begins after the parameter `before`."""
-    if has_before:
-        rows = rows.where(image_id > bindparam("before") if oldest_first else image_id < bindparam("before"))
-    return rows.order_by(image_id if oldest_first else image_id.desc())
-
-
-def _rarest(newest: dict[ColumnElement[str], Select[Any]], *, oldest_first: bool) -> ColumnElement[str]:
+def _rarest(ordered: dict[ColumnElement[str], Select[Any]], order: Order) -> ColumnElement[str]:
     """Selects the tag whose sample reaches furthest. The databases' statistics don't know how rare an owner's tag is."""
-    # Written out, so that PostgreSQL can keep one plan for all tags.
-    one, sample = (literal_column(str(number), Integer) for number in (1, _SAMPLE))
-    reaches = (select(tag.label("tag"), ids.offset(sample).limit(one).label("reach")) for tag, ids in newest.items())
+    reaches = (select(tag.label("tag"), _reach(ids).label("reach")) for tag, ids in ordered.items())
     samples = union_all(*reaches).subquery()
-    reach = samples.c.reach.desc() if oldest_first else samples.c.reach
-    return select(samples.c.tag).order_by(reach.nulls_first()).limit(one).scalar_subquery()
+    reach = samples.c.reach.desc() if order.oldest_first else samples.c.reach
+    return select(samples.c.tag).order_by(reach.nulls_first()).limit(written_out(1)).scalar_subquery()
+
+
+async def is_any_rarer(
+    connection: AsyncConnection, tags: list[str], ids: Select[Any], paging: Paging, parameters: dict[str, Any]
+) -> bool:
+    """Whether the sample of one of the tags reaches further than that of `ids`, which are in the page's order."""
+    statement = _reaches(ids, len(tags), paging.order, has_owner=paging.owner is not None)
+    reach, *reaches = (
+        await connection.execute(statement, parameters | {f"tag_{number}": tag for number, tag in enumerate(tags)})
+    ).one()
+    return reach is not None and any(each is None or (each > reach if paging.oldest_first else each < reach) for each in reaches)
+
+
+@cache
+def _reaches(ids: Select[Any], count: int, order: Order, *, has_owner: bool) -> Select[Any]:
+    tags = (_having(TAGS, bindparam(f"tag_{number}", type_=Text), has_owner=has_owner) for number in range(count))
+    return select(_reach(ids), *(_reach(order.applied(each, TAGS.c.image_id)) for each in tags))
+
+
+def _having(table: FromClause, tag: ColumnElement[str], *, has_owner: bool) -> Select[Any]:
+    ids = select(table.c.image_id).where(table.c.tag == tag)
+    return ids.where(table.c.owner == bindparam("of_owner")) if has_owner else ids
+
+
+def _reach(ids: Select[Any]) -> ColumnElement[Any]:
+    """Selects the id that follows the sample, or null if there are no more."""
+    return ids.offset(written_out(_SAMPLE)).limit(written_out(1)).scalar_subquery()
