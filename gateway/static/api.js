@@ -1,7 +1,9 @@
 // The page's client of the public API.
 
 import { Client, Unreachable } from "./client/index.js"
-import { settings, token } from "./session.js"
+import { encoded, isInSource, queryOf } from "./client/sources.js"
+import { settings, token, user } from "./session.js"
+import { USUAL_WIDTH, wholePresets } from "./shapes.js"
 
 export const IMAGES = "api/v1/images"
 
@@ -20,10 +22,65 @@ export const patient = new Client(".", login, known)
 // A public link on this page's own origin, whatever PUBLIC_URL is.
 export const shown = (url) => url.slice(url.lastIndexOf("/i/") + 1)
 
-// An image may have no rendition. Its link then shows it in full size.
+// Asks once. After a failure, the next call asks again.
+function remembered(read) {
+  let known
+  const forget = (error) => {
+    known = null
+    throw error
+  }
+  return () => (known ??= read().catch(forget))
+}
+
+// The operator's presets as `{name, processing}`, and whether they are all that may be made.
+export const allowed = remembered(async () => {
+  const read = (processing) => patient.read("api/v1/processing", { query: { processing } })
+  const { presets, presets_only: presetsOnly } = await read()
+  // A rendition has the standard spelling of its steps, which may not be the operator's.
+  const spelt = async (name) => ({ name, processing: presetsOnly ? (await read(`@${name}`)).processing : presets[name] })
+  return { presetsOnly, presets: await Promise.all(Object.keys(presets).map(spelt)) }
+})
+
+// How to ask for a rendition's steps again. With PRESETS_ONLY, that is by a preset's name, or undefined if none has them.
+export async function askedAs(processing) {
+  const { presets, presetsOnly } = await allowed()
+  const preset = presets.find((each) => each.processing === processing)
+  return presetsOnly ? preset && `@${preset.name}` : processing
+}
+
+const sources = remembered(async () => (await patient.read("api/v1/sources")).items)
+
+// Where one of the user's public sources shows the picture, or null.
+export async function pathOf({ key, owner, is_copy }) {
+  if (!key || owner !== user().id) return null
+  const fitting = (await sources()).filter(({ key_prefix }) => key.startsWith(key_prefix))
+  fitting.sort((a, b) => b.key_prefix.length - a.key_prefix.length)
+  // Only the source that fetched a copy shows it.
+  const source = (is_copy ? fitting.slice(0, 1) : fitting).find((each) => each.public)
+  const segments = source && key.slice(source.key_prefix.length).split("/")
+  return source && isInSource(segments) && !key.includes("\\") ? `${source.url}/${segments.map(encoded).join("/")}` : null
+}
+
+// Sources ignore `v`. It changes with the file and with a crop's focus, so that no cache has an earlier picture under this URL.
+export function byPath(path, { sha256, focus }, parameters) {
+  const v = [sha256.slice(0, 8), ...((parameters.fit && focus) || [])].join("-")
+  return path + queryOf({ ...parameters, v })
+}
+
+// A link for every picture: by its path, else to its first rendition, else to a size that is made when somebody asks for it.
 export async function linkOf(image) {
+  const path = await pathOf(image)
   const result = image.result ?? Object.values(image.renditions).find((each) => each.result)?.result
-  return result?.url ?? patient.link(image, "format:auto")
+  if (result && !path) return result.url
+  const { presets, presetsOnly } = await allowed()
+  if (!presetsOnly) {
+    const w = Math.min(image.width, USUAL_WIDTH)
+    return path ? byPath(path, image, { w, auto: "format" }) : patient.link(image, `resize:${w}:down|format:auto`)
+  }
+  const preset = wholePresets(presets)[0] ?? presets[0]
+  if (preset) return path ? byPath(path, image, { preset: preset.name }) : patient.link(image, `@${preset.name}`)
+  if (result) return result.url
+  throw new Error("This picture can't have a link, because the service makes only presets and has none. Ask its operator for one.")
 }
 
 export const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds))

@@ -1,34 +1,32 @@
 // What people paste into pages, texts and terminals to show a picture.
 
-const quoted = (text) => text.replaceAll("&", "&amp;").replaceAll('"', "&quot;").replaceAll("<", "&lt;")
+const ENTITIES = { "&": "&amp;", '"': "&quot;", "<": "&lt;", ">": "&gt;" }
+const quoted = (text) => text.replace(/[&"<>]/g, (char) => ENTITIES[char])
+const oneLine = (text) => text.replace(/\s+/g, " ").trim()
+
+export const title = ({ filename }) => filename.replace(/(?<=.)\.(jpe?g|jfif|png|webp|gif|tiff?|bmp|hei[cf]|avif)$/i, "")
+
+// Applications can put anything into the metadata.
+export const altOf = ({ metadata }) => (typeof metadata?.alt === "string" ? metadata.alt : "")
 
 // "beach.heic" and a WebP become "beach-large.webp".
-export function fileName(image, result) {
-  const ending = result.content_type.replace("image/", "").replace("jpeg", "jpg")
-  return `${title(image).replace(/[^\p{L}\p{N}._-]+/gu, "-")}-${result.name}.${ending}`
+export function fileName(image, { name, content_type }) {
+  const ending = content_type.replace("image/", "").replace("jpeg", "jpg")
+  return `${[title(image), name].filter(Boolean).join("-").replace(/[^\p{L}\p{N}._-]+/gu, "-")}.${ending}`
 }
 
-const title = (image) => image.filename.replace(/\.[^.]*$/, "")
-
-export const isSameShape = (a, b) => Math.abs(a.width / a.height - b.width / b.height) < 0.02 * (a.width / a.height)
-
-// The steps that change more than size and format.
-const effects = ({ processing }) => processing.split("|").filter((step) => !/^(resize|format|quality|effort):/.test(step)).join()
-
-// `made`: all finished results of the image, each with its name.
-export function snippets(image, result, made) {
-  const { url, width, height } = result
-  const alt = quoted(title(image))
-  const size = `width="${width}" height="${height}" alt="${alt}"`
-  const alike = made.filter((other) => isSameShape(other, result) && effects(other) === effects(result))
-  const widths = new Map(alike.map((other) => [other.width, other.url]))
-  const sources = [...widths].sort(([a], [b]) => a - b).map(([each, address]) => `${address} ${each}w`)
-  const widest = Math.max(...widths.keys())
+// `picture`: its `url`, `width`, `height`, `name` and `content_type`; `alike`, the same picture in all widths, each with `url` and
+// `width`; and `fileUrl`, if the format at `url` depends on who asks.
+export function snippets(image, picture) {
+  const { url, width, height, alike, fileUrl = url } = picture
+  const alt = oneLine(altOf(image)) || title(image)
+  const widths = [...new Map([...alike, picture].map((each) => [each.width, each.url]))].sort(([a], [b]) => a - b)
+  const srcset = widths.map(([each, address]) => `${address} ${each}w`).join(", ")
+  const attributes = { src: url, srcset, sizes: `(max-width: ${width}px) 100vw, ${width}px`, width, height, alt }
   return {
     Link: url,
-    "<img>": `<img src="${url}" ${size}>`,
-    srcset: `<img src="${url}" srcset="${sources.join(", ")}" sizes="(max-width: ${widest}px) 100vw, ${widest}px" ${size}>`,
-    Markdown: `![${title(image).replaceAll(/[[\]\\<`]/g, "\\$&")}](${url})`,
-    curl: `curl -o "${fileName(image, result)}" "${url}"`,
+    "<img>": `<img ${Object.entries(attributes).map(([name, value]) => `${name}="${quoted(String(value))}"`).join(" ")}>`,
+    Markdown: `![${alt.replace(/[[\]\\<`*_&|]/g, "\\$&")}](${url})`,
+    curl: `curl -o "${fileName(image, picture)}" "${fileUrl}"`,
   }
 }

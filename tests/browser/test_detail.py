@@ -1,179 +1,322 @@
 """One picture, opened: it is shown, changed, replaced and copied."""
 
+import base64
+import html
+import io
 import json
 import re
 
 import pytest
-from playwright.sync_api import Page, expect
+from PIL import Image
+from playwright.sync_api import expect
 
-from tests.browser.test_library import MARKUP, SMALL, stored
 from tests.browser.test_looks import assert_accessible
-from tests.browser.test_page import LARGE, PHOTO, file, row, send
+from tests.browser.test_page import CUT_OFF, LARGE, PHOTO, file
 from tests.support import pictures
+from tests.support.polling import wait_until
 from tests.support.stack import Stack
+
+SMALL = pictures.photo_jpeg(400, 200)
+MARKUP = '<img src=x onerror="alert(1)">&amp;'
+DROP = """(dialog, [name, text]) => {
+    const dataTransfer = new DataTransfer()
+    dataTransfer.items.add(new File([Uint8Array.from(atob(text), (char) => char.charCodeAt(0))], name))
+    dialog.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true }))
+}"""
+
+
+def stored(stack, name, processing="resize:100", content=SMALL, **form):
+    user = stack.as_user()
+    return stack.final(user, stack.upload(user, content, name, processing=processing, **form).json()["id"])
+
+
+def read(stack, image):
+    return stack.final(stack.as_user(), image["id"])
+
+
+def listed(stack, name):
+    return stack.http.get("/api/v1/images", params={"name": name}, headers=stack.as_user()).json()["items"]
+
+
+def opened(page, stack, image):
+    page.goto(f"{stack.url}/#{image['id']}")
+    expect(page.locator("#detail-name")).to_have_text(image["filename"])
+    return page.locator("#detail")
+
+
+def copied(page, what):
+    page.evaluate("navigator.clipboard.writeText('')")
+    page.locator("#detail").get_by_role("button", name=what, exact=True).click()
+    return wait_until(lambda: page.evaluate("navigator.clipboard.readText()"), f"{what} to be copied", 30)
+
+
+def click_at(page, x, y):
+    expect(page.locator("#large")).to_be_enabled()
+    box = page.locator("#large").bounding_box()
+    page.locator("#large").click(position={"x": box["width"] * x, "y": box["height"] * y})
+
+
+def halves(left, right):
+    picture, content = Image.new("RGB", (600, 200), left), io.BytesIO()
+    picture.paste(right, (300, 0, 600, 200))
+    picture.save(content, "PNG")
+    return content.getvalue()
+
+
+def colour_in_a_shop(page, markup):
+    """Which of red, green and blue the pasted markup shows in this browser, with its cache."""
+    with page.context.new_page() as shop:
+        shop.goto(page.url.partition("#")[0] + "health")
+        shop.set_content(markup)
+        shot = Image.open(io.BytesIO(shop.locator("img").screenshot())).convert("RGB")
+    pixel = shot.getpixel((shot.width // 4, shot.height // 2))
+    return ["red", "green", "blue"][pixel.index(max(pixel))]
+
+
+def started(folder, **settings):
+    stack = Stack(folder, settings, None)
+    try:
+        stack.start()
+        yield stack
+    finally:
+        stack.close()
 
 
 @pytest.fixture
-def opened(page, stack):
-    page.goto(stack.url)
-    return page
+def shop(tmp_path):
+    yield from started(tmp_path, SOURCES=json.dumps({"shop": {"owner": "user", "public": True}}))
 
 
-def test_an_opened_picture(opened: Page) -> None:
-    send(opened, file("opened & <b>.jpg", LARGE))
-    expect(row(opened, "opened")).to_contain_text("3 pictures")
-    opened.get_by_role("link", name="opened").click()
-    detail = opened.get_by_role("dialog")
+@pytest.fixture
+def strict(tmp_path):
+    (tmp_path / "origin").mkdir()
+    (tmp_path / "origin/fetched.jpg").write_bytes(PHOTO)
+    sources = {"shop": {"owner": "user", "public": True, "origin": str(tmp_path / "origin")}}
+    presets = {"thumb": "resize:50x50:fill", "web": "Resize:300:down | format:WEBP"}
+    yield from started(tmp_path, SOURCES=json.dumps(sources), PRESETS=json.dumps(presets), PRESETS_ONLY="true")
 
-    # It shows the original beside a result, and the keyboard moves the line between them.
+
+def test_the_picture_comes_first_and_the_original_only_for_a_comparison(page, stack):
+    asked = []
+    page.on("request", lambda request: asked.append(request.url))
+    for image in (
+        stored(stack, "first.heic", "none", pictures.stored("alpha.heic")),
+        stored(stack, "first-gray.jpg", "resize:800|grayscale", LARGE),
+        stored(stack, "first.jpg", "resize:1000", LARGE),
+    ):
+        detail = opened(page, stack, image)
+        expect(page.locator("#large img")).to_have_js_property(
+            "naturalWidth", 1000 if image["filename"] == "first.jpg" else image["width"]
+        )
+    assert not [url for url in asked if url.endswith("/original") or f"{image['id']}/links" in url]
+    expect(detail.get_by_text(image["id"])).to_be_hidden()
+
+    detail.get_by_role("button", name="Compare", exact=True).click()
+
     expect(detail.get_by_alt_text("Original")).to_have_js_property("naturalWidth", 1200)
-    expect(detail.locator(".after")).to_have_js_property("complete", True)
     before = detail.locator(".after").evaluate("(after) => getComputedStyle(after).clipPath")
     detail.get_by_role("slider").press("ArrowRight")
     assert detail.locator(".after").evaluate("(after) => getComputedStyle(after).clipPath") != before
-
-    # Other sizes can be added, and copied in every form. A srcset has only those that look alike.
-    detail.get_by_text("More options").click()
-    for name, steps, made in (("gray", "resize:100|grayscale", "100 × 75"), ("tiny", "resize:64|format:png", "64 × 48 · PNG")):
-        detail.get_by_label("Name", exact=True).fill(name)
-        detail.get_by_label("Steps").fill(steps)
-        detail.get_by_role("button", name="Make").click()
-        expect(detail.get_by_role("listitem").filter(has_text=name)).to_contain_text(made)
-    for what, pattern in {
-        "Link": r"http://localhost:\d+/i/\S+/resize:64/format:png",
-        "<img>": r'<img src="http\S+" width="64" height="48" alt="opened &amp; &lt;b>">',
-        "srcset": r'<img .* srcset="\S+ 64w, \S+ 800w, \S+ 1200w" sizes=".*',
-        "Markdown": r"!\[opened & \\<b>\]\(http\S+\)",
-        "curl": r'curl -o "opened-b--tiny.png" "http\S+"',
-    }.items():
-        detail.get_by_role("button", name=what, exact=True).click()
-        expect(opened.get_by_text(f"{what} copied.")).to_be_visible()
-        assert re.fullmatch(pattern, opened.evaluate("navigator.clipboard.readText()")), what
-
-    # The address leads to it, and back.
-    opened.reload()
-    expect(detail.get_by_role("heading", name="opened")).to_be_visible()
-    opened.keyboard.press("Escape")
+    page.keyboard.press("Escape")
     expect(detail).to_be_hidden()
-    expect(opened).to_have_url(re.compile("/$"))
+    expect(page).to_have_url(re.compile("/$"))
 
 
-def test_an_original_that_browsers_cannot_show(opened: Page) -> None:
-    send(opened, file("from-a-phone.heic", pictures.stored("alpha.heic")))
-    expect(row(opened, "from-a-phone.heic")).to_contain_text("3 pictures")
+def test_nothing_typed_is_lost_and_it_stays_text(page, stack):
+    older = stored(stack, "typed-older.jpg")
+    image = stored(stack, "typed.jpg", "none", tag=MARKUP, key=MARKUP, metadata=json.dumps({"<i>": "<b>bold</b>"}))
+    detail = opened(page, stack, image)
+    name, alt, tag = detail.get_by_label("Name", exact=True), detail.get_by_label("Alt text"), detail.get_by_label("New tag")
+    expect(detail.get_by_label("Previous")).to_be_disabled()
 
-    opened.get_by_role("link", name="from-a-phone.heic").click()
+    # A live update, and arrow keys in a field.
+    alt.fill('A "red" <b> & [more]')
+    alt.press("ArrowRight")
+    stack.http.put(f"/api/v1/images/{image['id']}/renditions/more", headers=stack.as_user(), json={"processing": "resize:9"})
+    expect(detail.locator("#made-count")).to_have_text("1")
+    expect(alt).to_have_value('A "red" <b> & [more]')
+    pattern = r'<img src="(\S+)" srcset="\1 400w" sizes="\(max-width: 400px\) 100vw, 400px" width="400" height="200" alt="(.*)">'
+    assert re.fullmatch(pattern, copied(page, "<img>"))[2] == "A &quot;red&quot; &lt;b&gt; &amp; [more]"
+    assert re.fullmatch(r'!\[A "red" \\<b> \\& \\\[more\\]]\(http\S+\)', copied(page, "Markdown"))
+    assert re.fullmatch(r'curl -o "typed.jpg" "http\S+/format:jpeg"', copied(page, "curl"))
 
-    expect(opened.get_by_alt_text("Original")).not_to_have_js_property("naturalWidth", 0)
+    # A change that the service doesn't take waits with its picture.
+    name.fill("pots/pans")
+    detail.get_by_label("Next").click()
+    expect(name).to_have_value(older["filename"])
+    page.keyboard.press("ArrowLeft")
+    expect(name).to_have_value("pots/pans")
+    expect(detail.get_by_role("alert")).to_contain_text("can't contain /")
+    name.fill("<b>pans")
+    detail.get_by_label(f"Remove the tag {MARKUP}").click()
+    expect(detail.locator("#detail-tags button")).to_have_count(0)
+    expect(detail.get_by_role("alert")).to_be_empty()
+    detail.get_by_text("Technical details").click()
+    expect(detail.locator("dd")).to_contain_text([image["id"], MARKUP, '"<i>": "<b>bold</b>"'])
+
+    # Closing.
+    tag.fill("Last")
+    with page.expect_response(lambda response: response.request.method == "PATCH"):
+        tag.press("Escape")
+    saved = read(stack, image)
+    assert (saved["filename"], saved["tags"], saved["metadata"]["alt"]) == ("<b>pans", ["last"], 'A "red" <b> & [more]')
+    assert read(stack, older) == older
 
 
-def test_a_picture_that_is_finished_while_it_opens(page: Page, stack: Stack) -> None:
-    made = stack.final(stack.as_user(), stack.upload(stack.as_user(), PHOTO).json()["id"])
+def test_a_shop_sets_the_focus_replaces_the_file_and_copies_the_new_picture(page, shop):
+    old = stored(
+        shop,
+        "pan.png",
+        "resize:50",
+        halves("red", "blue"),
+        key="shop/pots & pans/(1), a.png",
+        tag="iron",
+        metadata='{"alt": "Pan"}',
+    )
+    detail = opened(page, shop, old)
+    expect(detail).to_contain_text("This address follows the picture")
+    assert copied(page, "Link").startswith(f"{shop.url}/s/shop/pots%20%26%20pans/%281%29%2C%20a.png?w=600&")
+    detail.get_by_label("What to copy").select_option("Cropped to 1:1")
+    assert colour_in_a_shop(page, copied(page, "<img>")) == "red"
+
+    click_at(page, 0.8, 0.5)
+    detail.get_by_label("Set the focus").press("ArrowRight")
+    expect(detail.locator("#shapes img").first).to_have_css("object-position", "100% 0%")
+    assert colour_in_a_shop(page, copied(page, "<img>")) == "blue"
+    assert read(shop, old)["focus"] == pytest.approx([0.85, 0.5], abs=0.011)
+    detail.get_by_label("Clear the focus").click()
+    assert colour_in_a_shop(page, copied(page, "<img>")) == "red"
+    assert read(shop, old)["focus"] is None
+
+    for content, why in ((CUT_OFF, "damaged or cut off"), (b"Buy milk.", "not an image"), (halves("red", "blue"), "already has")):
+        page.set_input_files("#replacement", file("new.jpg", content))
+        expect(detail.locator("#replacing")).to_contain_text(re.compile(f"{why}.*Nothing has changed"))
+        assert [(each["id"], each["key"]) for each in listed(shop, ".")] == [(old["id"], old["key"])]
+    assert_accessible(page)
+
+    detail.evaluate(DROP, ["IMG_1.png", base64.b64encode(halves("green", "green")).decode()])
+
+    expect(detail).to_contain_text("Links that were copied earlier still show the old picture")
+    new, _ = listed(shop, ".")
+    expect(page).to_have_url(re.compile(new["id"]))
+    assert [new[each] for each in ("key", "filename", "tags", "metadata", "processing")] == [
+        old["key"],
+        "pan.png",
+        ["iron"],
+        {"alt": "Pan"},
+        "resize:50",
+    ]
+    assert colour_in_a_shop(page, copied(page, "<img>")) == "green"
+    expect(page.locator("#large img")).to_have_attribute("src", re.compile(new["id"]))
+    page.reload()
+    detail.get_by_role("button", name="Delete the old picture").click()
+    page.locator("#question").get_by_role("button", name="Delete").click()
+    expect(page.get_by_text("The old picture is deleted.")).to_be_visible()
+    assert [each["id"] for each in listed(shop, ".")] == [new["id"]]
+
+
+def test_a_picture_without_a_key_is_replaced(page, stack):
+    bare = stored(stack, "keyless-bare.jpg", "none")
+    detail = opened(page, stack, bare)
+    page.set_input_files("#replacement", file("new.jpg", CUT_OFF))
+    expect(detail.locator("#replacing")).to_contain_text(re.compile("damaged or cut off.*Nothing has changed"))
+    assert listed(stack, "keyless-bare")[0]["id"] == bare["id"]
+
+    old = stored(stack, "keyless-sized.jpg", rendition="edge=crop:10x10+380+0", tag="kept", metadata='{"alt": "Kept", "sku": 7}')
+    opened(page, stack, old)
+    page.set_input_files("#replacement", file("narrower.jpg", PHOTO))
+
+    expect(detail.locator("#replacing")).to_contain_text("These sizes can't be made from it: edge.")
+    new, _ = listed(stack, "keyless-sized")
+    assert (new["width"], new["tags"], new["metadata"], list(new["renditions"])) == (240, ["kept"], old["metadata"], ["default"])
+
+
+def test_with_presets_only_and_pictures_that_are_not_ones_own(page, strict):
+    image = stored(strict, "strict.jpg", "@thumb", key="shop/strict.jpg")
+    detail = opened(page, strict, image)
+    expect(page.locator("#large img")).to_have_js_property("naturalWidth", 300)
+    url, size = re.fullmatch(r'<img src="(\S+)" .* (width.*) alt="strict">', copied(page, "<img>")).groups()
+    assert ("/s/shop/strict.jpg?preset=web" in url, size) == (True, 'width="300" height="150"')
+    assert strict.http.get(html.unescape(url)).status_code == 200
+    page.set_input_files("#replacement", file("new.jpg"))
+    expect(detail.locator("#replacing")).to_contain_text("Replaced.")
+    assert listed(strict, "strict")[0]["processing"] == image["processing"]
+
+    assert strict.http.get("/s/shop/fetched.jpg?preset=web").status_code == 200
+    opened(page, strict, listed(strict, "fetched")[0])
+    expect(detail).to_contain_text("change the file there")
+    expect(detail.get_by_role("button", name="Replace")).to_be_disabled()
+
+    page.evaluate("sessionStorage.clear(), sessionStorage.setItem('user', 'admin-user')")
+    opened(page, strict, listed(strict, "strict")[0])
+    page.reload()
+    expect(detail).to_contain_text("Only its owner can replace it")
+    assert "/i/" in copied(page, "Link")
+    detail.get_by_text("Technical details").click()
+    expect(detail.locator("#facts")).to_contain_text(image["owner"])
+
+
+def test_a_size_is_cropped_on_the_large_picture(page, stack):
+    image = stored(stack, "cropped.jpg", "resize:60x60:fill")
+    stack.http.patch(image["links"]["self"], headers=stack.as_user(), json={"focus": [0.2, 0.5]})
+    detail = opened(page, stack, image)
+    detail.get_by_label("What to copy").select_option("default, 60 × 60")
+    assert copied(page, "Link").endswith("/resize:60x60:fill:0.2x0.5")
+    detail.get_by_text("Make a size").click()
+
+    detail.get_by_label("Width").fill("120")
+    detail.get_by_label("Height", exact=True).fill("100")
+    expect(detail.get_by_label("Steps")).to_have_attribute("placeholder", "resize:120x100:fill:0.2x0.5:down|format:webp")
+    detail.get_by_label("Shape").select_option("1:1")
+    click_at(page, 0.75, 0.5)
+    detail.get_by_label("Place the crop").press("ArrowRight")
+    assert_accessible(page)
+    detail.get_by_role("button", name="Make").click()
+
+    made = detail.get_by_role("listitem").filter(has_text="webp-120-1x1")
+    expect(made).to_contain_text(re.compile(r"120 × 120 · WebP · \d+ KB.*resize:120x120:fill:0.8x0.(49|5)"))
+    assert read(stack, image)["focus"] == [0.2, 0.5]
+    before, after = page.locator(".before").bounding_box(), page.locator(".after").bounding_box()
+    assert before["x"] + before["width"] <= after["x"]
+
+    # A watermark, an automatic crop and more effort need no grammar either.
+    expect(detail.get_by_text("Upload a logo")).to_be_visible()
+    logo = stored(stack, "<b>logo.jpg", "none", tag="watermark")
+    detail.get_by_label("Automatic crop").check()
+    detail.get_by_role("combobox", name="Watermark").focus()
+    detail.get_by_role("combobox", name="Watermark").select_option(label=logo["filename"])
+    detail.get_by_role("combobox", name="Place").select_option("Top left")
+    detail.get_by_label("Opacity").fill("57")
+    detail.get_by_label("Smaller file").check()
+    detail.get_by_role("button", name="Make").click()
+    steps = f"resize:120x120:fill:auto:down|watermark:{logo['id']}:top-left:0.2:0.57|format:webp|effort:high"
+    expect(detail.get_by_role("listitem").filter(has_text="webp-120-1x1-auto-marked")).to_contain_text(steps)
+    assert_accessible(page)
+
+
+def test_a_download_ends_as_its_content_type_says(page, stack):
+    detail = opened(page, stack, stored(stack, "Öl's holiday.html"))
+    detail.locator("#made summary").click()
+    for label, name in (("Download default", "Öl-s-holiday.html-default.jpg"), ("Download the original", "Öl's holiday.html.jpg")):
+        with page.expect_download() as download:
+            detail.get_by_label(label).click()
+        assert download.value.suggested_filename == name
+    assert download.value.path().read_bytes() == SMALL
+
+
+def test_a_picture_that_is_finished_while_it_opens(page, stack):
+    made = stored(stack, "meanwhile.jpg")
     earlier = made | {"status": "processing", "renditions": {"default": {"status": "processing"}}}
     page.route(f"**/api/v1/images/{made['id']}", lambda route: route.fulfill(json=earlier), times=1)
 
-    page.goto(f"{stack.url}/#{made['id']}")
+    opened(page, stack, made)
 
-    expect(page.locator("#renditions")).to_contain_text("800 × 600", timeout=10_000)
+    expect(page.locator("#large img")).to_have_js_property("naturalWidth", 400)
+    expect(page.locator("#renditions")).to_contain_text("100 × 50")
 
 
-def test_the_address_of_the_page_cannot_make_it_ask_for_another_path(page: Page, stack: Stack) -> None:
+def test_the_address_of_the_page_cannot_make_it_ask_for_another_path(page, stack):
     with page.expect_request(lambda request: "secret" in request.url and "/api/" in request.url) as asked:
         page.goto(f"{stack.url}/#../secret")
 
     assert "/api/v1/images/" in asked.value.url
-
-
-def test_an_original_alone_is_found_and_its_facts_stay_text(page, stack):
-    image = stored(stack, "alone.jpg", "none", tag=MARKUP, key=MARKUP, metadata=json.dumps({"<i>": "<b>bold</b>"}))
-    page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
-    page.goto(stack.url)
-    for text, found in (("no such", []), (MARKUP, ["alone.jpg"]), ("no such", []), (image["id"], ["alone.jpg"])):
-        page.get_by_label("Search by name").fill(text)
-        expect(page.locator(".row .name")).to_have_text(found)
-    expect(row(page, "alone.jpg").locator("img")).to_have_js_property("naturalWidth", 200)
-
-    page.get_by_role("link", name="alone.jpg").click()
-
-    expect(page.locator("dd")).to_have_text([image["id"], MARKUP, image["owner"], '{ "<i>": "<b>bold</b>" }'])
-    with page.expect_download() as download:
-        page.get_by_role("button", name="Download the original").click()
-    assert (download.value.suggested_filename, download.value.path().read_bytes()) == ("alone.jpg", SMALL)
-    page.get_by_label("New tag").fill("new")
-    page.get_by_label("New tag").press("Enter")
-    expect(page.locator("#detail-tags button")).to_have_text([MARKUP, "new"])
-    page.get_by_label(f"Remove the tag {MARKUP}").click()
-    expect(page.locator("#detail-tags button")).to_have_text(["new"])
-
-
-def test_a_download_ends_as_its_content_type_says(page, stack):
-    image = stored(stack, "Öl's holiday.html")
-    page.goto(f"{stack.url}/#{image['id']}")
-    for role, label, name in (
-        ("button", "Download the original", "Öl's holiday.html.jpg"),
-        ("link", "Download", "Öl-s-holiday-default.jpg"),
-    ):
-        with page.expect_download() as download:
-            page.get_by_role(role, name=label, exact=True).click()
-        assert download.value.suggested_filename == name
-
-
-def test_the_arrow_keys_go_through_the_pictures_except_in_a_field(page, stack):
-    for name in ("third", "second", "newest"):
-        stored(stack, f"arrow-{name}.jpg")
-    page.goto(stack.url)
-    page.get_by_role("link", name="arrow-newest").click()
-    expect(page.get_by_label("Previous")).to_be_disabled()
-
-    for key, name in (("ArrowRight", "second"), ("ArrowRight", "third"), ("ArrowLeft", "second")):
-        page.keyboard.press(key)
-        expect(page.locator("#detail-name")).to_contain_text(name)
-    page.get_by_label("New tag").press("ArrowRight")
-    page.get_by_label("Previous").click()
-    expect(page.locator("#detail-name")).to_contain_text("newest")
-    page.go_back()
-    expect(page.get_by_role("dialog")).to_be_hidden()
-
-
-def test_a_watermark_an_automatic_crop_and_more_effort_need_no_grammar(page, stack):
-    page.goto(f"{stack.url}/#{stored(stack, 'marked.jpg')['id']}")
-    expect(page.get_by_text("Upload a logo")).to_be_visible()
-    logo = stored(stack, "<b>logo.jpg", "none", tag="watermark")
-
-    page.get_by_label("Shape").select_option("1:1")
-    page.get_by_label("Automatic crop").check()
-    page.get_by_role("combobox", name="Watermark").focus()
-    page.get_by_role("combobox", name="Watermark").select_option(label=logo["filename"])
-    page.get_by_label("Place").select_option("Top left")
-    page.get_by_label("Opacity").fill("57")
-    page.get_by_label("Smaller file").check()
-    page.get_by_role("button", name="Make").click()
-
-    made = page.get_by_role("listitem").filter(has_text="webp-800-1x1-auto-marked")
-    expect(made).to_contain_text("200 × 200 · WebP")
-    expect(made).to_contain_text(f"resize:800x800:fill:auto:down|watermark:{logo['id']}:top-left:0.2:0.57|format:webp|effort:high")
-    assert_accessible(page)
-
-
-def test_a_square_is_made_by_clicks_and_shown_beside_its_original(page, stack):
-    image = stored(stack, "square.jpg")
-    page.goto(f"{stack.url}/#{image['id']}")
-    expect(page.get_by_role("slider")).to_be_visible()
-
-    page.get_by_label("Width").fill("120")
-    page.get_by_label("Shape").select_option("1:1")
-    page.get_by_label("Format").select_option("PNG")
-    picker = page.get_by_label("What must stay")
-    expect(picker).to_be_visible()
-    box = picker.locator("img").bounding_box()
-    picker.click(position={"x": box["width"] * 0.75, "y": box["height"] * 0.5})
-    picker.press("ArrowRight")
-    page.get_by_role("button", name="Make").click()
-
-    made = page.get_by_role("listitem").filter(has_text="png-120-1x1")
-    expect(made).to_contain_text(re.compile(r"120 × 120 · PNG · \d+ KB.*resize:120x120:fill:0.8x0.(49|5)"))
-    assert set(stack.final(stack.as_user(), image["id"])["renditions"]) == {"default", "png-120-1x1"}
-    expect(page.get_by_role("slider")).to_be_hidden()
-    before, after = page.locator(".before").bounding_box(), page.locator(".after").bounding_box()
-    assert before["x"] + before["width"] <= after["x"]
-    assert_accessible(page)

@@ -35,7 +35,7 @@ def test_accessible(page: Page, stack: Stack, scheme: Any) -> None:
     page.keyboard.press("Escape")
 
     page.get_by_role("link", name=f"good-{scheme}.jpg").first.click()
-    expect(page.get_by_alt_text("Original")).to_be_visible()
+    expect(page.get_by_label("Set the focus")).to_be_enabled()
     assert_accessible(page)
 
 

@@ -86,7 +86,7 @@ def test_a_size_is_checked_while_it_is_typed(opened: Page) -> None:
     opened.get_by_role("button", name="Sizes").click()
     opened.get_by_role("button", name="+ size").click()
     opened.get_by_text("More options").click()
-    opened.get_by_label("Name", exact=True).fill("gray")
+    opened.get_by_label("Name of the size").fill("gray")
     steps = opened.get_by_label("Steps")
 
     steps.press_sequentially("grayscales")

@@ -1,0 +1,133 @@
+// Copies the opened picture as a link, an <img>, Markdown or a curl command: whole, in a shape, or as a size that was made.
+
+import { allowed, byPath, pathOf, patient, shown } from "./api.js"
+import { isDamaged, loaded } from "./detail-picture.js"
+import { image, onShow, save } from "./detail-state.js"
+import { button, copy, find, make, say, sayError } from "./dom.js"
+import { SHAPES, USUAL_WIDTH, aroundFocus, cropOf, effects, isSameShape, isWhole, wholePresets } from "./shapes.js"
+import { snippets } from "./snippets.js"
+import { isShownByBrowsers, results } from "./words.js"
+
+const WIDTHS = [400, 800, 1200, USUAL_WIDTH, 2400]
+const FOLLOWS = "This address follows the picture: it shows a replacement or a new focus too, once a browser's stored copy has expired."
+const FOLLOWS_FILE = "This address follows the picture: it shows a replacement too, once a browser's stored copy has expired."
+const STAYS = "This link always shows the picture as it is now. Copy it again after you replace the file or move the focus."
+
+const menu = find("copy-what")
+// Each is `{value, text, note, picture}`. `picture` returns what `snippets` needs.
+let choices = []
+// The user's choice also holds for the next picture.
+let wanted = null
+let state = null
+const links = new Map()
+
+function link(of, processing) {
+  const key = `${of.id} ${processing}`
+  const forget = (error) => {
+    links.delete(key)
+    throw error
+  }
+  if (!links.has(key)) links.set(key, patient.link(of, processing).catch(forget))
+  return links.get(key)
+}
+
+// The whole picture, or with a ratio its crop around the focus. Each width is made when somebody first asks for it.
+async function shaped(of, path, name, ratio) {
+  const widest = Math.max(1, Math.floor(of.width * (ratio ? cropOf(of, ratio).width : 1)))
+  const sized = async (w, format = "auto") => {
+    const h = Math.max(1, Math.round(w / (ratio ?? of.width / of.height)))
+    const parameters = { w, ...(ratio && { h, fit: "crop" }), ...(format === "auto" ? { auto: "format" } : { fm: format }) }
+    const steps = aroundFocus(`resize:${ratio ? `${w}x${h}:fill` : w}:down|format:${format}`, of.focus)
+    return { width: w, height: h, url: path ? byPath(path, of, parameters) : await link(of, steps) }
+  }
+  const format = /png|gif|webp/.exec(of.content_type)?.[0] ?? "jpeg"
+  const widths = new Set(WIDTHS.map((each) => Math.min(each, widest)))
+  const width = Math.min(USUAL_WIDTH, widest)
+  const [file, ...alike] = await Promise.all([sized(width, format), ...[...widths].map((each) => sized(each))])
+  return { ...alike.find((each) => each.width === width), name, alike, fileUrl: file.url, content_type: `image/${format}` }
+}
+
+// A size that was made, with those that look the same. One that was cropped in the middle is cropped around the focus instead.
+async function made(of, result, presetsOnly) {
+  const focused = async (each) => {
+    const steps = presetsOnly ? each.processing : aroundFocus(each.processing, of.focus)
+    return steps === each.processing ? each : { ...each, url: await link(of, steps) }
+  }
+  const alike = results(of).filter((each) => isShownByBrowsers(each) && isSameShape(each, result) && effects(each) === effects(result))
+  return { ...(await focused(result)), alike: await Promise.all(alike.map(focused)) }
+}
+
+// Only the picture itself tells a preset's size and format.
+async function preset(of, path, chosen, presets) {
+  const measured = async ({ name, processing }) => {
+    const url = await link(of, `@${name}`)
+    const { naturalWidth: width, naturalHeight: height } = await loaded(shown(url))
+    const content_type = processing.match(/format:(\w+)/)?.[1] ?? of.content_type.replace("heic", "jpeg")
+    return { name, width, height, content_type, url: path ? byPath(path, of, { preset: name }) : url }
+  }
+  return { ...(await measured(chosen)), alike: await Promise.all((isWhole(chosen) ? wholePresets(presets) : []).map(measured)) }
+}
+
+async function choicesOf(of) {
+  const [path, { presets, presetsOnly }] = await Promise.all([pathOf(of), allowed()])
+  const sizes = results(of).map((result) => {
+    const picture = () => made(of, result, presetsOnly)
+    return { value: `size ${result.name}`, text: `${result.name}, ${result.width} × ${result.height}`, note: STAYS, picture }
+  })
+  if (presetsOnly) {
+    const ordered = [...new Set([...wholePresets(presets), ...presets])].filter(({ processing }) => !processing.includes("format:tif"))
+    const note = path ? FOLLOWS_FILE : STAYS
+    const offered = ordered.map((each) => ({ value: `@${each.name}`, text: each.name, note, picture: () => preset(of, path, each, presets) }))
+    return [...offered, ...sizes]
+  }
+  const note = path ? FOLLOWS : STAYS
+  const crop = ([shape, ratio]) => ({ value: shape, text: `Cropped to ${shape}`, note, picture: () => shaped(of, path, shape.replace(":", "x"), ratio) })
+  return [{ value: "whole", text: "Whole picture", note, picture: () => shaped(of, path) }, ...Object.entries(SHAPES).map(crop), ...sizes]
+}
+
+const chosenOf = (all) => all.find(({ value }) => value === wanted) ?? all[0]
+
+function showNote() {
+  find("copy-note").textContent = chosenOf(choices)?.note ?? "This service makes only presets, and has none that browsers show."
+  menu.hidden = find("copy-as").hidden = !choices.length
+}
+
+async function snippet(of, what) {
+  // A source must know the focus before anybody asks for the crop.
+  await save(of.id, ["focus"])
+  return snippets(of, await chosenOf(await choicesOf(of)).picture())[what]
+}
+
+// Safari lets a page write to the clipboard only during the click, so it gets a promise of the text.
+async function copyAs(what) {
+  const text = snippet(image, what)
+  const blob = text.then((known) => new Blob([known], { type: "text/plain" }))
+  blob.catch(sayError)
+  try {
+    await navigator.clipboard.write([new ClipboardItem({ "text/plain": blob })])
+    say(`${what} copied.`)
+  } catch {
+    text.then((known) => copy(known, what), () => {})
+  }
+}
+
+find("copy-as").append(...["Link", "<img>", "Markdown", "curl"].map((what) => button(what, () => copyAs(what), { className: what === "Link" ? "main" : "" })))
+menu.onchange = () => {
+  wanted = menu.value
+  showNote()
+}
+
+onShow(async (of, isNew) => {
+  find("detail-copy").hidden = isDamaged(of)
+  if (isNew) links.clear()
+  const now = JSON.stringify([of.id, of.key, results(of).map(({ name, url }) => [name, url])])
+  if (state === now) return
+  state = now
+  // If this fails, a click tries again and says why.
+  const found = await choicesOf(of).catch(() => null)
+  if (state !== now) return
+  if (!found) return (state = null)
+  choices = found
+  menu.replaceChildren(...choices.map((each) => make("option", { value: each.value, selected: each === chosenOf(choices) }, each.text)))
+  showNote()
+})

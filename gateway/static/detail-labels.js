@@ -1,0 +1,51 @@
+// The opened picture's name, alt text and tags. There is no button: a field is saved when one leaves it.
+
+import { discard, draftOf, edit, image, onShow, problemOf, removeTag, save, storedImage } from "./detail-state.js"
+import { button, find, make, sayError } from "./dom.js"
+import { altOf } from "./snippets.js"
+
+const fields = { filename: find("detail-filename"), alt: find("detail-alt"), tag: find("new-tag") }
+let wasEdited = false
+
+for (const [name, input] of Object.entries(fields)) {
+  input.oninput = () => edit({ [name]: input.value })
+  input.onblur = () => image && document.hasFocus() && save(image.id, [name])
+  input.onkeydown = (event) => {
+    if (event.key !== "Enter" || event.isComposing) return
+    event.preventDefault()
+    save(image.id, [name])
+  }
+}
+
+onShow(({ id, tags }, isNew) => {
+  const [draft, problem, stored] = [draftOf(id), problemOf(id), storedImage()]
+  const values = { filename: stored.filename, alt: altOf(stored), tag: "", ...draft }
+  // Setting the same text again would move the cursor.
+  for (const [name, input] of Object.entries(fields)) if (input.value !== values[name]) input.value = values[name]
+  wasEdited = Boolean(draft) || (wasEdited && !isNew)
+  find("saved").textContent = wasEdited && !draft ? "✓ Saved" : ""
+  showProblem(id, problem ?? "")
+  showTags(tags)
+})
+
+function showProblem(id, problem) {
+  const box = find("unsaved")
+  if (box.dataset.shown === id + problem) return
+  box.dataset.shown = id + problem
+  const parts = [make("p", {}, `Not saved: ${problem}`), button("Save again", () => save(id)), button("Discard", () => discard(id))]
+  box.replaceChildren(...(problem ? parts : []))
+}
+
+// The buttons stay if they can, because one of them may have the focus.
+function showTags(tags) {
+  const list = find("detail-tags")
+  if (list.dataset.shown === JSON.stringify(tags)) return
+  list.dataset.shown = JSON.stringify(tags)
+  const remove = (tag, { detail }) => {
+    // The button goes, so the keyboard needs another place. After a tap, this would bring up a phone's keyboard.
+    if (!detail) fields.tag.focus()
+    removeTag(image, tag).catch(sayError)
+  }
+  const chip = (tag) => make("button", { type: "button", onclick: (event) => remove(tag, event), ariaLabel: `Remove the tag ${tag}` }, make("bdi", {}, tag))
+  list.replaceChildren(...tags.map(chip))
+}

@@ -1,0 +1,108 @@
+// The large picture. It is a size that exists if one will do, else a new one, and the original only where no size can be had.
+
+import { allowed, patient, service, shown } from "./api.js"
+import { drawThumbHash } from "./client/index.js"
+import { onShow } from "./detail-state.js"
+import { find, make } from "./dom.js"
+import { isWhole, wholePresets } from "./shapes.js"
+import { format, isFinal, isShownByBrowsers, progress, results } from "./words.js"
+
+// Few sides, so that windows of all sizes share their renditions.
+const SIDES = [1600, 3200]
+// A picture that has this part of the screen's pixels looks sharp.
+const SHARP = 0.7
+
+const stage = find("stage")
+const large = find("large").querySelector("img")
+let loading = null
+let begun = null
+
+export const isDamaged = ({ error }) => error?.code === "corrupt-image"
+
+// Returns the picture at this address once it can be shown.
+export async function loaded(src) {
+  const picture = make("img", { src })
+  await new Promise((resolve, reject) => Object.assign(picture, { onload: resolve, onerror: () => reject(new Error("The picture can't be loaded.")) }))
+  return picture
+}
+
+// Returns a `blob:` address, which lasts until the signal.
+export async function originalOf(image, signal) {
+  const src = URL.createObjectURL(await service.download(image, { original: true, signal }))
+  signal.addEventListener("abort", () => URL.revokeObjectURL(src))
+  return src
+}
+
+// A link to the whole picture with about this longer side, or null if the presets have none.
+export async function wholeLink(image, side = SIDES[0]) {
+  const { presets, presetsOnly } = await allowed()
+  const [preset] = wholePresets(presets)
+  if (presetsOnly && !preset) return null
+  return shown(await patient.link(image, presetsOnly ? `@${preset.name}` : `resize:${side}x${side}:down|format:auto`))
+}
+
+// Ends when another picture is opened, or none.
+export const whileOpened = () => loading.signal
+
+export function dropPicture() {
+  loading?.abort()
+  begun = null
+  for (const picture of find("detail").querySelectorAll("img")) picture.removeAttribute("src")
+}
+
+onShow((image, isNew) => {
+  if (isNew) {
+    dropPicture()
+    loading = new AbortController()
+    stage.style.setProperty("--ratio", image.width / image.height)
+    stage.style.setProperty("--width", `${image.width}px`)
+  }
+  if (begun === image.status) return
+  begun = image.status
+  if (large.hasAttribute("src")) return
+  const canvas = make("canvas")
+  if (image.placeholder) drawThumbHash(canvas, image.placeholder.thumbhash)
+  find("large").querySelector("canvas").replaceWith(canvas)
+  if (isDamaged(image)) tell("none", "This file can't be shown.")
+  else if (!isFinal(image)) tell("loading", progress(image.status))
+  else load(image, loading.signal)
+})
+
+function tell(state, note) {
+  stage.dataset.picture = state
+  find("stage-note").textContent = note
+  find("large").disabled = state !== "whole"
+}
+
+async function load(image, signal) {
+  tell("loading", image.placeholder ? "" : "Loading …")
+  const wide = Math.min(image.width, devicePixelRatio * Math.min(stage.clientWidth, (stage.clientHeight * image.width) / image.height))
+  const side = SIDES.find((each) => each >= SHARP * wide * Math.max(1, image.height / image.width)) ?? SIDES.at(-1)
+  const made = results(image).filter(isShownByBrowsers).sort((a, b) => a.width - b.width)
+  const sharp = made.filter(isWhole).find(({ width }) => width >= SHARP * wide)
+  const best = sharp ?? made.findLast(isWhole)
+
+  // Returns whether it is shown. If not, the next way is tried.
+  async function put(address, state = "whole") {
+    try {
+      const src = await address()
+      if (!src) return false
+      await loaded(src)
+      signal.throwIfAborted()
+      for (const picture of [large, ...find("shapes").querySelectorAll("img")]) picture.src = src
+      tell(state, "")
+      return true
+    } catch {
+      return signal.aborted
+    }
+  }
+
+  const hasSize = await put(() => best && shown(best.url))
+  if ((hasSize && sharp) || signal.aborted) return
+  if ((await put(() => wholeLink(image, side))) || hasSize) return
+  if (await put(() => isShownByBrowsers(image) && originalOf(image, signal))) return
+  // A point on a cropped or turned size isn't that point of the original, so this one takes no focus.
+  if (await put(() => made.length && shown(made.at(-1).url), "changed")) return
+  const why = isShownByBrowsers(image) ? "The picture can't be loaded." : `Browsers can't show ${format(image.content_type)}, and no size can be made.`
+  tell("none", `${why} Download it to see it.`)
+}

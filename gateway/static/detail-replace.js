@@ -1,0 +1,127 @@
+// Replacing the opened picture's file: the button, the drop, and what the user is told before, during and after it.
+
+import { patient, service } from "./api.js"
+import { image, onShow, save } from "./detail-state.js"
+import { button, confirmed, find, make, say, sayError } from "./dom.js"
+import { forget, update } from "./list.js"
+import { replace } from "./replace.js"
+import { user } from "./session.js"
+
+const dialog = find("detail")
+const box = find("replacing")
+// By the id of the picture that they are shown with: `{parts, isBad, isRunning}`. They outlast going to another picture.
+const notices = new Map()
+
+export function whyNotReplaced({ owner, is_copy }) {
+  if (is_copy) return "This picture is fetched from a source. To replace it, change the file there. If you delete it here, it is fetched again."
+  if (owner !== user().id) return "This picture belongs to somebody else. Only its owner can replace it."
+  return ""
+}
+
+function notify(id, notice) {
+  notices.set(id, notice)
+  if (image?.id === id) showNotice()
+}
+
+function showNotice() {
+  const { parts = [], isBad = false, isRunning } = notices.get(image.id) ?? {}
+  const hadFocus = box.contains(document.activeElement)
+  if (parts[0] !== box.firstChild) box.replaceChildren(...parts)
+  if (hadFocus && !box.contains(document.activeElement)) find("replace").focus()
+  box.classList.toggle("bad", isBad)
+  find("replace").ariaDisabled = Boolean(isRunning || whyNotReplaced(image))
+}
+
+const refusal = () => whyNotReplaced(image) || (notices.get(image.id)?.isRunning && "This picture is being replaced already.")
+
+async function start(files) {
+  const wrong = refusal() || (files.length > 1 && "Drop one file to replace this picture. To add pictures, go back to the list.")
+  if (wrong || !files.length) return wrong && say(wrong)
+  const [old, file, stopping] = [image, files[0], new AbortController()]
+  const [text, bar, cancel] = [make("p"), make("progress", { ariaLabel: "Sent" }), button("Cancel", () => stopping.abort())]
+  const tell = (part) => {
+    const words = part === null ? "Checking the new file and making its sizes …" : typeof part === "string" ? part : `Sending ${file.name} …`
+    if (text.textContent !== words) text.textContent = words
+    if (typeof part === "number") bar.value = part
+    else bar.removeAttribute("value")
+    cancel.hidden = part === null
+  }
+  tell(0)
+  notify(old.id, { parts: [text, bar, cancel], isRunning: true })
+  box.scrollIntoView({ block: "nearest" })
+  let done
+  try {
+    await save(old.id)
+    done = await replace(old.id, file, tell, stopping.signal)
+  } catch (error) {
+    if (stopping.signal.aborted) return notify(old.id, {})
+    const why = `${file.name} didn't replace this picture. ${error.message} Nothing has changed.`
+    if (image?.id !== old.id) say(`${old.filename} wasn't replaced. ${error.message}`)
+    return notify(old.id, { parts: [make("p", {}, why), button("OK", () => notify(old.id, {}))], isBad: true })
+  }
+  await goOn(old, done)
+}
+
+async function goOn(old, { image: fresh, missing }) {
+  try {
+    // The user may have gone on describing the old picture.
+    await save(old.id)
+    const latest = await patient.get(old)
+    update(latest)
+    const [tags, metadata] = [latest.tags, { ...latest.metadata, alt: latest.metadata.alt ?? null }]
+    const isSame = JSON.stringify([tags, latest.metadata]) === JSON.stringify([fresh.tags, fresh.metadata])
+    update(isSame ? fresh : await patient.update(fresh, { tags, metadata }))
+  } catch (error) {
+    if (error.status !== 404) sayError(error)
+  }
+  notify(old.id, {})
+  const more = [old.focus && "Set the focus again.", missing.length && `These sizes can't be made from it: ${missing.join(", ")}.`]
+  offerToDelete(fresh, old, more.filter(Boolean).join(" "))
+  if (image?.id === old.id) location.replace(`#${fresh.id}`)
+  else say(`${old.filename} is replaced.`)
+}
+
+function offerToDelete(fresh, old, more = "") {
+  const close = () => notify(fresh.id, {})
+  const remove = async () => {
+    if (!(await confirmed("Delete the old picture? Links that still show it stop working.", "Delete"))) return
+    try {
+      await service.delete(old)
+    } catch (error) {
+      if (error.status !== 404) return sayError(error)
+    }
+    forget(old.id)
+    close()
+    say("The old picture is deleted.")
+  }
+  const except = fresh.key ? ", unless they are addresses that follow the picture" : ""
+  const text = make("p", {}, make("b", {}, "Replaced. "), `Links that were copied earlier still show the old picture${except}. ${more}`)
+  notify(fresh.id, { parts: [text, button("Delete the old picture", remove), button("Keep it", close)] })
+}
+
+onShow(async (opened, isNew) => {
+  showNotice()
+  // It was replaced before this page was loaded, or by somebody else.
+  if (!isNew || !opened.replaces || !opened.key || opened.is_copy || notices.has(opened.id)) return
+  const old = await service.get(opened.replaces).catch(() => null)
+  if (old && !old.key) offerToDelete(opened, old)
+})
+
+find("replace").onclick = () => (refusal() ? say(refusal()) : find("replacement").click())
+find("replacement").onchange = ({ target }) => {
+  start([...target.files])
+  target.value = ""
+}
+
+// The page behind the dialog would take these files as new pictures.
+for (const type of ["dragenter", "dragover", "dragleave", "drop"]) {
+  dialog.addEventListener(type, (event) => {
+    event.stopPropagation()
+    if (!event.dataTransfer.types.includes("Files")) return
+    event.preventDefault()
+    dialog.classList.toggle("replace-by-drop", type === "dragover" && !refusal())
+    if (type === "drop") start([...event.dataTransfer.files])
+  })
+}
+
+addEventListener("beforeunload", (event) => [...notices.values()].some(({ isRunning }) => isRunning) && event.preventDefault())

@@ -1,0 +1,122 @@
+// The sizes that were made from the opened picture: their list, the form for one more, and the comparison with the original.
+
+import { askedAs, service, shown } from "./api.js"
+import { cropWith } from "./detail-focus.js"
+import { isDamaged, loaded, originalOf, whileOpened } from "./detail-picture.js"
+import { image, onShow, refresh } from "./detail-state.js"
+import { button, find, icon, make, sayError } from "./dom.js"
+import { isSameShape } from "./shapes.js"
+import { SizeForm } from "./size-form.js"
+import { presetsOnly } from "./sizes.js"
+import { fileName } from "./snippets.js"
+import { bytes, format, isShownByBrowsers, mayRetry, progress, results } from "./words.js"
+
+const [before, after] = find("compare").querySelectorAll("img")
+// By owner, because each has watermarks of their own. A form keeps what was typed from one picture to the next.
+const forms = new Map()
+// The name of the size that is compared with the original, or null.
+let compared = null
+let hasOriginal = false
+let focus
+
+const comparable = () => results(image).filter(isShownByBrowsers).sort((a, b) => b.width - a.width)
+const about = ({ width, height, content_type, size_bytes }) => `${width} × ${height} · ${format(content_type)} · ${bytes(size_bytes)}`
+
+function compare(name) {
+  compared = name
+  showSizes()
+}
+
+find("comparing").onclick = () => {
+  compare(find("compare").hidden ? comparable()[0].name : null)
+  if (compared) find("made").open = true
+}
+find("slider").oninput = ({ target }) => find("stage").style.setProperty("--at", `${target.value}%`)
+find("large").querySelector("img").addEventListener("load", () => image && showComparison())
+find("making").ontoggle = () => {
+  if (!image) return
+  showForm()
+  if (find("making").open) compare(null)
+}
+find("making").oninput = () => {
+  showForm()
+  compare(null)
+}
+
+onShow((_, isNew) => {
+  if (isNew) [compared, hasOriginal, focus] = [null, false, undefined]
+  find("making").hidden = isDamaged(image)
+  showForm()
+  showSizes()
+})
+
+function showForm() {
+  if (!find("making").open) return cropWith(null)
+  if (!forms.has(image.owner)) forms.set(image.owner, new SizeForm("Make", ask, presetsOnly, image.owner))
+  const form = forms.get(image.owner)
+  if (!form.element.isConnected) find("add-rendition").replaceChildren(form.element)
+  // The crop starts at the focus.
+  if (focus !== String(image.focus)) form.keep(image.focus)
+  focus = String(image.focus)
+  cropWith(form)
+}
+
+async function ask(name, processing) {
+  const { id } = image
+  await service.addRendition(id, name, (await askedAs(processing)) ?? processing)
+  await refresh(id)
+  if (image?.id !== id) return
+  find("made").open = true
+  compare(name)
+}
+
+function showSizes() {
+  const sizes = Object.entries(image.renditions)
+  const list = find("renditions")
+  find("made").hidden = !sizes.length || isDamaged(image)
+  find("made-count").textContent = sizes.length
+  // The lines stay if they can, because one of them may have the focus.
+  const state = JSON.stringify([image.id, image.filename, sizes.map(([name, { status, processing }]) => [name, status, processing])])
+  if (list.dataset.shown !== state) list.replaceChildren(...sizes.map(line))
+  list.dataset.shown = state
+  for (const each of list.querySelectorAll("[aria-pressed]")) each.ariaPressed = each.value === compared
+  showComparison()
+}
+
+function line([name, { status, processing, error, result }]) {
+  const text = make("span", {}, result ? about(result) : (error?.detail ?? progress(status)))
+  const onclick = () => compare(compared === name ? null : name)
+  const properties = { type: "button", value: name, onclick, title: "Compare with the original", "aria-pressed": false }
+  const pick = make("button", { ...properties, disabled: !result || !isShownByBrowsers(result) }, make("b", {}, name), text, make("code", {}, processing))
+  const saving = result && { href: shown(result.url), download: fileName(image, { name, ...result }), ariaLabel: `Download ${name}` }
+  const download = saving && make("a", { ...saving, className: "button", title: "Download" }, icon("download"))
+  const retry = error && mayRetry(error) && button("Try again", () => ask(name, processing).catch(sayError))
+  return make("li", { "data-state": status }, pick, download, retry)
+}
+
+function showComparison() {
+  const result = comparable().find(({ name }) => name === compared)
+  find("comparing").hidden = !comparable().length
+  find("comparing").ariaPressed = Boolean(result)
+  find("compare").hidden = !result
+  find("large").hidden = Boolean(result)
+  if (!result) return
+  find("compare").dataset.layout = isSameShape(image, result) ? "slider" : "beside"
+  find("after-name").textContent = `${result.name} · ${bytes(result.size_bytes)}`
+  after.alt = result.name
+  if (after.getAttribute("src") !== shown(result.url)) after.src = shown(result.url)
+  // The large picture stands in for an original that is still on its way, or that browsers can't show.
+  const large = find("large").querySelector("img")
+  if (!before.src.startsWith("blob:") && large.src && find("stage").dataset.picture === "whole") before.src = large.src
+  if (!hasOriginal && isShownByBrowsers(image)) showOriginal(whileOpened())
+}
+
+async function showOriginal(signal) {
+  hasOriginal = true
+  try {
+    const { src } = await loaded(await originalOf(image, signal))
+    if (!signal.aborted) before.src = src
+  } catch (error) {
+    if (!signal.aborted) sayError(error)
+  }
+}

@@ -1,0 +1,119 @@
+// The picture that is opened, and what the user has changed but the service doesn't have yet. Such a draft belongs to its picture,
+// and stays until it is saved, whichever picture is opened meanwhile.
+
+import { patient, service } from "./api.js"
+import { say } from "./dom.js"
+import { retag, update } from "./list.js"
+import { altOf } from "./snippets.js"
+
+const NO_SLASH = "A name can't contain / or \\."
+
+// By id: `{filename, alt, focus, tag}`, of which any may be missing.
+const drafts = new Map()
+const problems = new Map()
+const listeners = []
+// As the service has it.
+let stored = null
+let saving = Promise.resolve()
+let changes = 0
+
+// With its draft. Null while the dialog is closed.
+export let image = null
+
+// `listener` gets the image, and whether it was opened just now.
+export const onShow = (listener) => listeners.push(listener)
+
+export const draftOf = (id) => drafts.get(id)
+
+// Why its draft couldn't be saved.
+export const problemOf = (id) => problems.get(id)
+
+export function show(found) {
+  const isNew = found?.id !== stored?.id
+  if (isNew && stored) save(stored.id)
+  stored = image = found
+  if (!found) return
+  const { filename, alt = altOf(found), focus = found.focus } = drafts.get(found.id) ?? {}
+  image = { ...found, filename: filename?.trim() || found.filename, focus, metadata: { ...found.metadata, alt } }
+  for (const listener of listeners) listener(image, isNew)
+}
+
+export const storedImage = () => stored
+
+export async function refresh(id) {
+  const before = changes
+  const found = await service.get(id)
+  // A change may have overtaken this response.
+  if (changes !== before) return refresh(id)
+  if (stored?.id === id) show(found)
+  update(found)
+}
+
+export function edit(fields) {
+  drafts.set(stored.id, { ...drafts.get(stored.id), ...fields })
+  show(stored)
+}
+
+export function discard(id) {
+  drafts.delete(id)
+  problems.delete(id)
+  if (stored?.id === id) show(stored)
+}
+
+// One after the other, so that the last change wins.
+function inTurn(action) {
+  const done = saving.then(action)
+  saving = done.catch(() => {})
+  return done
+}
+
+function changed(found) {
+  changes += 1
+  if (stored?.id === found.id) stored = found
+}
+
+export const removeTag = (of, tag) =>
+  inTurn(async () => {
+    changed(await retag(of, tag, false))
+    show(stored)
+  })
+
+// Saves these fields of the picture's draft, by default all. It never throws: `problemOf` says what went wrong.
+export const save = (id, names = ["filename", "alt", "focus", "tag"]) =>
+  inTurn(async () => {
+    if (!drafts.has(id)) return
+    let problem
+    // One at a time, because a name that is refused must not hold up the alt text.
+    for (const name of names.filter((each) => each in drafts.get(id))) await saveField(id, name).catch((error) => (problem = error))
+    if (problem?.status === 404 || !Object.keys(drafts.get(id) ?? {}).length) return discard(id)
+    if (problem) problems.set(id, problem.message)
+    if (stored?.id === id) show(stored)
+    else if (problem) say(`A change isn't saved: ${problem.message} It is still there when you open that picture again.`)
+  })
+
+async function saveField(id, name) {
+  const value = drafts.get(id)?.[name]
+  if (value === undefined) return
+  const text = name === "focus" ? null : value.trim()
+  if (name === "filename" && /[/\\]/.test(text)) throw new Error(NO_SLASH)
+  const patch = { filename: text && { filename: text }, alt: { metadata: { alt: text || null } }, focus: { focus: value } }[name]
+  if (patch) {
+    const found = await patient.update(id, patch)
+    changed(found)
+    update(found)
+  } else if (name === "tag" && text) {
+    changed(await retag({ id }, text, true))
+  }
+  // Somebody may have typed on.
+  if (drafts.get(id)?.[name] === value) delete drafts.get(id)[name]
+}
+
+// A phone may close a page in the background without a word. A tag that is half typed can wait.
+document.addEventListener("visibilitychange", () => document.hidden && stored && save(stored.id, ["filename", "alt", "focus"]))
+addEventListener("online", () => [...drafts.keys()].forEach((id) => save(id)))
+addEventListener("beforeunload", (event) => {
+  for (const id of drafts.keys()) {
+    save(id)
+    event.preventDefault()
+  }
+})

@@ -1,0 +1,77 @@
+// Makes a new image from a file, to take an old one's place. The old one stays as it is until the new one is completed.
+
+import { askedAs, patient, service, sleep } from "./api.js"
+import { ProcessingFailed, Unreachable } from "./client/index.js"
+import { wholeLink } from "./detail-picture.js"
+import { forget } from "./list.js"
+import { title } from "./snippets.js"
+import { upload } from "./uploads.js"
+
+// An upload may ask for so many. The others are added afterwards.
+const AT_UPLOAD = 20
+const SAME = "This is the file that the picture already has."
+
+// `tell` gets what `upload` tells, and null once the file is sent. `signal` stops the sending. Returns the new `image`, and the names
+// of the sizes that it is `missing`. If it throws, nothing has changed.
+export async function replace(id, file, tell, signal) {
+  // Another replacement may have taken its key since it was opened.
+  const old = await service.get(id)
+  const { sizes, missing } = await sizesOf(old)
+  const sent = await send(old, file, sizes, tell, signal)
+  if (sent.id === old.id) throw new Error(SAME)
+  tell(null)
+  let image
+  try {
+    if (sent.sha256 === old.sha256) throw new Error(SAME)
+    image = await completed(sent)
+    if (!old.key && !image.result) await checkReadable(image)
+  } catch (error) {
+    // After any other error, it may have got the key.
+    if (!old.key || error instanceof ProcessingFailed) await patient.delete(sent).then(() => forget(sent.id), () => {})
+    throw error
+  }
+  for (const [name, steps] of sizes.filter(([each]) => !Object.hasOwn(image.renditions, each))) {
+    await patient.addRendition(image, name, steps).catch(() => missing.push(name))
+  }
+  return { image, missing: missing.filter((name) => !Object.hasOwn(image.renditions, name)) }
+}
+
+async function sizesOf({ renditions }) {
+  const all = await Promise.all(Object.entries(renditions).map(async ([name, { processing }]) => [name, await askedAs(processing)]))
+  return { sizes: all.filter(([, steps]) => steps), missing: all.filter(([, steps]) => !steps).map(([name]) => name) }
+}
+
+async function send(old, file, sizes, tell, signal) {
+  // The picture keeps its name, with the new file's ending.
+  const ending = title(old) === old.filename ? "" : file.name.slice(title({ filename: file.name }).length)
+  // With the key, the service passes tags and metadata on.
+  const kept = old.key ? { key: old.key, replace: true } : { tags: old.tags, metadata: old.metadata }
+  const terms = { ...kept, filename: title(old) + ending }
+  const bare = () => upload(file, [], tell, signal, { ...terms, processing: "none" })
+  if (!sizes.length) return Object.keys(old.renditions).join() === "default" ? upload(file, [], tell, signal, terms) : bare()
+  try {
+    return await upload(file, sizes.slice(0, AT_UPLOAD), tell, signal, terms)
+  } catch (error) {
+    // A size may not fit the new picture, such as a crop beyond its edge. Then they are added one by one.
+    if (error.status !== 422) throw error
+    return bare()
+  }
+}
+
+async function completed(image) {
+  while (true) {
+    try {
+      return await patient.wait(image, { seconds: Infinity })
+    } catch (error) {
+      if (!(error instanceof Unreachable || error.status === 429 || error.status >= 500)) throw error
+      await sleep(3000)
+    }
+  }
+}
+
+// Without a key and without sizes, no worker has read the file yet.
+async function checkReadable(image) {
+  const link = await wholeLink(image)
+  const response = link && (await fetch(link, { headers: { Accept: "image/avif,image/webp,*/*" } }))
+  if (response?.status === 409) throw new Error((await response.json()).detail)
+}
