@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from typing import Any
 
 import httpx
 from PIL import Image
@@ -84,7 +85,7 @@ def _memory_table(ways: tuple[str, ...]) -> Table:
     table = Table("", *(f"{size} MiB" for size in MEBIBYTES[1:]), title="The gateway's peak resident MB", title_justify="left")
     with tempfile.TemporaryDirectory(prefix="bench-") as name, tempfile.TemporaryDirectory(prefix="bench-") as origin:
         files = [_noise_png(Path(origin), size) for size in MEBIBYTES]
-        settings = {
+        settings: dict[str, Any] = {
             "max_upload_bytes": "50MB",
             "import_hosts": "127.0.0.1",
             "sources": json.dumps({"a": {"origin": origin, "public": True}}),

@@ -133,7 +133,7 @@ async def test_the_checks_are_those_of_an_upload(client):
     for content, terms in ((b"text" * 30_000, {}), (photo_png(400, 300)[:-9000], {}), (PICTURE, {"processing": "crop:99x99+0+0"})):
         assert slug(await client.complete(await client.sent(content, **terms))) == slug(await client.world.upload(content, **terms))
     assert await client.stored() == []
-    for change, status in (({"size_bytes": 11 << 20}, 413), ({"size_bytes": 0}, 415), ({"sha256": "abc"}, 422)):
+    for change, status in (({"size_bytes": 51 << 20}, 413), ({"size_bytes": 0}, 415), ({"sha256": "abc"}, 422)):
         assert slug(await client.world.http.post(UPLOADS, headers=ALICE, json=announcement(PICTURE, **change)))[0] == status
 
 

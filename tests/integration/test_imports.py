@@ -50,7 +50,10 @@ class Internet(httpcore.AnyIOBackend):
 
 @asynccontextmanager
 async def internet(*answers, hosts=("*",), seconds=30, tls=None, ca_file=None, look_up=lambda host, _: NAMES.get(host, [])):
-    async with running(max_upload_bytes=500_000) as world, Server((net := Internet(world, answers)).serve, tls=tls) as server:
+    async with (
+        running(max_upload_bytes=100_000, max_file_bytes=500_000) as world,
+        Server((net := Internet(world, answers)).serve, tls=tls) as server,
+    ):
         net.port = int(server.address.partition(":")[2])
         downloader = HttpDownloader(hosts, seconds, ca_file, look_up, net)
         world.app.state.gateway.ports = replace(world.ports, downloader=downloader if hosts else None)
@@ -72,6 +75,12 @@ async def test_an_import_is_an_upload_of_what_the_address_leads_to(tmp_path):
         assert net.requests == ["GET /a/K%C3%A4tzchen%201.jpg?v=2", "GET /gr%C3%B6%C3%9Fer?a=%20"]
         assert (image["filename"], image["content_type"], image["processing"]) == ("Kätzchen 1.jpg", "image/jpeg", "resize:20")
         assert (await net.world.get(ORIGINAL, image["id"])).content == content
+
+
+async def test_an_import_may_replace():
+    async with internet(FILE, http_answer("200 OK", PICTURE + b"new")) as net:
+        old = (await net.imported(key="cat")).json()
+        assert (await net.imported(key="cat", replace=True)).json()["replaces"] == old["id"]
 
 
 @pytest.mark.parametrize("is_redirected", [False, True])

@@ -54,6 +54,7 @@ KNOWN = {
         "MINIO_ROOT_PASSWORD_FILE",
         "MINIO_PROMETHEUS_AUTH_TYPE",
         "MC_CONFIG_DIR",
+        "SOURCES",
     },
     "prom/prometheus": set(),
     "grafana/grafana": {
