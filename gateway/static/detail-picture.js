@@ -3,7 +3,7 @@
 import { allowed, patient, service, shown } from "./api.js"
 import { drawThumbHash } from "./client/index.js"
 import { onShow } from "./detail-state.js"
-import { find, make } from "./dom.js"
+import { button, find, make } from "./dom.js"
 import { isWhole, wholePresets } from "./shapes.js"
 import { format, isFinal, isShownByBrowsers, progress, results } from "./words.js"
 
@@ -68,9 +68,9 @@ onShow((image, isNew) => {
   else load(image, loading.signal)
 })
 
-function tell(state, note) {
+function tell(state, ...note) {
   stage.dataset.picture = state
-  find("stage-note").textContent = note
+  find("stage-note").replaceChildren(...note)
   find("large").disabled = state !== "whole"
 }
 
@@ -103,6 +103,6 @@ async function load(image, signal) {
   if (await put(() => isShownByBrowsers(image) && originalOf(image, signal))) return
   // A point on a cropped or turned size isn't that point of the original, so this one takes no focus.
   if (await put(() => made.length && shown(made.at(-1).url), "changed")) return
-  const why = isShownByBrowsers(image) ? "The picture can't be loaded." : `Browsers can't show ${format(image.content_type)}, and no size can be made.`
-  tell("none", `${why} Download it to see it.`)
+  const why = isShownByBrowsers(image) ? "" : ` Browsers can't show ${format(image.content_type)}, and no size of it could be made.`
+  tell("none", `The picture can't be loaded.${why}`, button("Try again", () => load(image, signal)))
 }

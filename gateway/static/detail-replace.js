@@ -1,6 +1,6 @@
 // Replacing the opened picture's file: the button, the drop, and what the user is told before, during and after it.
 
-import { patient, service } from "./api.js"
+import { pathOf, patient, service } from "./api.js"
 import { image, onShow, save } from "./detail-state.js"
 import { button, confirmed, find, make, say, sayError } from "./dom.js"
 import { forget, update } from "./list.js"
@@ -40,7 +40,7 @@ async function start(files) {
   const [old, file, stopping] = [image, files[0], new AbortController()]
   const [text, bar, cancel] = [make("p"), make("progress", { ariaLabel: "Sent" }), button("Cancel", () => stopping.abort())]
   const tell = (part) => {
-    const words = part === null ? "Checking the new file and making its sizes …" : typeof part === "string" ? part : `Sending ${file.name} …`
+    const words = part === null ? "Checking the new file …" : typeof part === "string" ? part : `Sending ${file.name} …`
     if (text.textContent !== words) text.textContent = words
     if (typeof part === "number") bar.value = part
     else bar.removeAttribute("value")
@@ -74,14 +74,14 @@ async function goOn(old, { image: fresh, missing }) {
   } catch (error) {
     if (error.status !== 404) sayError(error)
   }
-  notify(old.id, {})
   const more = [old.focus && "Set the focus again.", missing.length && `These sizes can't be made from it: ${missing.join(", ")}.`]
-  offerToDelete(fresh, old, more.filter(Boolean).join(" "))
+  await offerToDelete(fresh, old, more.filter(Boolean).join(" "))
+  notify(old.id, {})
   if (image?.id === old.id) location.replace(`#${fresh.id}`)
   else say(`${old.filename} is replaced.`)
 }
 
-function offerToDelete(fresh, old, more = "") {
+async function offerToDelete(fresh, old, more = "") {
   const close = () => notify(fresh.id, {})
   const remove = async () => {
     if (!(await confirmed("Delete the old picture? Links that still show it stop working.", "Delete"))) return
@@ -94,8 +94,9 @@ function offerToDelete(fresh, old, more = "") {
     close()
     say("The old picture is deleted.")
   }
-  const except = fresh.key ? ", unless they are addresses that follow the picture" : ""
-  const text = make("p", {}, make("b", {}, "Replaced. "), `Links that were copied earlier still show the old picture${except}. ${more}`)
+  const path = await pathOf(fresh).catch(() => null)
+  const except = path ? " Only addresses with its folder and name change to the new one." : ""
+  const text = make("p", {}, make("b", {}, "Replaced. "), `Links that were copied earlier still show the old picture.${except} ${more}`)
   notify(fresh.id, { parts: [text, button("Delete the old picture", remove), button("Keep it", close)] })
 }
 

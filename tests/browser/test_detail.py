@@ -315,6 +315,24 @@ def test_a_picture_that_is_finished_while_it_opens(page, stack):
     expect(page.locator("#renditions")).to_contain_text("100 × 50")
 
 
+def test_it_goes_on_after_the_service_was_unavailable(page, stack):
+    image = stored(stack, "unavailable.jpg", "resize:400")
+    parts = re.compile(f"/i/|{image['id']}/(links|original)")
+    page.route(parts, lambda route: route.fulfill(status=400, body="{}"))
+    detail = opened(page, stack, image)
+    expect(detail).to_contain_text("The picture can't be loaded.")
+    page.unroute(parts)
+    detail.get_by_role("button", name="Try again").click()
+    expect(page.locator("#large img")).to_have_js_property("naturalWidth", 400)
+
+    page.route(f"**/{image['id']}", lambda route: route.fulfill(status=400, json={"detail": "Not now."}), times=1)
+    detail.get_by_label("Alt text").fill("Kept")
+    detail.get_by_label("Alt text").press("Enter")
+    detail.get_by_role("button", name="Save again").click()
+    expect(detail.get_by_text("✓ Saved")).to_be_visible()
+    assert read(stack, image)["metadata"] == {"alt": "Kept"}
+
+
 def test_the_address_of_the_page_cannot_make_it_ask_for_another_path(page, stack):
     with page.expect_request(lambda request: "secret" in request.url and "/api/" in request.url) as asked:
         page.goto(f"{stack.url}/#../secret")
