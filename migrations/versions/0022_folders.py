@@ -80,7 +80,9 @@ def _create_triggers(*, is_postgres: bool) -> None:
         trigger = f"CREATE TRIGGER {name} AFTER {event} ON images FOR EACH ROW WHEN ({condition})"
         body = (removing if removes else "") + (adding if adds else "")
         if is_postgres:
-            op.execute(f"CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body} RETURN NULL; END $$")
+            # A session keeps the plan that it made while the table was small, which would read all of it.
+            kind = "RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off"
+            op.execute(f"CREATE FUNCTION {name}() {kind} AS $$ BEGIN {body} RETURN NULL; END $$")
             op.execute(f"{trigger} EXECUTE FUNCTION {name}()")
         else:
             op.execute(f"{trigger} BEGIN {body} END")
