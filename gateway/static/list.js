@@ -28,6 +28,8 @@ let isChanged = false
 
 export const imageOf = (id) => rows.get(id)?.image
 
+export const rowOf = (id) => rows.get(id)
+
 const isInView = (folder) => folder.startsWith(filter().folder)
 
 // Reads the list anew. Uploads stay on top, and known rows are only updated.

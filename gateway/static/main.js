@@ -94,6 +94,7 @@ async function start() {
   showUser()
   await reached(showSizes)
   find("page").hidden = false
+  document.body.classList.add("logged-in")
   takeFiles()
   watchFrame()
   watchFilter(onFilter)

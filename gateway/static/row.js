@@ -4,6 +4,7 @@ import { linkOf } from "./api.js"
 import { button, copy, make, sayError } from "./dom.js"
 import { folderOf, openFolder } from "./folders.js"
 import { Thumb } from "./thumb.js"
+import { chosen } from "./tiles.js"
 import { isEarlier } from "./versions.js"
 import { bytes, format, isFinal, mayRetry, progress, when } from "./words.js"
 
@@ -40,6 +41,10 @@ export class Row {
     this.#tell(state, reason, actions)
   }
 
+  select(isSelected) {
+    this.#pick.checked = isSelected
+  }
+
   // Whether a replacement for this picture is being processed.
   replacing(isReplaced) {
     this.#isReplaced = isReplaced
@@ -52,6 +57,7 @@ export class Row {
     // Answers can overtake each other.
     if (old && isFinal(old) && !isFinal(image) && image.updated_at <= old.updated_at) return
     this.image = image
+    this.select(chosen.has(image.id))
     this.#name.href = `#${image.id}`
     this.#name.textContent = this.#name.title = image.filename
     Object.assign(this.#pick, { disabled: false, value: image.id, ariaLabel: `Select ${image.filename}` })

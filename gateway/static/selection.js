@@ -3,19 +3,17 @@
 import { linkOf, patient } from "./api.js"
 import { answerOf, button, confirmed, copy, find, make, say, sayError } from "./dom.js"
 import { filter } from "./filter.js"
-import { forget, imageOf, retag } from "./list.js"
+import { forget, imageOf, retag, rowOf } from "./list.js"
 import { limited } from "./pacing.js"
 import { Report } from "./report.js"
 import { Search, comesBefore, matches } from "./search.js"
-import { list } from "./tiles.js"
+import { chosen, list } from "./tiles.js"
 import { outOf, plural } from "./words.js"
 
 const AT_ONCE = 3
 const TAGS_OFFERED = 12
 
 const report = new Report("Work on the selection")
-// The images by their ids, as they were when they were selected.
-const chosen = new Map()
 const boxes = () => [...list.querySelectorAll(".row:not([hidden]) .pick:enabled")]
 let last = null
 // Stops "Select all" while it reads the list.
@@ -31,8 +29,7 @@ function selected() {
 
 export function watchSelection() {
   list.addEventListener("click", onClick)
-  list.addEventListener("listed", show)
-  list.addEventListener("gone", ({ detail }) => chosen.delete(detail) && showCount())
+  list.addEventListener("gone", ({ detail }) => chosen.has(detail) && select([chosen.get(detail)], false))
   addEventListener("keydown", onKey)
   for (const each of document.querySelectorAll("[data-does=select-all]")) each.onclick = selectAll
   find("select-none").onclick = selectNone
@@ -45,10 +42,7 @@ export function watchSelection() {
 export function narrowSelection() {
   collecting?.abort()
   const now = filter()
-  for (const image of selected()) {
-    if (!matches(image, now)) chosen.delete(image.id)
-  }
-  show()
+  select(selected().filter((image) => !matches(image, now)), false)
 }
 
 // While something is selected, a click anywhere on a tile selects it.
@@ -58,15 +52,10 @@ function onClick(event) {
   if (!target.matches(".pick") && !isOnTile) return
   if (isOnTile) event.preventDefault()
   const box = target.closest(".row").querySelector(".pick")
-  const all = boxes()
-  const ends = [all.indexOf(box), all.indexOf(shiftKey && all.includes(last) ? last : box)]
-  const isAdded = !chosen.has(box.value)
+  const all = shiftKey ? boxes() : [box]
+  const ends = [all.indexOf(box), all.indexOf(all.includes(last) ? last : box)]
   last = box
-  for (const { value } of all.slice(Math.min(...ends), Math.max(...ends) + 1)) {
-    if (isAdded) chosen.set(value, imageOf(value))
-    else chosen.delete(value)
-  }
-  show()
+  select(all.slice(Math.min(...ends), Math.max(...ends) + 1).map(({ value }) => imageOf(value)), !chosen.has(box.value))
 }
 
 function onKey(event) {
@@ -82,29 +71,28 @@ async function selectAll() {
   if (collecting) return
   const { signal } = (collecting = new AbortController())
   const search = new Search(filter(), patient, signal)
+  showCount()
   try {
-    while (search.hasMore) {
-      show()
-      for (const image of await search.next()) chosen.set(image.id, image)
-    }
+    while (search.hasMore) select(await search.next(), true)
   } catch (error) {
     // A part of them could be taken for all.
-    chosen.clear()
+    select([...chosen.values()], false)
     if (!signal.aborted) sayError(error)
   }
   collecting = null
-  show()
+  showCount()
 }
 
 function selectNone() {
   collecting?.abort()
-  chosen.clear()
-  show()
+  select([...chosen.values()], false)
 }
 
-function show() {
-  if (chosen.size || list.hasAttribute("data-selecting") || list.querySelector(":checked")) {
-    for (const box of boxes()) box.checked = chosen.has(box.value)
+function select(images, isSelected) {
+  for (const image of images) {
+    if (isSelected) chosen.set(image.id, image)
+    else chosen.delete(image.id)
+    rowOf(image.id)?.select(isSelected)
   }
   showCount()
 }

@@ -7,6 +7,9 @@ const GROUP = 120
 
 export const list = find("pictures")
 
+// The selected images by their ids, as they were when they were selected. They need not have a tile.
+export const chosen = new Map()
+
 export const tiles = () => [...list.querySelectorAll(".row:not([hidden])")]
 
 export function regroup() {

@@ -33,13 +33,14 @@ def gateway(settings, issuer, tmp_path_factory):
 
 def test_the_page_shows_a_refusal_then_logs_in_uploads_and_logs_out(page, gateway, issuer):
     issuer.refusal = "No such <i>API</i>"
-    page.goto(gateway.url)
+    page.goto(f"{gateway.url}/?folder=cats/")
     page.get_by_role("button", name="Log in").click()
     expect(page.get_by_text("The login failed: No such <i>API</i>")).to_be_visible()
 
     issuer.refusal = None
     page.get_by_role("button", name="Log in").click()
     expect(page.locator("#user")).to_contain_text("<b>Zoë</b>")
+    expect(page.locator("#path")).to_contain_text("cats")
     with page.expect_response(lambda answer: answer.request.method == "POST" and "/api/" in answer.url) as upload:
         send(page, file("cat.jpg"))
     assert upload.value.status == 202
