@@ -1,6 +1,5 @@
 // All files that are being added, with one report. Files that come while it runs join it.
 
-import { patient } from "./api.js"
 import { openFolder } from "./folders.js"
 import { addUploads, dropUpload } from "./list.js"
 import { Report } from "./report.js"
@@ -60,15 +59,8 @@ export function tell({ type, data }) {
   }
 }
 
-// For when events were missed.
-export async function catchUp() {
-  for (const { image } of having("processing")) {
-    await patient.get(image).then(
-      (data) => tell({ type: "image.read", data }),
-      (error) => error.status === 404 && tell({ type: "image.deleted", data: { id: image.id } }),
-    )
-  }
-}
+// The images whose end the report waits for.
+export const awaited = () => having("processing").map(({ image }) => image)
 
 function clear() {
   for (const { row } of tasks) dropUpload(row)

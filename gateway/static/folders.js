@@ -13,7 +13,7 @@ const wanted = new Map()
 // The service only knows folders that have a picture.
 const made = new Set(JSON.parse(sessionStorage.getItem("folders")))
 const byName = new Intl.Collator(undefined, { numeric: true }).compare
-let open = addressed()
+let open = ""
 let onOpen
 
 function addressed() {
@@ -39,6 +39,8 @@ export function subfolders(folder) {
 
 export function watchFolders(opened) {
   onOpen = opened
+  // After a login, the address is only restored once the page runs.
+  open = addressed()
   // Opening a picture also changes the address.
   addEventListener("popstate", () => addressed() !== open && enter())
   const dialog = find("folder-dialog")

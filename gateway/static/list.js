@@ -1,6 +1,6 @@
 // The list of pictures: pages that come as one scrolls, uploads on top, and changes as events tell of them.
 
-import { IMAGES, patient, service, sleep } from "./api.js"
+import { patient, service, sleep } from "./api.js"
 import { confirmed, find, make, say, sayError } from "./dom.js"
 import { filter, isFiltered, recount, showTags } from "./filter.js"
 import { Row } from "./row.js"
@@ -9,7 +9,7 @@ import { list, regroup, tiles } from "./tiles.js"
 import { note } from "./versions.js"
 import { isFinal } from "./words.js"
 
-const LOOK_MILLISECONDS = 1500
+const RETRY_MILLISECONDS = 1500
 
 const rows = new Map()
 // The rows of files that aren't images yet, top first, with the folder of each.
@@ -29,6 +29,8 @@ let isChanged = false
 export const imageOf = (id) => rows.get(id)?.image
 
 export const rowOf = (id) => rows.get(id)
+
+export const unfinishedRows = () => [...rows.values()].filter(({ image }) => !isFinal(image))
 
 const isInView = (folder) => folder.startsWith(filter().folder)
 
@@ -80,7 +82,7 @@ function listed(image, row = newRow(image), place = image.id) {
 function readMore() {
   const asked = search
   const read = async () => {
-    const images = await asked.next().catch(() => sleep(LOOK_MILLISECONDS).then(() => []))
+    const images = await asked.next().catch(() => sleep(RETRY_MILLISECONDS).then(() => []))
     if (asked !== search) return
     list.lastElementChild.append(...images.filter(({ id }) => !rows.has(id)).map((image) => listed(image)))
     readingMore = null
@@ -226,27 +228,6 @@ function insert(image) {
   if (next) next.before(listed(image))
   else list.lastElementChild.append(listed(image))
   afterChange()
-}
-
-// The stream only tells of ends. So while pictures are unfinished, this looks which are being processed, and how many wait.
-export async function watchProgress() {
-  while (true) {
-    await sleep(LOOK_MILLISECONDS)
-    const unfinished = [...rows.values()].filter(({ image }) => !isFinal(image))
-    if (!unfinished.length || document.hidden) continue
-    try {
-      const { items } = await service.read(`${IMAGES}?status=processing&limit=100`)
-      const begun = new Map(items.map((image) => [image.id, image]))
-      let before = 0
-      for (const row of unfinished.sort((a, b) => (a.image.id < b.image.id ? -1 : 1))) {
-        if (isFinal(row.image)) continue
-        row.show(begun.get(row.image.id) ?? row.image, before)
-        if (!begun.has(row.image.id)) before += 1
-      }
-    } catch {
-      // The corner says that the service is away.
-    }
-  }
 }
 
 async function retry({ image }) {

@@ -1,12 +1,13 @@
 import { sleep } from "./api.js"
-import { catchUp, hasUnsent, tell as tellBatch } from "./batch.js"
+import { hasUnsent, tell as tellBatch } from "./batch.js"
 import { openAddressed, tell as tellDetail, watchDetail } from "./detail.js"
 import { button, find, make, sayError } from "./dom.js"
 import { follow } from "./events.js"
 import { takeFiles } from "./files.js"
 import { recount, watchFilter } from "./filter.js"
 import { rereadFolders } from "./folders.js"
-import { readList, tell as tellList, watchProgress } from "./list.js"
+import { readList, tell as tellList } from "./list.js"
+import { watchProgress } from "./progress.js"
 import { isWorking, narrowSelection, watchSelection } from "./selection.js"
 import { DEMO_USERS, become, logIn, logOut, login, returned, settings, token, user } from "./session.js"
 import { showSizes } from "./sizes.js"
@@ -73,6 +74,18 @@ function reread() {
   rereadFolders()
 }
 
+async function tell(event) {
+  try {
+    if (event.type.startsWith("image.")) reread()
+    tellList(event)
+    tellBatch(event)
+    await tellDetail(event)
+  } catch (error) {
+    // Deleted meanwhile.
+    if (error.status !== 404) throw error
+  }
+}
+
 // Tries again while the service can't be reached.
 async function reached(action) {
   while (true) {
@@ -101,24 +114,13 @@ async function start() {
   watchSelection()
   watchDetail()
   openAddressed()
-  watchProgress()
+  watchProgress(tell)
   await follow({
     begin() {
       reread()
-      catchUp()
       return readList()
     },
-    async tell(event) {
-      try {
-        if (event.type.startsWith("image.")) reread()
-        tellList(event)
-        tellBatch(event)
-        await tellDetail(event)
-      } catch (error) {
-        // Deleted meanwhile.
-        if (error.status !== 404) throw error
-      }
-    },
+    tell,
     say: showConnection,
   })
 }

@@ -71,6 +71,17 @@ def test_without_a_stream_it_asks(page: Page, stack: Stack) -> None:
     expect_done(page, "asked-for.jpg")
 
 
+def test_an_upload_ends_while_events_are_held_back(page: Page, stack: Stack) -> None:
+    page.route("**/api/v1/events*", lambda route: route.continue_() if "json" in route.request.headers["accept"] else None)
+    page.goto(stack.url)
+    expect(page.locator("#reading")).to_be_hidden()
+
+    send(page, file("unannounced.jpg"))
+
+    expect(page.get_by_role("region", name="Uploads")).to_contain_text("1 picture added", timeout=20_000)
+    expect_done(page, "unannounced.jpg")
+
+
 @pytest.mark.parametrize(("is_the_same", "rows"), [(True, 1), (False, 2)])
 def test_an_event_that_comes_before_the_answer_adds_no_second_row(page: Page, stack: Stack, is_the_same: bool, rows: int) -> None:
     name, user, held = f"early-{rows}.jpg", stack.as_user(), list[Route]()

@@ -135,6 +135,7 @@ def test_a_long_queue_says_how_many_are_in_front(opened: Page, stack: Stack) -> 
         route.fulfill(body=json.dumps({"items": waiting if is_list else waiting[-2:], "next_cursor": None}))
 
     opened.route("**/api/v1/images?*", queued)
+    opened.route(f"**/images/{waiting[-1]['id']}", lambda route: route.fulfill(json=waiting[-1]))
     opened.reload()
 
     expect(opened.locator(".row").first).to_contain_text("Waiting, 6 ahead")
