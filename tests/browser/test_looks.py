@@ -16,6 +16,8 @@ RULES = {"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "be
 
 
 def assert_accessible(page: Page) -> None:
+    # A button whose colour is still changing has less contrast.
+    page.evaluate("document.getAnimations().filter((each) => each instanceof CSSTransition).forEach((each) => each.finish())")
     found = Axe().run(page, options=RULES)
     assert found.violations_count == 0, found.generate_report()
 
