@@ -291,6 +291,7 @@ def test_a_size_is_cropped_on_the_large_picture(page, stack):
     detail.get_by_role("button", name="Make").click()
     steps = f"resize:120x120:fill:auto:down|watermark:{logo['id']}:top-left:0.2:0.57|format:webp|effort:high"
     expect(detail.get_by_role("listitem").filter(has_text="webp-120-1x1-auto-marked")).to_contain_text(steps)
+    expect(detail.get_by_role("listitem").filter(has_text="webp-120-1x1-auto-marked")).to_have_attribute("data-state", "completed")
     assert_accessible(page)
 
 
