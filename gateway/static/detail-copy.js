@@ -11,7 +11,7 @@ import { isShownByBrowsers, results } from "./words.js"
 const WIDTHS = [400, 800, 1200, USUAL_WIDTH, 2400]
 const FOLLOWS = "This address follows the picture: it shows a replacement or a new focus too, once a browser's stored copy has expired."
 const FOLLOWS_FILE = "This address follows the picture: it shows a replacement too, once a browser's stored copy has expired."
-const STAYS = "This link always shows the picture as it is now. Copy it again after you replace the file or move the focus."
+const STAYS = "This link keeps showing this version. Copy it again after you replace the file or move the focus."
 
 const menu = find("copy-what")
 // Each is `{value, text, note, picture}`. `picture` returns what `snippets` needs.
