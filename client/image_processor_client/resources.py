@@ -63,6 +63,7 @@ class Image(TypedDict):
     tags: list[str]
     metadata: dict[str, Any]
     key: str | None
+    former_key: str | None
     replaces: str | None
     focus: list[float] | None
     is_copy: bool

@@ -45,6 +45,8 @@ export interface Image extends TicketImage {
   key: string | null
   /** The id of the image whose key this one takes when it is completed. */
   replaces: string | null
+  /** The key that it has lost to a replacement. */
+  former_key: string | null
   focus: Point | null
   /** A source has fetched it, and replaces or deletes it as its origin does. */
   is_copy: boolean

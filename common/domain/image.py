@@ -42,6 +42,7 @@ class Upload:
     rendition. `tags`, `metadata` and `key` are as the checks in labels.py return them.
     `focus`: the point that crops keep, as fractions from the left and the top.
     `replaces`: the image that had the key when this one was accepted. Until this one is completed, the key is its `wanted_key`.
+    `former_key`: the key that it has lost to a replacement.
     For an image that isn't stored yet, see `ImageStore.add`."""
 
     id: UUID
@@ -63,6 +64,7 @@ class Upload:
     copy: OriginCopy | None = None
     replaces: UUID | None = None
     wanted_key: str | None = None
+    former_key: str | None = None
 
     @property
     def is_copy(self) -> bool:
@@ -76,7 +78,7 @@ class Upload:
 
 UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
 # Only the first job of an image has these fields of its upload.
-ONLY_IN_FIRST = ("names", "tags", "metadata", "key", "focus", "copy", "wanted_key")
+ONLY_IN_FIRST = ("names", "tags", "metadata", "key", "focus", "copy", "wanted_key", "former_key")
 
 
 def stand_in(upload: Upload, now: datetime) -> Rendition:

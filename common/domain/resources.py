@@ -115,6 +115,7 @@ class ImageResource(ImageState):
     tags: list[str]
     metadata: dict[str, Any]
     key: str | None
+    former_key: str | None = Field(description="the key that it has lost to a replacement")
     replaces: UUID | None = Field(description="the image that had the key when this one was accepted with `replace`")
     focus: Focus | None = Field(description="the point that crops keep, as fractions from the left and the top")
     is_copy: bool = Field(description="a source has fetched it, and replaces or deletes it as its origin does")

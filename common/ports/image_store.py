@@ -174,7 +174,7 @@ class ImageStore(TicketStore, Protocol):
         """Stores the result, and sets the status to `completed`. The job is never due again.
 
         If that completes a replacement, the key passes to it, unless the holder was accepted later (see common/domain/keys.py).
-        The holder loses the key and gets a new version. A copy that loses its key, or doesn't get it, is marked as deleted, due
+        The loser gets a new version, and the key as its `former_key`. A copy that loses is marked as deleted instead, due
         now. The job is returned as it is after that.
 
         An image without renditions takes the result's placeholder, unless it has one that is as good (see

@@ -43,7 +43,7 @@ from gateway.state import KEPT_RENDITIONS, Gateway, InGateway
 # If a form has several files, the one with such a name is the picture. Some versions of Uppy call it files[].
 _ONLY_THE_FILE = FormFields(file=(*FIELDS.file, "files[]"), texts={}, is_ignored=lambda _: True, takes_any_file=True)
 _FORM = {"type": "object", "properties": {"image": {"type": "string", "format": "binary"}}, "required": ["image"]}
-_PRIVATE = ("owner", "metadata", "tags", "key", "replaces", "focus", "is_copy", "download_url", "links")
+_PRIVATE = ("owner", "metadata", "tags", "key", "former_key", "replaces", "focus", "is_copy", "download_url", "links")
 
 
 class WantedTicket(WantedTerms):

@@ -4,7 +4,7 @@ import { IMAGES, service, shown } from "./api.js"
 import { answerOf, find } from "./dom.js"
 import { folderOf, nameOf } from "./folders.js"
 import { user } from "./session.js"
-import { findSuccessors, isEarlier, note } from "./versions.js"
+import { isEarlier } from "./versions.js"
 import { bytes, isShownByBrowsers, results, when } from "./words.js"
 
 // Browsers compute hashes only over HTTPS and on localhost. Elsewhere this returns null, and every file is sent.
@@ -28,8 +28,6 @@ export const holderOf = async (key, sending) => (await own({ key }, sending))[0]
 // Returns a picture of the library that has these bytes. A source's copy may vanish, so it doesn't count.
 export async function twinOf(sha256, sending) {
   const same = sha256 ? await own({ sha256 }, sending) : []
-  same.forEach(note)
-  await findSuccessors(same)
   return same.find((image) => !image.is_copy && image.status !== "failed" && !isEarlier(image))
 }
 

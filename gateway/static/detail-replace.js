@@ -3,8 +3,9 @@
 import { pathOf, patient, service } from "./api.js"
 import { image, onShow, save } from "./detail-state.js"
 import { button, confirmed, find, make, say, sayError } from "./dom.js"
+import { rereadFolders } from "./folders.js"
 import { forget, update } from "./list.js"
-import { replace } from "./replace.js"
+import { replace, restore } from "./replace.js"
 import { user } from "./session.js"
 
 const dialog = find("detail")
@@ -12,9 +13,10 @@ const box = find("replacing")
 // By the id of the picture that they are shown with: `{parts, isBad, isRunning}`. They outlast going to another picture.
 const notices = new Map()
 
-export function whyNotReplaced({ owner, is_copy }) {
+export function whyNotReplaced({ owner, is_copy, former_key }) {
   if (is_copy) return "This picture is fetched from a source. To replace it, change the file there. If you delete it here, it is fetched again."
   if (owner !== user().id) return "This picture belongs to somebody else. Only its owner can replace it."
+  if (former_key) return "Replace the current picture instead, or restore this one."
   return ""
 }
 
@@ -60,6 +62,25 @@ async function start(files) {
     return notify(old.id, { parts: [make("p", {}, why), button("OK", () => notify(old.id, {}))], isBad: true })
   }
   await goOn(old, done)
+}
+
+// Returns the button that restores an earlier version, if the user may.
+export function restoreButton(earlier) {
+  const run = async ({ target }) => {
+    target.disabled = true
+    try {
+      await save(earlier.id)
+      const fresh = await restore(await patient.get(earlier))
+      update(fresh)
+      rereadFolders()
+      if (image?.id === earlier.id) location.replace(`#${fresh.id}`)
+      say(`${fresh.filename} is restored.`)
+    } catch (error) {
+      sayError(error)
+    }
+    target.disabled = false
+  }
+  return earlier.former_key && earlier.status === "completed" && earlier.owner === user().id && button("Restore this version", run)
 }
 
 async function goOn(old, { image: fresh, missing }) {

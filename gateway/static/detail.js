@@ -5,7 +5,7 @@ import "./detail-labels.js"
 import "./detail-sizes.js"
 import { IMAGES, askedAs, service } from "./api.js"
 import { dropPicture, isDamaged } from "./detail-picture.js"
-import { whyNotReplaced } from "./detail-replace.js"
+import { restoreButton, whyNotReplaced } from "./detail-replace.js"
 import { discard, image, onShow, refresh, show, storedImage } from "./detail-state.js"
 import { button, find, make, say, sayError } from "./dom.js"
 import { neighbour, remove } from "./list.js"
@@ -119,7 +119,7 @@ function showState() {
   box.dataset.shown = id + text
   box.classList.toggle("bad", Boolean(error))
   const retry = error && mayRetry(error) && button("Try again", () => tryAgain(image).catch(sayError))
-  box.replaceChildren(...[text && make("p", {}, text), retry].filter(Boolean))
+  box.replaceChildren(...[text && make("p", {}, text), retry, restoreButton(image)].filter(Boolean))
 }
 
 async function tryAgain({ id, renditions }) {

@@ -6,7 +6,7 @@ import { filter, isFiltered, recount, showTags } from "./filter.js"
 import { Row } from "./row.js"
 import { Search, comesBefore, isSameTag, matches } from "./search.js"
 import { list, regroup, tiles } from "./tiles.js"
-import { note } from "./versions.js"
+import { note, whatStays } from "./versions.js"
 import { isFinal } from "./words.js"
 
 const RETRY_MILLISECONDS = 1500
@@ -242,7 +242,7 @@ async function retry({ image }) {
 }
 
 export async function remove({ image, element }) {
-  const question = `Delete ${image.filename}? Links to it stop working.`
+  const question = `Delete ${image.filename}? Links to it stop working.${whatStays([image])}`
   if (!(await confirmed(question, "Delete"))) return false
   try {
     await service.delete(image)

@@ -50,7 +50,7 @@ function showUser() {
   owner = id
   if (settings.embedded) {
     const names = DEMO_USERS.map((each) => make("option", { selected: each === name }, each))
-    find("user").append(make("select", { "aria-label": "Demo user", onchange: ({ target }) => become(target.value) }, ...names))
+    find("user").append(make("select", { "aria-label": "Demo user", autocomplete: "off", onchange: ({ target }) => become(target.value) }, ...names))
   } else {
     find("user").append(make("span", {}, name), button("Log out", logOut))
   }

@@ -1,7 +1,7 @@
 // Finds the pictures that a filter means. A search text may be several things, so this merges several of the API's lists.
 
 import { IMAGES } from "./api.js"
-import { findSuccessors, isEarlier, isReplacing, note } from "./versions.js"
+import { isEarlier, isReplacing, note } from "./versions.js"
 
 const PAGE = 100
 const LONGEST = { name: 255, tag: 64, key: 512 }
@@ -90,8 +90,6 @@ export class Search {
     const query = { limit: PAGE, order, status, name, tag: tag ? [...tags, tag] : tags, key_prefix: prefix || null, cursor: list.cursor }
     const { items, next_cursor } = id ? await this.#readOne(id) : await this.#client.read(IMAGES, { query, signal: this.#signal })
     items.forEach(note)
-    // In the list of all pictures, newest first, a successor comes before the picture that it replaced.
-    if (order === "oldest" || name || query.tag.length) await findSuccessors(items)
     Object.assign(list, { items, cursor: next_cursor, isRead: !next_cursor })
   }
 

@@ -8,6 +8,7 @@ import { limited } from "./pacing.js"
 import { Report } from "./report.js"
 import { Search, comesBefore, matches } from "./search.js"
 import { chosen, list } from "./tiles.js"
+import { whatStays } from "./versions.js"
 import { outOf, plural } from "./words.js"
 
 const AT_ONCE = 3
@@ -166,7 +167,7 @@ async function copyLinks(images) {
 }
 
 async function deleteAll(images) {
-  if (!(await confirmed(`Delete ${plural(images.length, "picture")}? Links to them stop working.`, "Delete"))) return
+  if (!(await confirmed(`Delete ${plural(images.length, "picture")}? Links to them stop working.${whatStays(images)}`, "Delete"))) return
   await each(images, "Deleting", "deleted", async (image) => {
     await patient.delete(image).catch((error) => {
       if (error.status !== 404) throw error

@@ -60,8 +60,10 @@ export class UploadTask {
       const answer = holder && (await this.#answer(holder, signal))
       if (answer === "skip") throw new Skipped("Another picture has this name.")
       if (answer === "keep") await checking(() => this.#check(options, true))
-      const terms = { filename: this.name, key: this.key, ...(answer === "replace" && { replace: true }) }
-      const send = () => receive(this.row, this.name, upload(this.file, this.sizes, (part) => this.#tell(part), signal, terms))
+      // A picture that is replaced keeps the name that it was given.
+      const filename = (answer === "replace" && holder.filename) || this.name
+      const terms = { filename, key: this.key, ...(answer === "replace" && { replace: true }) }
+      const send = () => receive(this.row, filename, upload(this.file, this.sizes, (part) => this.#tell(part), signal, terms))
       this.take(await sending(send))
       rereadFolders()
       return true

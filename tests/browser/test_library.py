@@ -1,6 +1,5 @@
 """The page as a library: folders, many files at once, search, tags and a selection."""
 
-import re
 
 from playwright.sync_api import expect
 
@@ -106,13 +105,24 @@ def test_a_name_that_is_taken_is_replaced_kept_or_skipped(page, stack):
     # Those that were replaced are listed apart, also if the search doesn't find their successors.
     successor = page.get_by_role("link", name="taken-c.jpg").get_attribute("href")[1:]
     stack.http.patch(f"/api/v1/images/{successor}", headers=stack.as_user(), json={"filename": "renamed.jpg"})
-    page.route(re.compile(r"images\?limit=100&order=newest$"), lambda route: route.fulfill(json={"items": []}))
     page.goto(stack.url)
     page.get_by_role("searchbox").fill("taken-")
     page.get_by_label("Order").select_option("Oldest first")
     expect(names).to_have_text([f"taken-{name}.jpg" for name in ("a", "b", "b-2", "d")])
     page.get_by_role("button", name="Earlier versions").click()
     expect(names).to_have_text(["taken-c.jpg", "taken-d.jpg"])
+
+    # One whose successor is deleted stays apart, and can be restored.
+    stack.http.delete(f"/api/v1/images/{successor}", headers=stack.as_user())
+    page.reload()
+    page.get_by_role("searchbox").fill("taken-")
+    page.get_by_role("button", name="Earlier versions").click()
+    expect(names).to_have_text(["taken-c.jpg", "taken-d.jpg"])
+    names.first.click()
+    page.get_by_role("button", name="Restore this version").click()
+    expect(page.get_by_text("taken-c.jpg is restored.")).to_be_visible()
+    restored = stack.http.get("/api/v1/images?key=taken/taken-c.jpg", headers=stack.as_user()).json()["items"]
+    assert [image["sha256"] for image in restored] == [old[2]["sha256"]]
 
 
 def test_one_search_finds_names_tags_and_keys_and_all_are_selected(page, stack):

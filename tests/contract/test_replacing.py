@@ -134,6 +134,13 @@ async def test_the_key_passes_with_the_last_rendition_of_the_upload(images, last
     assert await holder(images) == image.id
 
 
+async def test_those_that_lose_the_key_say_so(images):
+    first, overtaken, last = await add(images, "a"), await replacing(images, "b"), await replacing(images, "c")
+    for each in (last, overtaken):
+        await end(images, each)
+    assert [(await images.get(each.id)).former_key for each in (first, overtaken, last)] == [KEY, KEY, None]
+
+
 async def test_a_late_worker_passes_no_key_on(images):
     old, image = await add(images, "a"), await replacing(images, "b")
     held = await images.claim(image.id, HOUR)

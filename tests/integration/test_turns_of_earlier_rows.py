@@ -16,7 +16,18 @@ from tests.support.builders import image, job, several
 from tests.support.databases import opened, postgres_database
 from tests.support.image_stores import HOUR
 
-LATER = ("turn", "cost", "copy_validator", "copy_checked_at", "replaces", "wanted_key", "accepted_at", "focus", "by_source")
+LATER = (
+    "turn",
+    "cost",
+    "copy_validator",
+    "copy_checked_at",
+    "replaces",
+    "wanted_key",
+    "former_key",
+    "accepted_at",
+    "focus",
+    "by_source",
+)
 EARLIER_IMAGES = table("images", *(column(each.name, each.type) for each in IMAGES.c if each.name not in LATER))
 
 

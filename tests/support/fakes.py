@@ -139,12 +139,12 @@ class FakeImageStore(FakeTickets):
                 held.accepted = max(held.accepted, row.accepted)
             if upload.copy:
                 return [image_of(self._delete(image_id, timedelta(0)))]
-            return [self._set_upload(row, replace(upload, wanted_key=None))]
+            return [self._set_upload(row, replace(upload, wanted_key=None, former_key=upload.wanted_key))]
         changed = []
         if holder and holder.copy:
             changed.append(image_of(self._delete(holder.id, timedelta(0))))
         elif holder:
-            changed.append(self._set_upload(held, replace(held.job.upload, key=None)))
+            changed.append(self._set_upload(held, replace(held.job.upload, key=None, former_key=holder.key)))
         return [*changed, self._set_upload(row, keys.with_key(upload, holder))]
 
     def _set_upload(self, row, upload):

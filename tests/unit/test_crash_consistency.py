@@ -550,7 +550,15 @@ PORTS: dict[str, type] = {
 ONLY_LOOK = {
     *("images.check", "blobs.check", "queue.check", "gauge.depths", "cache.check", "cache.version"),
     *("upkeep.backlog", "images.usage", "images.page", "blobs.open", "blobs.link", "notifier.subscribe"),
-    *("blobs.head", "blobs.upload_link", "blobs.upload_origin", "images.tag_counts", "images.next_accounts", "images.by_key"),
+    *(
+        "blobs.head",
+        "blobs.upload_link",
+        "blobs.upload_origin",
+        "images.tag_counts",
+        "images.folders",
+        "images.next_accounts",
+        "images.by_key",
+    ),
 }
 # The job goes on whatever becomes of the first, see test_process_job.py; the second is done at a start, before anything else.
 # The third only brings forward what is due later anyway, see test_dispatch_backlog.py. The last touches no image.

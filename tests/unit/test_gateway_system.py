@@ -29,6 +29,7 @@ OPERATIONS = {
     ("delete", "/api/v1/images/{id}"),
     ("patch", "/api/v1/images/{id}"),
     ("get", "/api/v1/tags"),
+    ("get", "/api/v1/sources"),
     ("get", "/api/v1/folders"),
     ("get", "/api/v1/images/{id}/status"),
     ("get", "/api/v1/images/{id}/content"),

@@ -68,6 +68,7 @@ async def test_an_accepted_upload(world: World) -> None:
         "tags": [],
         "metadata": {},
         "key": None,
+        "former_key": None,
         "replaces": None,
         "focus": None,
         "is_copy": False,

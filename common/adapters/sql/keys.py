@@ -128,10 +128,12 @@ class SqlKeys(SqlClaims, SqlPlaceholders):
 
     async def _leave_without_key(self, connection: AsyncConnection, image: Image) -> Image:
         """Nobody can find a copy that has no key, so it is deleted."""
-        return await (self._discard(connection, image.id) if image.copy else self._give_key(connection, image.id, None))
+        if image.copy:
+            return await self._discard(connection, image.id)
+        return await self._give_key(connection, image.id, None, former_key=image.key or image.wanted_key)
 
-    async def _give_key(self, connection: AsyncConnection, image_id: UUID, key: str | None, **labels: str | None) -> Image:
-        values = {"key": key, "wanted_key": None, "version": _C.version + 1, "updated_at": self.current_time(), **labels}
+    async def _give_key(self, connection: AsyncConnection, image_id: UUID, key: str | None, **columns: str | None) -> Image:
+        values = {"key": key, "wanted_key": None, "version": _C.version + 1, "updated_at": self.current_time(), **columns}
         row = (await connection.execute(update(IMAGES).where(_C.id == image_id).values(values).returning(IMAGES))).mappings().one()
         return (await self._whole(connection, [to_job(row)]))[0]
 

@@ -106,6 +106,7 @@ class ImageRow(SQLModel, table=True):
     copy_checked_at: datetime | None = Field(sa_type=UtcDateTime)
     replaces: UUID | None
     wanted_key: str | None = Field(sa_type=Text)
+    former_key: str | None = Field(sa_type=Text)
     accepted_at: datetime | None = Field(sa_type=UtcDateTime)
     focus: str | None = Field(sa_type=Text)
     by_source: bool
