@@ -38,6 +38,7 @@ OPERATIONS = {
     ("get", "/api/v1/images/{id}/renditions/{name}"),
     ("post", "/api/v1/images/{id}/links"),
     ("get", "/api/v1/processing"),
+    ("get", "/api/v1/sources"),
     ("get", "/i/{signature}/{id}/{steps}"),
     ("get", "/s/{source}/{path}"),
     ("get", "/status/{id}"),
