@@ -260,6 +260,17 @@ class _Lines:
     debug = info = warning = error = critical = msg
 
 
+def count_source_from_zero(name: str) -> None:
+    """Creates a source's series at once, so that rates are right from the first event on."""
+    for result in ("missing", "refused", "failed"):
+        SOURCE_FETCHES.labels(name, result)
+        SOURCE_REVALIDATIONS.labels(name, result)
+    SOURCE_FETCHES.labels(name, "stored")
+    for result in ("unchanged", "changed"):
+        SOURCE_REVALIDATIONS.labels(name, result)
+    SOURCE_EVICTIONS.labels(name)
+
+
 def about(job: Job) -> AbstractContextManager[None]:
     """Adds the image's id, and that of the request that uploaded it, to every log line inside the `with` block."""
     return structlog.contextvars.bound_contextvars(request_id=job.request_id, image_id=str(job.image_id))

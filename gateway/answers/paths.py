@@ -9,7 +9,7 @@ from starlette.requests import Request
 from common.domain.image import Upload
 from common.domain.source import NO_PICTURE
 from common.errors import ImageNotFound, ImageProcessorError, OriginFailed, TooLarge, Unavailable, UnsupportedMedia
-from common.observability.telemetry import log
+from common.observability.telemetry import count_source_from_zero, log
 from common.ports.status_cache import CACHED_SECONDS
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
@@ -38,6 +38,8 @@ class PathImages:
         self._lookups = Coalescer(self._look_up)
         self._fetches = Coalescer(self._fetch)
         self._revalidations = Coalescer(self._revalidate)
+        for name in gateway.settings.named_sources:
+            count_source_from_zero(name)
 
     async def find(self, request: Request, place: Place, *, is_signed: bool) -> Upload:
         """Raises ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed, RateLimited and Unavailable."""

@@ -28,7 +28,7 @@ def visitor(page, tmp_path):
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path)) as site:
         Thread(target=site.serve_forever, daemon=True).start()
         page.goto(f"http://127.0.0.1:{site.server_port}")
-        page.set_input_files("input", file("visitor.jpg"))
+        page.set_input_files("input", file("visitor.jpg", PHOTO))
         yield page
         site.shutdown()
 

@@ -74,7 +74,7 @@ def observed(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> It
     run_promtool("--version")  # fetches Prometheus as well, or skips
     rabbitmq = urlsplit(settings.rabbitmq_url.get_secret_value()).hostname or "localhost"
     require_url("RabbitMQ's plugin rabbitmq_prometheus", rabbitmq, RABBITMQ_METRICS_PORT)
-    configured = {"MEASURE_INTERVAL_SECONDS": "1", "RATE_LIMIT": "off"}
+    configured = {"MEASURE_INTERVAL_SECONDS": "1", "RATE_LIMIT": "off", "SOURCES": f"shop={ROOT / 'samples'}"}
     with own_services(settings) as environment:
         migrate(environment)
         stack = Stack(folder, environment | configured, settings.issuer)

@@ -29,7 +29,6 @@ OPERATIONS = {
     ("delete", "/api/v1/images/{id}"),
     ("patch", "/api/v1/images/{id}"),
     ("get", "/api/v1/tags"),
-    ("get", "/api/v1/sources"),
     ("get", "/api/v1/folders"),
     ("get", "/api/v1/images/{id}/status"),
     ("get", "/api/v1/images/{id}/content"),
@@ -155,7 +154,7 @@ async def test_the_description_names_every_operation(world: World) -> None:
         if of_images:
             assert "application/problem+json" in operation["responses"]["default"]["content"]
     form = description["paths"]["/api/v1/upload"]["post"]["requestBody"]["content"]["multipart/form-data"]["schema"]
-    assert form["properties"].keys() == {"image", "processing", "priority", "rendition", "tag", "metadata", "key"}
+    assert form["properties"].keys() == {"image", "processing", "priority", "rendition", "tag", "metadata", "key", "replace"}
 
 
 async def test_every_reference_in_the_description_leads_somewhere(world: World) -> None:
