@@ -228,7 +228,7 @@ def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
     if settings.storage_type == "local":
         from common.adapters.files import FileBlobStore
 
-        return FileBlobStore(settings.storage_path, settings.max_file_bytes)
+        return FileBlobStore(settings.storage_path)
     from common.adapters.minio import MinioBlobStore
 
     is_proxied = settings.minio_upload_endpoint == "proxy"

@@ -30,15 +30,13 @@ T = TypeVar("T")
 ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
 # A delete removes folders that it has emptied, perhaps just when a put needs them. That doesn't happen so often in a row.
 PLACE_ATTEMPTS = 100
-# Room for an upload and its result.
+# Room for an ordinary upload and its result. A larger file that finds no room is refused by itself.
 LEAST_FREE_BYTES = 32 * 1024 * 1024
 FETCHED_BYTES = 256 * 1024
 
 
 class FileBlobStore:
-    def __init__(self, root: Path, max_file_bytes: int = 0) -> None:
-        # A direct upload is there twice until it is completed.
-        self._least_free_bytes = max(LEAST_FREE_BYTES, 2 * max_file_bytes)
+    def __init__(self, root: Path) -> None:
         self._root = root.absolute()
         self._incoming = self._root / ".incoming"
         self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="files")
@@ -140,7 +138,7 @@ class FileBlobStore:
             with self._new_file() as (file, _):
                 file.write(b"writable")
             free = shutil.disk_usage(self._root).free
-            if free < self._least_free_bytes:
+            if free < LEAST_FREE_BYTES:
                 raise OSError(errno.ENOSPC, f"{free} bytes free")
 
         await self._call(try_out)

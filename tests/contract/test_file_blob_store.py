@@ -193,14 +193,6 @@ async def test_a_disk_that_is_almost_full_fails_the_check(root: Path, monkeypatc
         await FileBlobStore(root).check()
 
 
-async def test_the_check_wants_room_for_a_direct_upload_and_its_copy(root, monkeypatch):
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: namedtuple("usage", ["free"])(90 << 20))
-
-    await FileBlobStore(root, 40 << 20).check()
-    with pytest.raises(Unavailable):
-        await FileBlobStore(root, 50 << 20).check()
-
-
 async def test_the_check_leaves_nothing_but_the_buckets(root: Path) -> None:
     await FileBlobStore(root).check()
 
