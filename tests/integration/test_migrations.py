@@ -145,10 +145,11 @@ async def test_images_in_every_state_survive_the_revisions(url: str) -> None:
 
 
 async def test_keys_from_before_get_their_folders_and_few_rows(url: str) -> None:
-    await on(url, lambda connection: command.upgrade(config_for(connection), "0021"))
+    await asyncio.to_thread(upgrade, url)
     async with opened(url) as store:
         kept, gone, *_ = [await store.add(image(key=key), timedelta(0)) for key in ("a/b/c", "gone/c", "/" * 512, None)]
         await store.mark_deleted(gone.id, None, timedelta(0))
+    await on(url, lambda connection: command.downgrade(config_for(connection), "0021"))
 
     await asyncio.to_thread(upgrade, url)
 
