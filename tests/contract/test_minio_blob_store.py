@@ -467,7 +467,9 @@ async def _linking(endpoint: str, public: str | None) -> AsyncIterator[MinioBlob
 async def test_a_link_works_for_whoever_has_it_and_for_nothing_else(minio_endpoint: str, folder: Path) -> None:
     # given
     key = f"test-{uuid4()}"
-    async with _linking(minio_endpoint, f"http://{minio_endpoint}") as store, httpx.AsyncClient(trust_env=False) as anybody:
+    # MinIO may close a connection after a refusal, just when the next request reuses it.
+    client = httpx.AsyncClient(trust_env=False, limits=httpx.Limits(max_keepalive_connections=0))
+    async with _linking(minio_endpoint, f"http://{minio_endpoint}") as store, client as anybody:
         await store.put(Bucket.PROCESSED, key, folder / "source", "image/png")
         try:
             # when
