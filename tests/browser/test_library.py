@@ -1,6 +1,5 @@
 """The page as a library: folders, many files at once, search, tags and a selection."""
 
-
 from playwright.sync_api import expect
 
 from tests.browser.test_looks import assert_accessible
