@@ -63,7 +63,7 @@ class BlobStore(Protocol):
         """Opens the object for streaming, so that memory stays small whatever its size. Entering the context raises BlobNotFound.
 
         `part`: reads only these bytes. They have to be within the object, and at least one.
-        `read_bytes`: how much a store that reads in threads reads at a time. It stays in memory until it is used."""
+        `read_bytes`: how much is read from the store at a time. It stays in memory until it is used."""
 
     async def delete(self, bucket: Bucket, key: str) -> None:
         """Deletes the object. Does nothing if there is none."""

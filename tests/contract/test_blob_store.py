@@ -273,6 +273,17 @@ async def test_a_reader_that_goes_away_leaves_the_store_usable(
     assert await fetched(blobs, key, tmp_path) == b"content"
 
 
+async def test_a_reader_that_stalls_within_one_read_does_not_hold_up_a_deletion(blobs, key):
+    content = bytes(range(256)) * (64 * 1024)  # more than sockets hold
+    await blobs.put(Bucket.RAW, key, content, "image/png")
+
+    async with blobs.open(Bucket.RAW, key, read_bytes=len(content)) as blob:
+        first = await anext(blob.chunks)
+        await blobs.delete(Bucket.RAW, key)
+
+        assert b"".join([first, *[chunk async for chunk in blob.chunks]]) == content
+
+
 async def keys_of(blobs: BlobStore, bucket: Bucket, beginning: str) -> list[str]:
     """Others' objects may be in the same store."""
     return [key async for key in blobs.keys(bucket) if key.startswith(beginning)]

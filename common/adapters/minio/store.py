@@ -13,6 +13,7 @@ and the object isn't lost.
 """
 
 import asyncio
+from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import aclosing, asynccontextmanager
@@ -134,7 +135,7 @@ class MinioBlobStore:
     async def open(self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
         # An open stream holds no slot, so that slow readers don't hold up other calls.
         response, size_bytes = await self._run(partial(self._transfers.get, self._url_of(bucket, key), part))
-        async with response, aclosing(self._chunks(response)) as chunks:
+        async with response, aclosing(self._chunks(response, read_bytes)) as chunks:
             yield Blob(size_bytes=size_bytes, chunks=chunks)
 
     async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
@@ -229,10 +230,17 @@ class MinioBlobStore:
             if error.code not in MADE_MEANWHILE:
                 raise
 
-    async def _chunks(self, response: ClientResponse) -> AsyncGenerator[bytes, None]:
+    async def _chunks(self, response: ClientResponse, read_bytes: int) -> AsyncGenerator[bytes, None]:
+        """Takes `read_bytes` from the connection before it yields any. MinIO can't delete an object while it waits to send it."""
+        ahead: deque[bytes] = deque()
         try:
-            while chunk := await self._s3.piece(response, CHUNK_BYTES):
-                yield chunk
+            while not response.content.at_eof():
+                wanted = read_bytes
+                while wanted and (chunk := await self._s3.piece(response, min(wanted, CHUNK_BYTES))):
+                    ahead.append(chunk)
+                    wanted -= len(chunk)
+                while ahead:
+                    yield ahead.popleft()
         except FAILURES as error:
             raise translated(error, self._region, self._timeout_seconds) from error
 
