@@ -100,7 +100,7 @@ def program(request):
 @pytest.fixture(scope="module")
 def nginx(gateway, program, tmp_path_factory):
     variables = {"NGINX_PROGRAM": program, "LINK_CACHE_SECONDS": "600", "STORE_ADDRESS": f"127.0.0.1:{gateway}"}
-    with nginx_before(gateway, tmp_path_factory.mktemp("nginx"), **variables) as running:
+    with nginx_before(gateway, tmp_path_factory.mktemp("nginx"), one_process=True, **variables) as running:
         yield running
 
 

@@ -61,7 +61,7 @@ def gateway():
 @pytest.fixture(scope="module")
 def nginx(gateway, program, tmp_path_factory):  # noqa: F811 - the fixture
     variables = {"NGINX_PROGRAM": program, "LINK_CACHE_SECONDS": "600", "KEYCLOAK_ADDRESS": f"127.0.0.1:{gateway.server_port}"}
-    with nginx_before(gateway.server_port, tmp_path_factory.mktemp("nginx"), **variables, **HOSTS) as running:
+    with nginx_before(gateway.server_port, tmp_path_factory.mktemp("nginx"), one_process=True, **variables, **HOSTS) as running:
         yield running
 
 

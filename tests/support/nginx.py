@@ -36,10 +36,12 @@ def require_program(*command):
 
 
 @contextmanager
-def nginx_before(gateway_port, folder, **variables):
+def nginx_before(gateway_port, folder, *, one_process=False, **variables):
     """Yields an Nginx in front of that port. `variables`: those of docs/operations/proxy.md.
 
-    Its limits count by address. A client on loopback can name its own in X-Forwarded-For."""
+    Its limits count by address. A client on loopback can name its own in X-Forwarded-For.
+
+    nginx stores a response after it has sent it. Only with `one_process` is the next request sure to find it in the cache."""
     require_program(NGINX, "-v")
     port, keycloak_port, nowhere = free_port(), free_port(), f"127.0.0.1:{free_port()}"
     own = folder / f"nginx-{port}"
@@ -54,7 +56,8 @@ def nginx_before(gateway_port, folder, **variables):
         "STORE_ADDRESS": nowhere,
     }
     # Root's nginx would work as nobody, who can't enter a test's folder.
-    arguments = ["-g", "user root root;"] if os.getuid() == 0 else []
+    directives = ("user root root;" if os.getuid() == 0 else "") + ("master_process off;" if one_process else "")
+    arguments = ["-g", directives] if directives else []
     process = Process(arguments, environment | variables, own.with_suffix(".log"), [str(START)])
     try:
         wait_until(lambda: (own / "nginx.pid").exists() or not process.is_running(), "nginx to listen")
