@@ -37,11 +37,18 @@ def test_clocks_that_step_take_no_lease_away_and_send_nothing_again(idle_system:
     for worker in (ahead, behind):
         worker.send(signal.SIGUSR2)
 
-    # when two of them take longer than a lease, and the others wait behind them
-    for sample in (slow, slow, *SAMPLES[:4]):
-        system.accept(sample)
+    # when each has one that takes longer than a lease, and the others wait behind them
+    def are_both_at_work() -> bool:
+        if all(in_progress(system, worker) for worker in (ahead, behind)):
+            return True
+        # A worker may claim two, and leave the other without any.
+        if all(row.status in ("processing", "completed") for row in system.inventory.rows().values()):
+            system.accept(slow)
+        return False
 
-    wait_until(lambda: all(in_progress(system, worker) for worker in (ahead, behind)), "both to be at work", 30)
+    wait_until(are_both_at_work, "both to be at work", 30)
+    for sample in SAMPLES[:4]:
+        system.accept(sample)
     for worker in (ahead, behind):
         worker.send(signal.SIGUSR2)
 
