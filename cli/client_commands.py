@@ -1,0 +1,151 @@
+"""The commands that log in and use the API: `token`, `push` and `import`. Each imports what it needs when it runs."""
+
+import asyncio
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from cli.running import run
+from common.domain.processing import DEFAULT
+
+OUT = Annotated[Path, typer.Option(metavar="DIR", help="where to write results; replaces nothing but earlier results")]
+PROCESSING = Annotated[
+    str | None, typer.Option(metavar="STEPS", help=f"what to do, as in 'resize:400x400:fill|format:webp'; default: {DEFAULT}")
+]
+RENDITION = Annotated[
+    list[str] | None,
+    typer.Option(metavar="NAME=STEPS", help="one of several pictures to make, as in 'thumb=resize:200x200:fill'; repeatable"),
+]
+GATEWAY = Annotated[
+    str | None,
+    typer.Option(help="address of the gateway; default: the service on this machine, which is started if it isn't running"),
+]
+TAG = Annotated[list[str] | None, typer.Option(metavar="TEXT", help="a tag for every image; repeatable")]
+EXCLUDE = Annotated[
+    list[str] | None, typer.Option(metavar="PATTERN", help="files or folders to leave out, as in '*.tif' or drafts; repeatable")
+]
+CLIENT_ID = Annotated[
+    str | None, typer.Option(envvar="IMAGE_PROCESSOR_CLIENT_ID", metavar="ID", help="a backend's client, or the user's public one")
+]
+CLIENT_SECRET = Annotated[
+    str | None, typer.Option(envvar="IMAGE_PROCESSOR_CLIENT_SECRET", metavar="SECRET", help="log in as that backend, not as a user")
+]
+
+app = typer.Typer()
+
+
+@app.command()
+def token(
+    user: Annotated[str, typer.Option(help="user name in the realm")] = "user",
+    password: Annotated[str, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password")] = "password",  # noqa: S107 - the demo user's
+    url: Annotated[
+        str | None,
+        typer.Option(
+            help="address of Keycloak or of the service; default: the issuer you have set, a running standalone, or Keycloak"
+        ),
+    ] = None,
+    client_id: CLIENT_ID = None,
+    client_secret: CLIENT_SECRET = None,
+) -> None:
+    """Print an access token for a user, or with --client-id and --client-secret for a backend."""
+    from cli.connection import login_of, token_from_issuer
+    from common.config.settings import load
+
+    settings = load()
+    typer.echo(asyncio.run(token_from_issuer(settings, url, login_of(settings, user, password, client_id, client_secret))))
+
+
+@app.command()
+def push(
+    given: Annotated[list[Path], typer.Argument(metavar="PATH...", help="pictures, and folders with pictures")],
+    out: OUT = Path("processed"),
+    processing: PROCESSING = None,
+    rendition: RENDITION = None,
+    tag: TAG = None,
+    exclude: EXCLUDE = None,
+    again: Annotated[bool, typer.Option("--again", help="also make what is there already, even over your edits")] = False,
+    as_json: Annotated[
+        bool, typer.Option("--json", help="one JSON object a file, with its id and links; the last has the sums")
+    ] = False,
+    url: GATEWAY = None,
+    user: Annotated[str, typer.Option(help="user name in the realm")] = "user",
+    password: Annotated[str, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password")] = "password",  # noqa: S107 - the demo user's
+    client_id: CLIENT_ID = None,
+    client_secret: CLIENT_SECRET = None,
+) -> None:
+    """Send pictures and whole folders, wait for the results and write them to a folder.
+
+    FOLDER/a/cat.jpg becomes DIR/a/cat.jpg. With --rendition, it becomes DIR/NAME/a/cat.jpg for each NAME. Several folders keep
+    their names below DIR. A number is added to names that are taken, as in cat-2.jpg. Of two new files, the first in the
+    alphabet gets the plain name, but HEIC comes last. Hidden files, @eaDir, #recycle and $RECYCLE.BIN are left out.
+
+    If this was interrupted, run it again. It goes on, and only sends what is new or has changed, also after folders were
+    moved. --tag also tags what was sent before, and sends it again if its image is gone or unknown.
+
+    Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."""
+    from cli.connection import login_of
+    from cli.push.command import run_push, wanted_renditions, wanted_tags
+    from common.config.settings import load
+
+    settings = load()
+    login = login_of(settings, user, password, client_id, client_secret)
+    renditions, tags = wanted_renditions(processing, rendition or []), wanted_tags(tag or [])
+    run(
+        "push",
+        settings.model_copy(update={"log_level": "error"}),
+        lambda stop: run_push(
+            settings, url, login, given, out, renditions, stop, again=again, as_json=as_json, tags=tags, exclude=exclude or []
+        ),
+    )
+
+
+@app.command("import")
+def import_(
+    source: Annotated[str, typer.Argument(metavar="SOURCE", help="s3://BUCKET/PREFIX, a folder, or a text or CSV file with URLs")],
+    out: Annotated[Path, typer.Option(metavar="FILE", help="the report: a CSV of key, id, link and error")] = Path("imported.csv"),
+    tag: TAG = None,
+    exclude: EXCLUDE = None,
+    key_prefix: Annotated[str | None, typer.Option(metavar="TEXT", help="what every key begins with, as in old-shop/")] = None,
+    link: Annotated[str, typer.Option(metavar="STEPS", help="what the report's links show")] = "resize:1600:down|format:auto",
+    processing: Annotated[str, typer.Option(metavar="STEPS", help="a picture to make at once")] = "none",
+    rendition: RENDITION = None,
+    verify: Annotated[bool, typer.Option("--verify", help="fetch what is there already, and report what differs")] = False,
+    replace: Annotated[bool, typer.Option("--replace", help="fetch what is there already, and replace what differs")] = False,
+    encoding: Annotated[str | None, typer.Option(metavar="NAME", help="of a list that isn't Unicode, as in cp1252")] = None,
+    url_column: Annotated[list[str] | None, typer.Option(metavar="NAME", help="a list's column of URLs; may be repeated")] = None,
+    key_column: Annotated[
+        str | None, typer.Option(metavar="NAME", help="a list's column that names the picture or product")
+    ] = None,
+    url: GATEWAY = None,
+    user: Annotated[str, typer.Option(help="user name in the realm")] = "user",
+    password: Annotated[str, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password")] = "password",  # noqa: S107 - the demo user's
+    client_id: CLIENT_ID = None,
+    client_secret: CLIENT_SECRET = None,
+) -> None:
+    """Copy a collection of pictures into the service, and write each one's id and link to a CSV.
+
+    A CSV as the source is a product export of Shopify or WooCommerce, or has the columns url, key and tags; others become metadata.
+    A bucket is read with your AWS credentials, AWS_REGION and AWS_ENDPOINT_URL.
+    If this was interrupted, run it again: it goes by key, and stores nothing twice.
+    With --replace, a changed file takes over its key, tags and metadata. The old image and its links stay.
+
+    Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options or an unreadable list, 130 after Ctrl-C."""
+    from cli.connection import login_of
+    from cli.importing.columns import ListOptions
+    from cli.importing.command import run_import
+    from cli.importing.sources import open_source
+    from cli.importing.storing import Wanted
+    from cli.push.command import wanted_renditions, wanted_tags
+    from common.config.settings import load
+    from common.domain.labels import MAX_TAGS
+
+    settings = load()
+    login = login_of(settings, user, password, client_id, client_secret)
+    steps = None if processing.strip().lower() == "none" else processing
+    renditions = wanted_renditions(steps, rendition or []) if steps or rendition else {}
+    wanted = Wanted(renditions, link.replace("/", "|"), wanted_tags(tag or []), key_prefix or "", verify, replace)
+    options = ListOptions(encoding, url_column or [], key_column, MAX_TAGS - len(wanted.tags))
+    opening = open_source(settings, source, exclude or [], options)
+    quiet = settings.model_copy(update={"log_level": "error"})
+    run("import", quiet, lambda stop: run_import(settings, url, login, opening, wanted, out, stop))
