@@ -3,7 +3,6 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -20,8 +19,8 @@ from tests.support.polling import wait_until
 SAMPLES = make_samples(4)[GOOD]
 # The time limit of a call, twice where it is asked what became of the first, and what a busy machine adds.
 BOUNDED_SECONDS = 8
-# More than the time limit of a call, and of closing its connection after that.
-LATE_SECONDS = 6.0
+# PostgreSQL's log names this constraint when an image's id is taken.
+CONFLICT = '"images_pkey"'
 
 
 def accept_some(system: System, count: int = 6) -> None:
@@ -122,14 +121,12 @@ def test_a_commit_that_arrives_when_the_gateway_has_given_up_already(tmp_path: P
     with running_system(tmp_path, servers, workers=0) as system:
         accept_some(system, 3)
         way = system.proxies["postgres"]
-        way.delay(LATE_SECONDS)
-        with ThreadPoolExecutor(1) as thread:
-            refused = thread.submit(refused_in_time, system)
-            wait_until(lambda: way.delayed > 0, "the statement to be on its way", 20)
-            # and nothing after it is late
-            way.heal()
-            refused.result()
-        time.sleep(LATE_SECONDS)
+        way.hold(b"refused.jpg")
+        refused_in_time(system)
+
+        conflicts = servers.postgres.log.read_text().count(CONFLICT)
+        way.heal()
+        wait_until(lambda: servers.postgres.log.read_text().count(CONFLICT) > conflicts, "the late statement to fail")
 
         system.start_worker()
         system.audit(within_seconds=60)

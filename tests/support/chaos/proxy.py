@@ -34,7 +34,8 @@ class Proxy:
         self._refuses = self._is_away = False
         self._lost: Direction | None = None
         self._delay_seconds = 0.0
-        self.delayed = 0
+        self._to_hold: bytes | None = None
+        self._released = asyncio.Event()
         self._bytes_per_second: float | None = None
 
     def __enter__(self) -> Self:
@@ -73,8 +74,13 @@ class Proxy:
         self._lost = direction
 
     def delay(self, seconds: float) -> None:
-        """Each piece is passed on that much later; `delayed` says how many were, or are being."""
+        """Each piece is passed on that much later."""
         self._delay_seconds = seconds
+
+    def hold(self, containing: bytes) -> None:
+        """Holds the next piece that contains these bytes until it is healed. Other connections go on."""
+        self._released = asyncio.Event()
+        self._to_hold = containing
 
     def throttle(self, bytes_per_second: float) -> None:
         self._bytes_per_second = bytes_per_second
@@ -105,6 +111,8 @@ class Proxy:
     async def _heal(self) -> None:
         self._refuses = self._is_away = False
         self._lost, self._delay_seconds, self._bytes_per_second = None, 0.0, None
+        self._to_hold = None
+        self._released.set()
         if self._passing is not None:
             self._passing.set()
 
@@ -173,8 +181,10 @@ class Proxy:
     async def _pass_on(self, source: asyncio.StreamReader, target: asyncio.StreamWriter, direction: Direction) -> None:
         """Until the end, which is passed on, too."""
         while chunk := await source.read(CHUNK_BYTES):
+            if self._to_hold and self._to_hold in chunk:
+                self._to_hold = None
+                await self._released.wait()
             if self._delay_seconds:
-                self.delayed += 1
                 await asyncio.sleep(self._delay_seconds)
             if self._bytes_per_second:
                 await asyncio.sleep(len(chunk) / self._bytes_per_second)
