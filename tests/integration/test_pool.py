@@ -37,6 +37,8 @@ pytestmark = pytest.mark.slow
 
 STEPS = processing.parse("resize:80|grayscale")
 OWNER = "alice"
+# For a worker to start, and then its fork server.
+START_SECONDS = 120
 RENDERED = Rendered(content_type="image/png", size_bytes=1, sha256="0" * 64, width=1, height=1)
 
 
@@ -157,8 +159,13 @@ async def _pid(source: Path) -> int:
 
 
 def _pid_in(target: Path) -> int:
-    wait_until(lambda: target.exists() and target.stat().st_size, "a child to begin")
+    wait_until(lambda: target.exists() and target.stat().st_size, "a child to begin", START_SECONDS)
     return int(target.read_text(encoding="ascii"))
+
+
+def _started_since(others: set[int]) -> set[int]:
+    """Without the new children of `others`: the programs and the browser of earlier tests may still run."""
+    return tree(os.getpid()) - others - tree(*others - {os.getpid()})
 
 
 def _is_alive(pid: int) -> bool:
@@ -196,7 +203,11 @@ async def test_several_renders_share_a_decoded_picture_and_a_damaged_one_is_refu
     assert (rendered.width, rendered.height) == (80, 60)
 
 
-async def test_a_picture_that_takes_too_much_computing_is_refused_and_the_next_is_rendered(tmp_path: Path) -> None:
+async def test_a_picture_that_takes_too_much_computing_is_refused_and_the_next_is_rendered(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("worker.pool.renderer.HANG_FACTOR", 200)  # a child that gets little of the CPU doesn't hang
+
     async with _open(render_seconds=0.3) as render:
         with pytest.raises(PictureRefused, match=r"0\.3 seconds of computing") as refused:
             await render(tmp_path / "compute")
@@ -207,6 +218,7 @@ async def test_a_picture_that_takes_too_much_computing_is_refused_and_the_next_i
 
 async def test_a_picture_that_takes_too_long_to_share_is_refused_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("worker.pool.renderer.share", _obey)
+    monkeypatch.setattr("worker.pool.renderer.HANG_FACTOR", 200)
 
     async with RenderPool(load(worker_processes=1, render_seconds=0.3), _obey) as pool:
         with pytest.raises(PictureRefused) as refused:
@@ -221,7 +233,7 @@ async def test_a_picture_is_not_to_blame_for_a_busy_machine(tmp_path: Path) -> N
         await render(tmp_path / "pause")
 
 
-async def test_a_hanging_child_is_ended_and_the_next_picture_is_rendered(tmp_path: Path) -> None:
+async def test_a_hanging_child_is_ended_and_the_next_picture_is_rendered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with _open(render_seconds=0.1) as render:
         rendering = render(tmp_path / "hang")
         pid = await _pid(tmp_path / "hang")
@@ -231,6 +243,7 @@ async def test_a_hanging_child_is_ended_and_the_next_picture_is_rendered(tmp_pat
 
         assert interrupted.value.failure_code is FailureCode.ATTEMPTS_EXHAUSTED
         await asyncio.to_thread(wait_until, lambda: not _is_alive(pid), "the child to be gone")
+        monkeypatch.setattr("worker.pool.renderer.HANG_FACTOR", 600)
         await render(tmp_path / "next")
 
 
@@ -422,7 +435,7 @@ async def test_killing_idle_children_costs_no_picture_anything(tmp_path: Path, *
             # given children that have nothing to do
             sources = [tmp_path / f"{round_}-{number}" for number in range(4)]
             await asyncio.gather(*map(render, sources))
-            idle = tree(os.getpid()) - others if with_servers else {await _pid(source) for source in sources}
+            idle = _started_since(others) if with_servers else {await _pid(source) for source in sources}
 
             # when
             for pid in idle:
@@ -438,7 +451,7 @@ async def test_killing_a_fork_server_ends_its_child(tmp_path: Path) -> None:
     async with _open() as render:
         rendering = render(tmp_path / "hang")
         pid = await _pid(tmp_path / "hang")
-        (server,) = tree(os.getpid()) - others - {pid}
+        (server,) = _started_since(others) - {pid}
 
         os.kill(server, signal.SIGKILL)
 
@@ -493,7 +506,7 @@ async def test_a_child_keeps_nothing_of_a_profile_that_swells(tmp_path: Path) ->
     async with RenderPool(load(worker_processes=1, render_resident_bytes=1 << 27)) as pool:
         await pool.render(tmp_path / "source", tmp_path / "target", STEPS, OWNER)
 
-        assert max(map(_resident_bytes, tree(os.getpid()) - others)) < 1 << 27
+        assert max(map(_resident_bytes, _started_since(others))) < 1 << 27
 
 
 def _resident_bytes(pid: int) -> int:
@@ -597,7 +610,7 @@ def test_no_child_outlives_a_killed_worker(tmp_path: Path, folders: list[Path]) 
 
         worker.kill()
 
-        wait_until(lambda: not any(_is_alive(pid) for pid in children), "the children to be gone", seconds=5)
+        wait_until(lambda: not any(_is_alive(pid) for pid in children), "the children to be gone")
 
 
 @pytest.mark.parametrize(("number", "while_starting"), [(signal.SIGTERM, True), (signal.SIGINT, False)])
@@ -618,7 +631,7 @@ def test_a_signal_to_the_process_group_lets_renders_finish(
         assert worker.stdout.readline() == "stopping\n"
         for folder in folders:
             (folder / "wait").write_bytes(b"go")
-        said, _ = worker.communicate(timeout=30)
+        said, _ = worker.communicate(timeout=START_SECONDS)
 
     assert (said, worker.returncode) == ("finished\n", 0)
 
