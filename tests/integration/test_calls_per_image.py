@@ -16,10 +16,12 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from urllib.parse import urlsplit
 
 import httpx
 import pytest
+from aiohttp import TCPConnector
 from redis.asyncio import Redis
 
 from common.adapters.rabbitmq import RabbitMqQueue
@@ -50,6 +52,8 @@ PICTURE = photo_jpeg(320, 240)
 PROTOCOLS = {"postgres": wire.postgres, "redis": wire.redis, "rabbitmq": wire.amqp, "minio": wire.http}
 PORTS = {"postgres": 5432, "redis": 6379, "rabbitmq": 5672, "minio": 9000}
 POOL, UPLOADS_AT_ONCE, RENDERS_AT_ONCE = 3, 8, 2
+# The first image waits for the render processes to start.
+RENDER_WAIT_SECONDS = 90
 
 
 class System:
@@ -76,7 +80,7 @@ class System:
         async def are_acked() -> bool:
             return self._wires["rabbitmq"].calls["ack"] == messages
 
-        await eventually(are_acked, "the messages to be acknowledged")
+        await eventually(are_acked, "the messages to be acknowledged", RENDER_WAIT_SECONDS)
 
     async def until_all_completed(self) -> None:
         """A backlog may have more messages than images, so their number doesn't tell."""
@@ -85,7 +89,7 @@ class System:
             async def is_completed(image_id: str = image_id) -> bool:
                 return await self.status(image_id) == "completed"
 
-            await eventually(is_completed, "an image to be completed")
+            await eventually(is_completed, "an image to be completed", RENDER_WAIT_SECONDS)
 
     def forget_calls(self) -> None:
         for one in self._wires.values():
@@ -201,7 +205,8 @@ async def test_the_uploads_of_a_burst_need_no_statement_of_their_own_to_become_q
 
 
 async def test_a_final_status_is_read_from_the_cache_alone(system: System, monkeypatch) -> None:
-    # given
+    # given an entry that lasts, however much later the other image is completed
+    monkeypatch.setattr("common.adapters.redis.cache.CACHED_SECONDS", 600)
     monkeypatch.setattr(published, "BATCH_SECONDS", 0)
     earlier, image_id = await system.upload(), await system.upload()
     await system.until_acked(2)
@@ -216,7 +221,9 @@ async def test_a_final_status_is_read_from_the_cache_alone(system: System, monke
     assert system.calls("redis") == {"GET": 1}
 
 
-async def test_connections_are_as_many_as_there_is_work_at_once_and_not_as_there_are_images(system: System) -> None:
+async def test_connections_are_as_many_as_there_is_work_at_once_and_not_as_there_are_images(system: System, monkeypatch) -> None:
+    # aiohttp drops a connection after 15 idle seconds, and the render processes may take longer to start.
+    monkeypatch.setattr("common.adapters.minio.client.TCPConnector", partial(TCPConnector, keepalive_timeout=600))
     images = 10 * UPLOADS_AT_ONCE
 
     async def client() -> None:
