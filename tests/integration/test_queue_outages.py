@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable
 from contextlib import aclosing, asynccontextmanager, suppress
 from typing import Any
 from unittest.mock import AsyncMock
@@ -125,6 +125,14 @@ async def send_eventually(queue: RabbitMqQueue, job: JobMessage) -> None:
         return True
 
     await eventually(sent, "the message to be sent")
+
+
+async def refused_after(limit_seconds: float, *calls: Awaitable[None], margin_seconds: float = 1) -> bool:
+    """Whether all raise Unavailable. The margin begins when the limit has passed, so a stall before that doesn't use it up."""
+    answers = asyncio.gather(*calls, return_exceptions=True)
+    await asyncio.sleep(0)  # their timers begin first
+    await asyncio.sleep(limit_seconds)
+    return all(isinstance(answer, Unavailable) for answer in await asyncio.wait_for(answers, margin_seconds))
 
 
 async def close_connections(broker: Broker, role: str) -> None:
@@ -378,36 +386,25 @@ async def test_a_receiver_ends_though_a_cancellation_was_swallowed(monkeypatch: 
 async def test_a_broker_that_never_answers_a_connect_holds_nobody_longer_than_the_limit() -> None:
     # given
     async with Server(silence) as server, opened(f"amqp://guest:guest@{server.address}/", LIMIT_SECONDS) as queue:
-        # when
-        started = time.monotonic()
-        answers = await asyncio.gather(
-            *(queue.publish(a_job(), Priority.NORMAL) for _ in range(20)), queue.check(), return_exceptions=True
-        )
-        # then
-        assert all(isinstance(answer, Unavailable) for answer in answers)
-        assert time.monotonic() - started < LIMIT_SECONDS + 1
+        # when, then
+        assert await refused_after(LIMIT_SECONDS, *(queue.publish(a_job(), Priority.NORMAL) for _ in range(20)), queue.check())
         assert server.connections <= 1
 
 
 async def test_a_broker_that_falls_silent_holds_nobody_longer_than_the_limit(broker: Broker) -> None:
     cable, limit_seconds = Cable(broker.url), 3
     async with Server(cable.carry) as server, opened(through(server, broker), limit_seconds) as queue:
-        # given
-        await queue.publish(a_job(), Priority.NORMAL)
+        # given queues, whose creation may take longer than the limit
+        await send_eventually(queue, a_job())
         # when
         cable.silence()
-        started, timed_out = time.monotonic(), publishes("timed-out")
-        answers = await asyncio.gather(*(queue.publish(a_job(), Priority.NORMAL) for _ in range(20)), return_exceptions=True)
+        timed_out = publishes("timed-out")
         # then
+        assert await refused_after(limit_seconds, *(queue.publish(a_job(), Priority.NORMAL) for _ in range(20)))
         assert publishes("timed-out") > timed_out
-        assert all(isinstance(answer, Unavailable) for answer in answers)
-        assert time.monotonic() - started < limit_seconds + 1
         # and those who come later wait for a moment only
-        started = time.monotonic()
-        for call in (queue.publish(a_job(), Priority.NORMAL), queue.check()):
-            with pytest.raises(Unavailable):
-                await call
-        assert time.monotonic() - started < 2.5
+        assert await refused_after(1, queue.publish(a_job(), Priority.NORMAL), margin_seconds=0.25)
+        assert await refused_after(1, queue.check(), margin_seconds=0.25)
         # and when it speaks again
         cable.restore()
         await send_eventually(queue, a_job())
