@@ -366,10 +366,12 @@ async def test_a_client_that_never_asks_is_not_waited_for(
     server: Server, beginning: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(protocol, "HEAD_SECONDS", 0.05)
-    async with client(server) as http:
-        http.writer.write(beginning)
+    # Sent before the server accepts. If it came after the deadline, the connection would be reset.
+    with socket.create_connection(("127.0.0.1", server.port)) as idle:
+        idle.sendall(beginning)
+        idle.setblocking(False)
 
-        assert await http.is_closed()
+        assert await asyncio.wait_for(asyncio.get_running_loop().sock_recv(idle, 1), 10) == b""
 
 
 async def test_a_body_that_stops_coming_is_not_waited_for(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
