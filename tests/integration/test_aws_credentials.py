@@ -60,6 +60,7 @@ async def aws(monkeypatch):
         fake.url = f"http://{server.address}"
         for name in ("AWS_EC2_METADATA_SERVICE_ENDPOINT", "AWS_ENDPOINT_URL_STS"):
             monkeypatch.setenv(name, fake.url)
+        monkeypatch.setenv("AWS_METADATA_SERVICE_TIMEOUT", "30")  # by default one second, without a retry
         monkeypatch.setenv("no_proxy", "*")
         yield fake
 
