@@ -13,10 +13,12 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
+from cli.embedded import service_using
 from tests.support.commands import Ended, run_command
+from tests.support.held_push import GO, LAST, held_push
 from tests.support.pictures import photo_jpeg, photo_png
 from tests.support.polling import wait_until
-from tests.support.stack import Process, Stack, free_port
+from tests.support.stack import Stack, free_port
 
 pytestmark = pytest.mark.slow
 
@@ -46,6 +48,12 @@ def files(folder: Path) -> list[str]:
 def write(file: Path, content: bytes) -> None:
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_bytes(content)
+
+
+def write_photos(folder: Path, count: int) -> None:
+    """One of them is the picture that `held_push` holds back."""
+    for number, name in enumerate([*(f"{number}.jpg" for number in range(count - 1)), LAST]):
+        write(folder / "photos" / name, photo_jpeg(400, 300, seed=number))
 
 
 def test_a_folder_becomes_one_folder_for_each_rendition(stack: Stack, tmp_path: Path) -> None:
@@ -131,18 +139,16 @@ def test_originals_stay_as_they_are(stack: Stack, tmp_path: Path) -> None:
 
 def test_it_goes_on_after_a_kill_and_sends_nothing_twice(stack: Stack, tmp_path: Path) -> None:
     # given
-    for number in range(60):
-        write(tmp_path / f"photos/{number}.jpg", photo_jpeg(400, 300, seed=number))
-    arguments = ["push", "--url", stack.url, "--out", "out", "photos"]
+    write_photos(tmp_path, 60)
     before = uploads(stack)
 
     # when
-    first = Process(arguments, {}, tmp_path / "first.log")
-    wait_until(lambda: len(files(tmp_path / "out")) > 10, "some results")
-    first.kill()
+    with held_push(tmp_path, "--url", stack.url, "--out", "out", "photos") as first:
+        wait_until(lambda: len(files(tmp_path / "out")) > 10, "some results", 90)
+        first.kill()
     there = files(tmp_path / "out")
     assert len(there) < 60
-    ended = run_command(*arguments, "--json", cwd=tmp_path)
+    ended = push(stack, tmp_path, "photos", "--json")
 
     # then
     assert ended.returncode == 0, ended.stderr
@@ -152,14 +158,13 @@ def test_it_goes_on_after_a_kill_and_sends_nothing_twice(stack: Stack, tmp_path:
 
 
 def test_ctrl_c_ends_it_with_130(stack: Stack, tmp_path: Path) -> None:
-    for number in range(60):
-        write(tmp_path / f"photos/{number}.jpg", photo_jpeg(400, 300, seed=number))
+    write_photos(tmp_path, 60)
 
-    pushing = Process(["push", "--url", stack.url, "photos"], {}, tmp_path / "log")
-    wait_until(lambda: files(tmp_path / "processed"), "a result")
-    pushing.send(signal.SIGINT)
+    with held_push(tmp_path, "--url", stack.url, "photos") as pushing:
+        wait_until(lambda: files(tmp_path / "processed"), "a result", 90)
+        pushing.send(signal.SIGINT)
 
-    assert pushing.wait() == 130
+        assert pushing.wait() == 130
     assert (tmp_path / "log").read_text().endswith("Stopped. Run the same command again to go on.\n")
 
 
@@ -187,19 +192,24 @@ def test_another_program_on_the_usual_port_is_left_alone(tmp_path: Path) -> None
     assert files(tmp_path / "processed") == ["cat.jpg"]
 
 
-def test_two_that_need_a_service_of_their_own_run_one_after_the_other(tmp_path: Path) -> None:
-    # given
-    for number in range(40):
-        write(tmp_path / f"photos/{number}.jpg", photo_jpeg(400, 300, seed=number))
+def test_two_that_need_a_service_of_their_own_run_one_after_the_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # given that the first can end only when the second has looked
+    def look(data: Path) -> str | None:
+        found = service_using(data)
+        (tmp_path / GO).touch()
+        return found
+
+    monkeypatch.setattr("cli.push.command.service_using", look)
+    write_photos(tmp_path, 3)
     environment = {"GATEWAY_PORT": str(free_port())}
-    first = Process(["push", "photos"], environment, tmp_path / "log")
-    wait_until(lambda: files(tmp_path / "processed"), "a result")
+    with held_push(tmp_path, "photos", environment=environment) as first:
+        wait_until(lambda: files(tmp_path / "processed"), "a result", 90)
 
-    # when
-    second = run_command("push", "--out", "more", "photos/1.jpg", cwd=tmp_path, environment=environment)
+        # when
+        second = run_command("push", "--out", "more", "photos/1.jpg", cwd=tmp_path, environment=environment)
 
-    # then
-    assert (first.wait(), second.returncode) == (0, 0)
+        # then
+        assert (first.wait(), second.returncode) == (0, 0)
     assert second.stderr.startswith("Another process is using data. Waiting until it has ended")
     assert files(tmp_path / "more") == ["1.jpg"]
 
@@ -233,18 +243,12 @@ def test_wrong_options_end_it_with_2(stack: Stack, tmp_path: Path) -> None:
 
 
 def test_two_at_once_do_not_write_to_one_folder(stack: Stack, tmp_path: Path) -> None:
-    for number in range(60):
-        write(tmp_path / f"photos/{number}.jpg", photo_jpeg(400, 300, seed=number))
-    first = Process(["push", "--url", stack.url, "photos"], {}, tmp_path / "log")
-    wait_until(lambda: files(tmp_path / "processed"), "a result")
-    # So it cannot end before the second one has looked.
-    first.send(signal.SIGSTOP)
+    write_photos(tmp_path, 2)
 
-    try:
+    with held_push(tmp_path, "--url", stack.url, "photos") as first:
+        wait_until(lambda: files(tmp_path / "processed"), "a result", 90)
         second = run_command("push", "--url", stack.url, "photos", cwd=tmp_path)
         assert first.is_running()
-    finally:
-        first.kill()
 
     assert second.returncode == 2
     assert "another push is writing to processed; wait until it has ended" in second.stderr
