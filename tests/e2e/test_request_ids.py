@@ -1,5 +1,6 @@
 """A picture's whole life can be found in the logs by the id of the request that brought it in."""
 
+import asyncio
 import json
 from collections.abc import Iterator
 from pathlib import Path
@@ -7,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from common.adapters.rabbitmq.queue import RabbitMqQueue
 from common.config.settings import Settings
 from tests.e2e.conftest import migrate, own_services
 from tests.support.pictures import photo_jpeg
@@ -21,12 +23,21 @@ OF_PROGRAMS = {
     "gateway started",
     "gateway stopped",
     "worker started",
+    "stopping: waiting for running jobs",
     "worker stopped",
     "dependency changed",
-    # RabbitMQ sometimes closes a connection that uses a queue while another one is still creating it.
     "queue lost, connecting again",
     "nothing swept: the database does not know many of the objects",
 }
+
+
+async def create_queues(url: str) -> None:
+    """RabbitMQ sometimes closes a connection that uses a queue while another one is still creating it. A worker opens four."""
+    queue = RabbitMqQueue(url, 60)
+    try:
+        await queue.check()
+    finally:
+        await queue.close()
 
 
 @pytest.fixture
@@ -34,6 +45,7 @@ def split(settings: Settings, tmp_path: Path) -> Iterator[Stack]:
     """A gateway that does not reach the broker, and a worker that does: so the dispatcher is part of every picture's life."""
     with own_services(settings) as addresses:
         migrate(addresses)
+        asyncio.run(create_queues(addresses["RABBITMQ_URL"]))
         stack = Stack(tmp_path, addresses | {"RABBITMQ_URL": f"amqp://guest:guest@127.0.0.1:{free_port()}/"}, settings.issuer)
         try:
             stack.start_gateway()

@@ -138,7 +138,8 @@ def test_a_collector_that_is_away_holds_up_nobody(traced: Stack) -> None:
     # when
     image_id = traced.upload(user, PICTURE).json()["id"]
     final = traced.final(user, image_id)
-    wait_until(lambda: "opentelemetry" in traced.log(), "the log to tell of it")
+    wait_until(lambda: "Failed to export" in traced.log(), "the log to tell that spans were given up")
+    traced.final(user, image_id)  # so that a span waits at the stop
     began = time.monotonic()
     codes = traced.stop()
 
