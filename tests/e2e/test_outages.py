@@ -24,7 +24,9 @@ def stack_without(request: pytest.FixtureRequest, settings: Settings, tmp_path: 
         "POSTGRES_URL": "postgresql://a:b@127.0.0.1:{}/c",
         "MINIO_ENDPOINT": "127.0.0.1:{}",
     }[request.param].format(free_port())
-    stack = Stack(tmp_path, environment | {request.param: address, "SERVICE_TIMEOUT_SECONDS": "3"}, settings.issuer)
+    # Only where no upload has to succeed: the timeout holds for the other services, too.
+    impatient = {"SERVICE_TIMEOUT_SECONDS": "3"} if request.param in ("POSTGRES_URL", "MINIO_ENDPOINT") else {}
+    stack = Stack(tmp_path, environment | {request.param: address} | impatient, settings.issuer)
     try:
         stack.start_gateway()
         yield stack

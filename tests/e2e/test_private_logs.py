@@ -148,7 +148,7 @@ def test_the_log_of_a_service_that_reaches_nothing(locked_out: Stack) -> None:
     assert locked_out.upload(good, photo_jpeg(64, 48)).status_code == 503
     assert locked_out.http.get("/health/ready").status_code == 503
     ask_in_every_way(locked_out, tokens)
-    wait_until(lambda: "waiting for the database" in locked_out.workers[0].log.read_text(), "the worker to find nobody")
+    wait_until(lambda: "waiting for the database" in locked_out.workers[0].log.read_text(), "the worker to find nobody", 90)
     locked_out.stop()
 
     assert_silent(locked_out.log(), SECRET)

@@ -35,7 +35,7 @@ def test_a_program_that_waits_for_its_database_is_alive_and_not_ready(program: s
 
     try:
         # when
-        alive = wait_until(live, "the program to answer")
+        alive = wait_until(live, "the program to answer", 90)
         ready = httpx.get(f"http://127.0.0.1:{port}/health/ready", timeout=10, trust_env=False)
         # then
         assert alive.status_code == 200

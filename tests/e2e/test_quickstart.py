@@ -19,7 +19,8 @@ TOOLS = ("cat", "cksum", "dirname", "head", "id", "mkdir", "rm", "sed", "touch",
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
-    left_behind = (".git", ".venv", ".*cache", "*-results", "data", "processed")
+    # Other tests' programs write files *.pyc.*, which are gone a moment later.
+    left_behind = (".git", ".venv", ".*cache", "*.pyc.*", "*-results", "data", "processed")
     return shutil.copytree(ROOT, tmp_path / "a checkout", ignore=shutil.ignore_patterns(*left_behind))
 
 

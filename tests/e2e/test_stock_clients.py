@@ -17,6 +17,7 @@ PACKAGES = {"curl": ("curl", "8"), "java": ("openjdk", "21"), "go": ("go-nocgo",
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(480)  # Go first compiles its library, which takes minutes on a busy machine
 @pytest.mark.parametrize("name", PACKAGES)
 def test_an_upload_arrives_whole(embedded_stack, name, tmp_path):
     stack = embedded_stack
@@ -31,7 +32,7 @@ def test_an_upload_arrives_whole(embedded_stack, name, tmp_path):
     # Java needs its compiler to run a source file.
     program = name if shutil.which("javac" if name == "java" else name) else from_conda_forge(*PACKAGES[name]) / name
 
-    image = json.loads(subprocess.check_output([program, *arguments], env=os.environ | {"CGO_ENABLED": "0"}, timeout=200))
+    image = json.loads(subprocess.check_output([program, *arguments], env=os.environ | {"CGO_ENABLED": "0"}, timeout=400))
 
     assert image.get("sha256") == hashlib.sha256(file.read_bytes()).hexdigest(), image
     assert image["filename"] == "cat.jpg"
