@@ -116,7 +116,8 @@ class System:
             self.wait_for(program)
 
     def _begin(self, kind: str, among: list[Program], program: Sequence[str]) -> Program:
-        own = self.environment | {f"{kind.upper()}_PORT": str(_lasting_port())}
+        port = _lasting_port(self.servers, {each.port for each in (*self.gateways, *self.workers)})
+        own = self.environment | {f"{kind.upper()}_PORT": str(port)}
         among.append(Program(kind, own, self.folder / f"{kind}-{len(among)}.log", program))
         return among[-1]
 
@@ -267,10 +268,11 @@ def _prepare(system: System, name: str) -> None:
     system.inventory.empty()
 
 
-def _lasting_port() -> int:
-    """One that no connection is given while nobody listens there: below those that Linux hands out."""
+def _lasting_port(servers: Servers, taken: set[int]) -> int:
+    """One that nobody else gets while its program starts: below those that Linux hands out, in a range for this set of services."""
+    first = 30_000 + 900 * (servers.postgres.set.number - 1)
     while True:
-        port = random.randrange(30_000, 32_700)
+        port = random.choice([each for each in range(first, first + 900) if each not in taken])
         with socket.socket() as probe, suppress(OSError):
             probe.bind(("127.0.0.1", port))
             return port
