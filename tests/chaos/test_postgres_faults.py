@@ -85,10 +85,12 @@ def test_out_of_connections(system: System) -> None:
     async def used_up() -> None:
         taken: list[asyncpg.Connection] = []
         try:
-            system.proxies["postgres"].reset()
+            # Otherwise the system would compete for connections, and might let one go again.
+            system.proxies["postgres"].cut()
             while True:
                 taken.append(await asyncpg.connect(system.servers.postgres.url))
         except asyncpg.TooManyConnectionsError:
+            system.proxies["postgres"].heal()
             await asyncio.to_thread(refused_in_time, system)
         finally:
             for each in taken:
