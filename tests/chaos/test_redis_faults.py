@@ -1,32 +1,23 @@
 """Redis stopped, cut off or silent: reads and uploads go on in bounded time."""
 
+import signal
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
-from pathlib import Path
 
 import httpx
-import pytest
 import redis
 
 from common.ports.status_cache import CACHED_SECONDS
 from tests.support.chaos.samples import GOOD, make_samples
-from tests.support.chaos.servers import Servers
-from tests.support.chaos.system import System, running_system
+from tests.support.chaos.system import System
 from tests.support.polling import wait_until
 
 SAMPLES = make_samples(4)[GOOD]
 # SERVICE_TIMEOUT_SECONDS is 2; a call may find that out once for the cache and once for the rate, and the machine may be busy.
 BOUND_SECONDS = 8.0
-
-
-@pytest.fixture
-def idle_system(tmp_path: Path, servers: Servers, keycloak_url: str) -> Iterator[System]:
-    """A gateway and no worker yet."""
-    with running_system(tmp_path, servers, workers=0) as system:
-        yield system
 
 
 def accept_some(system: System, count: int = 4) -> list[str]:
@@ -93,14 +84,15 @@ def test_redis_stopped_during_uploads_and_reads(system: System) -> None:
     system.audit(within_seconds=30)
 
 
-def test_a_waiting_reader_is_answered_though_redis_is_silent(idle_system: System) -> None:
+def test_a_waiting_reader_is_answered_though_redis_is_silent(system: System) -> None:
     """Nobody can wake it any more, so it looks for itself."""
-    system = idle_system
+    # A worker that started later could take longer than the reader waits.
+    system.workers[0].send(signal.SIGSTOP)
     (image_id,) = accept_some(system, 1)
     with waiting_reader(system, image_id) as waiting:
         system.proxies["redis"].freeze()
         started = time.monotonic()
-        system.start_worker()
+        system.workers[0].send(signal.SIGCONT)
 
         assert waiting.result(40).json()["status"] == "completed"
         assert time.monotonic() - started < 20
