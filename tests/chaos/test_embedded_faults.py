@@ -111,15 +111,23 @@ def test_killed_again_and_again_in_the_middle_of_its_work(embedded: Embedded) ->
 
 
 # `flip` ends the whole service, as a picture does for which the machine has too little memory. The sandbox would forbid that.
+# It waits for the file `go`, so that the test has got its response first.
 DEADLY_FLIP = """
-import os, signal
+import os, pathlib, signal, time
 from PIL import Image
 from worker.pool.sandbox import Sandbox
 Sandbox.enter = lambda _: False
 def service():
     with open(f"/proc/{os.getppid()}/stat") as fork_server:
         return int(fork_server.read().rpartition(")")[2].split()[1])
-Image.Image.transpose = lambda *_: os.kill(service(), signal.SIGKILL)
+def flip(*_):
+    go, pid = pathlib.Path(__file__).with_name("go"), service()
+    while not go.exists():
+        os.kill(pid, 0)
+        time.sleep(0.005)
+    go.unlink()
+    os.kill(pid, signal.SIGKILL)
+Image.Image.transpose = flip
 """
 
 
@@ -138,6 +146,7 @@ def test_a_picture_that_takes_the_service_down_each_time_harms_no_other(tmp_path
         # when
         for _ in range(6):
             assert stack.gateway is not None
+            (tmp_path / "go").touch()
             stack.gateway.wait()
             with sqlite3.connect(embedded.data / "images.db") as rows:
                 ends = dict(rows.execute("SELECT processing, group_concat(DISTINCT status) FROM images GROUP BY processing"))
