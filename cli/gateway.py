@@ -25,6 +25,8 @@ from common.wiring import open_ports
 PROTOCOL = "gateway.server:LimitedProtocol"
 # While a thread parses a hostile upload, the event loop waits this long for Python's lock after each system call. Default: 0.005.
 SWITCH_SECONDS = 0.001
+# How long the start waits for the database. On a busy machine, the first connection can take more than a second.
+DATABASE_SECONDS = 5
 
 
 def run_gateway(settings: Settings) -> None:
@@ -55,7 +57,7 @@ async def _check_database(settings: Settings) -> None:
     """Raises NotMigrated. A database that is away may come back later."""
     async with open_ports(settings) as ports:
         with suppress(Unavailable, TimeoutError):
-            async with asyncio.timeout(1):
+            async with asyncio.timeout(DATABASE_SECONDS):
                 await ports.images.check()
 
 
