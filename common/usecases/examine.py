@@ -62,10 +62,12 @@ async def examine(ports: Ports, time_limit_seconds: float, *more: tuple[str, Exa
     async def run(name: str, examination: Examination) -> Finding:
         return await _limited(name, examination, time_limit_seconds, advice.get(name, ""))
 
-    # The cache has only a second to answer. On a busy machine, the others block the event loop for longer while they load CAs.
-    cache = asyncio.create_task(run("cache", dict(examinations)["cache"]))
-    await asyncio.wait([cache], timeout=min(1.0, time_limit_seconds / 5))
-    return await asyncio.gather(*(cache if name == "cache" else run(name, each) for name, each in examinations))
+    # Redis has only a second to answer. On a busy machine, the others block the event loop for longer while they load CAs.
+    first: dict[str, asyncio.Task[Finding]] = {}
+    for name in ("cache", "queue"):
+        first[name] = asyncio.create_task(run(name, dict(examinations)[name]))
+        await asyncio.wait([first[name]], timeout=min(1.0, time_limit_seconds / 5))
+    return await asyncio.gather(*(first.get(name) or run(name, each) for name, each in examinations))
 
 
 # By the name of the examination, for a service that doesn't answer.

@@ -134,3 +134,23 @@ async def test_images_that_nobody_dispatches_are_a_warning(world: World) -> None
     assert "worker" in backlog.advice
     # and it says since when the image has waited
     assert re.search(r"1 uploaded since 20\d\d-\d\d-\d\d \d\d:\d\d:\d\d UTC", backlog.detail)
+
+
+@pytest.mark.parametrize("port", ["cache", "queue"])
+async def test_what_may_be_redis_responds_before_others_block_the_event_loop(world, monkeypatch, port):
+    order = []
+
+    async def respond():
+        for _ in range(10):
+            await asyncio.sleep(0)
+        order.append("responded")
+
+    async def block():
+        order.append("blocked")
+
+    monkeypatch.setattr(getattr(world.ports, port), "check", respond)
+    monkeypatch.setattr(world.ports.tokens, "check", block)
+
+    await found_in(world)
+
+    assert order == ["responded", "blocked"]
