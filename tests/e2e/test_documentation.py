@@ -13,6 +13,8 @@ from urllib.parse import parse_qs, urlencode, urljoin, urlsplit
 import httpx
 import pytest
 
+from cli.embedded import embedded_settings
+from common.wiring import open_dev_issuer
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import Stack
 
@@ -70,12 +72,14 @@ def test_authorize_logs_in_with_code_and_pkce(stack: Stack) -> None:
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("stack", ["embedded"], indirect=True)
-def test_the_description_is_true(stack: Stack, tmp_path: Path) -> None:
+def test_the_description_is_true(stack: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Schemathesis finds nothing: valid and invalid requests, made from /openapi.json, are answered as it says."""
-    # given
+    # given a token that lasts as long as this test may take
+    monkeypatch.setattr("common.adapters.dev_issuer.ACCESS_SECONDS", 600)
+    token = open_dev_issuer(embedded_settings(stack.port, stack.folder / "data")).issue("user")["access_token"]
     command = [SCHEMATHESIS, "--config-file", str(CONFIGURATION), "run", f"{stack.url}/openapi.json", "--no-color"]
     environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
-    environment |= {"API_TOKEN": stack.token(), "SCHEMATHESIS_HOOKS": "tests.support.schemathesis_hooks", "PYTHONPATH": str(ROOT)}
+    environment |= {"API_TOKEN": token, "SCHEMATHESIS_HOOKS": "tests.support.schemathesis_hooks", "PYTHONPATH": str(ROOT)}
 
     # when
     finished = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=590, check=False, cwd=tmp_path)
