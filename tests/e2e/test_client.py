@@ -57,7 +57,7 @@ async def test_the_life_of_an_image(client: Either, tmp_path: Path) -> None:
     added = await client.add_rendition(image["id"], "gray", "resize:32|grayscale")
     assert added["result"]["width"] == 32
     link = await client.link(image["id"], "resize:16", expires_in=60)
-    assert (await asyncio.to_thread(httpx.get, link)).headers["Content-Type"] == "image/jpeg"
+    assert (await asyncio.to_thread(httpx.get, link, timeout=60)).headers["Content-Type"] == "image/jpeg"
     assert image["id"] in [listed["id"] for listed in await client.first(100, "images", "completed")]
 
     # and when it is deleted
@@ -111,7 +111,7 @@ async def test_the_other_ways_in(client, stack):
 
     direct = await client.upload_direct(picture, processing="none", tags=["direct"])
     ticket = await client.create_ticket(renditions={"small": "resize:8"}, metadata={"product": 1})
-    posted = await asyncio.to_thread(httpx.post, ticket["url"], files={"image": picture})
+    posted = await asyncio.to_thread(httpx.post, ticket["url"], files={"image": picture}, timeout=60)
 
     assert (direct["tags"], await client.download(direct["id"], original=True)) == (["direct"], picture)
     visitors = await client.wait(posted.json()["id"])

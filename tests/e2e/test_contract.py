@@ -3,6 +3,7 @@
 import base64
 import io
 import json
+import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -20,7 +21,7 @@ from tests.support.stack import Stack
 JPEG, PNG = photo_jpeg(320, 240), photo_png(64, 48)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def user(stack: Stack) -> dict[str, str]:
     return stack.as_user()
 
@@ -140,7 +141,9 @@ def test_images_deleted_while_they_wait_or_are_processed_leave_nothing(stack: St
         blobs = stack.folder / "data" / "blobs"
 
         def left() -> list[str]:
-            return [str(path) for path in blobs.rglob("*") if path.is_file() and any(image_id in str(path) for image_id in made)]
+            # `rglob` raises an error if a folder is removed meanwhile.
+            paths = (f"{folder}/{name}" for folder, _, names in os.walk(blobs) for name in names)
+            return [path for path in paths if any(image_id in path for image_id in made)]
 
         wait_until(lambda: not left(), f"no object of a deleted image, of which there are {left()}", 30)
 

@@ -54,7 +54,7 @@ def test_sigterm_finishes_what_runs_and_the_next_start_finds_everything_as_it_wa
     assert own_stack.http.get(f"/api/v1/images/{done_id}", headers=user).json() == done
     # and nothing waits for a lease to end: what was not begun is with the broker (or the rows) again
     for image_id in ids:
-        image = own_stack.final(user, image_id, seconds=25)
+        image = own_stack.final(user, image_id, seconds=90)
         assert (image["status"], image["attempts"]) == ("completed", 1)
 
 

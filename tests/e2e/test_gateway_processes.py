@@ -72,6 +72,8 @@ class Two(Stack):
                 return all(self.counted_by(pid) > count for pid, count in before.items())
 
             wait_until(crowd, "all processes to have answered")
+        # A process counts a request after it has sent the response.
+        wait_until(lambda: sum(self.counted_by(pid) - count for pid, count in before.items()) >= asked, "all to be counted")
         return asked
 
     def refused(self) -> float:
