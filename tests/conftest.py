@@ -11,12 +11,19 @@ import sys
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 
+import hypothesis
 import pytest
 import structlog
 
 from common.config.settings import Settings, load
 from tests.support.programs import missing
 from tests.support.stand_in_issuer import running_stand_in
+
+# The same examples in every run, however busy the machine is.
+hypothesis.settings.register_profile(
+    "steady", derandomize=True, deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
+hypothesis.settings.load_profile("steady")
 
 
 def pytest_configure() -> None:

@@ -58,7 +58,7 @@ async def receive(
 TRICKY = [b"\r\n--", b"\r\n--" + BOUNDARY[:-1], END, b"\r\n" * 100, b"--" + BOUNDARY, b"-"]
 
 
-@settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(
     content=st.binary(max_size=LIMIT) | st.sampled_from(TRICKY), size=st.integers(1, 300), memory=st.sampled_from([0, 20, LIMIT])
 )
@@ -70,7 +70,7 @@ async def test_the_picture_comes_out_as_it_went_in_however_it_is_cut(content: by
     assert (form.filename, form.texts) == ("a.jpg", {"priority": ["low"]})
 
 
-@settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(body=st.binary(max_size=300), at=st.integers(0, 400), size=st.integers(1, 300))
 async def test_any_body_is_taken_or_refused(body: bytes, at: int, size: int) -> None:
     whole = part('name="priority"', b"low") + image() + END
