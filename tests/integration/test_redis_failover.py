@@ -39,6 +39,9 @@ class Pair:
 async def pair(tmp_path_factory):
     with running_valkey(tmp_path_factory.mktemp("redis")) as first, running_valkey(tmp_path_factory.mktemp("redis")) as second:
         pair = Pair(first, second)
+        # No replica gets its copy, however long a test takes. With one, it would serve reads, and count its primary as a client.
+        for server in (pair.primary, pair.replica):
+            server.command("CONFIG", "SET", "repl-diskless-sync-delay", 600)
         pair.swap()
         async with Server(pair) as address:
             pair.url = f"redis://{address.address}/0"
@@ -80,7 +83,6 @@ async def test_one_refused_write_moves_all_connections(pair, client, write):
 async def test_a_replica_that_refuses_reads_is_left_too(pair, client):
     await client.get("image:1")
     pair.primary.command("CONFIG", "SET", "replica-serve-stale-data", "no")
-    pair.replica.command("CONFIG", "SET", "repl-diskless-sync-delay", 600)
     pair.swap()
 
     await until_it_works(lambda: client.get("image:1"))
