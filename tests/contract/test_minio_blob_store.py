@@ -2,7 +2,6 @@
 
 import asyncio
 import hashlib
-import time
 import tracemalloc
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -17,9 +16,11 @@ from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports.blob_store import BlobStore, Bucket
+from tests.support.clock import seconds_waited_for
 from tests.support.polling import wait_until
 from tests.support.sockets import Handler, ScriptedHttp, Server, free_port, http_answer, proxy_to, request_line, silence
 
+# For stores that are silent. The others get as long as a busy machine needs.
 LIMIT_SECONDS = 1.0
 # What the machine may add when it is busy.
 SLACK_SECONDS = 0.8
@@ -33,8 +34,8 @@ def s3_error(status: str, code: str) -> bytes:
 
 
 @asynccontextmanager
-async def store_at(endpoint: str, concurrency: int = 4) -> AsyncIterator[MinioBlobStore]:
-    store = MinioBlobStore(endpoint, "access", "secret-key", "us-east-1", LIMIT_SECONDS, concurrency)
+async def store_at(endpoint: str, concurrency: int = 4, seconds: float = 60) -> AsyncIterator[MinioBlobStore]:
+    store = MinioBlobStore(endpoint, "access", "secret-key", "us-east-1", seconds, concurrency)
     try:
         yield store
     finally:
@@ -94,11 +95,12 @@ every_read = pytest.mark.parametrize("read", [read, fetch, stream])
 
 
 async def unavailable_in_time(call: Awaitable[None]) -> None:
-    start = time.monotonic()
-    with pytest.raises(Unavailable) as raised:
-        await call
-    assert time.monotonic() - start < LIMIT_SECONDS + SLACK_SECONDS
-    assert raised.value.service == "object store"
+    async def fails() -> None:
+        with pytest.raises(Unavailable) as raised:
+            await call
+        assert raised.value.service == "object store"
+
+    assert await seconds_waited_for(fails()) < LIMIT_SECONDS + SLACK_SECONDS
 
 
 @every_operation
@@ -109,12 +111,12 @@ async def test_a_store_that_is_not_there_is_unavailable(operation: Operation, fo
 
 @every_operation
 async def test_a_store_that_never_answers_is_unavailable_in_time(operation: Operation, folder: Path) -> None:
-    async with Server(silence) as server, store_at(server.address) as store:
+    async with Server(silence) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
         await unavailable_in_time(operation(store, folder))
 
 
 async def test_many_callers_of_a_silent_store_all_learn_it_in_time(folder: Path) -> None:
-    async with Server(silence) as server, store_at(server.address, concurrency=2) as store:
+    async with Server(silence) as server, store_at(server.address, concurrency=2, seconds=LIMIT_SECONDS) as store:
         await asyncio.gather(*(unavailable_in_time(fetch(store, folder)) for _ in range(20)))
 
 
@@ -198,7 +200,7 @@ async def hang_up(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
 @every_read
 @pytest.mark.parametrize("then", [hang_up, silence])
 async def test_a_download_that_breaks_off_is_never_taken_for_the_whole(read: Operation, then: Handler, folder: Path) -> None:
-    async with Server(sends_half(then)) as server, store_at(server.address) as store:
+    async with Server(sends_half(then)) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
         await unavailable_in_time(read(store, folder))
 
 
@@ -468,7 +470,7 @@ async def test_a_link_works_for_whoever_has_it_and_for_nothing_else(minio_endpoi
     # given
     key = f"test-{uuid4()}"
     # MinIO may close a connection after a refusal, just when the next request reuses it.
-    client = httpx.AsyncClient(trust_env=False, limits=httpx.Limits(max_keepalive_connections=0))
+    client = httpx.AsyncClient(trust_env=False, timeout=60, limits=httpx.Limits(max_keepalive_connections=0))
     async with _linking(minio_endpoint, f"http://{minio_endpoint}") as store, client as anybody:
         await store.put(Bucket.PROCESSED, key, folder / "source", "image/png")
         try:

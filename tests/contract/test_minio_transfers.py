@@ -8,7 +8,7 @@ import pytest
 
 from common.errors import Unavailable
 from common.ports.blob_store import IN_MEMORY_BYTES, Bucket
-from tests.contract.test_minio_blob_store import DONE, s3_error, store_at, unavailable_in_time
+from tests.contract.test_minio_blob_store import DONE, LIMIT_SECONDS, s3_error, store_at, unavailable_in_time
 from tests.support.sockets import ScriptedHttp, Server, free_port, http_answer, request_line
 
 CONTENT = http_answer("200 OK", b"content", "image/png")
@@ -49,20 +49,31 @@ async def test_a_cancelled_put_waits_for_the_response():
 
 
 async def test_a_store_that_stops_reading_is_unavailable():
-    async with Server(lambda *_: asyncio.Event().wait()) as server, store_at(server.address) as store:
+    async with Server(lambda *_: asyncio.Event().wait()) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
         await unavailable_in_time(store.put(Bucket.RAW, "key", bytes(32 * MIB), "image/png"))
 
 
-async def test_a_put_that_makes_progress_outlasts_the_timeout():
+def test_a_put_that_makes_progress_outlasts_the_timeout():
+    class SlowStoresLoop(asyncio.SelectorEventLoop):
+        spent = 0
+
+        def time(self):
+            return super().time() + self.spent
+
     async def slow(reader, writer):
         await reader.readuntil(b"\r\n\r\n")
         for _ in range(16):
-            await asyncio.sleep(0.05)
+            asyncio.get_running_loop().spent += 10
             await reader.readexactly(4 * MIB)
         writer.write(DONE)
 
-    async with Server(slow) as server, store_at(server.address) as store:
-        await store.put(Bucket.RAW, "key", bytes(64 * MIB), "image/png")
+    async def put():
+        # Half of the timeout is for silence.
+        async with Server(slow) as server, store_at(server.address, seconds=200) as store:
+            await store.put(Bucket.RAW, "key", bytes(64 * MIB), "image/png")
+
+    with asyncio.Runner(loop_factory=SlowStoresLoop) as runner:
+        runner.run(put())
 
 
 @pytest.mark.parametrize("is_file", [False, True])

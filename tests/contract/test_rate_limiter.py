@@ -1,7 +1,6 @@
 """The promises of RateLimiter, over its adapter: as many as the limit says, counted together, by Redis' clock."""
 
 import asyncio
-import time
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
 from uuid import uuid4
@@ -12,6 +11,7 @@ from redis.asyncio import Redis
 from common.adapters.redis import RedisClient, RedisRateLimiter, RedisStatusCache
 from common.errors import RateLimited, Unavailable
 from common.ports.rate_limiter import RateLimiter
+from tests.support.clock import seconds_waited_for
 from tests.support.polling import eventually
 from tests.support.redis_servers import Tap, counted, hangs_up, proxy_to_redis, says_that_it_is_loading, speaks_no_redis
 from tests.support.sockets import Handler, Server, free_port, silence
@@ -207,10 +207,11 @@ async def test_redis_keeps_two_small_keys_a_caller_and_not_for_ever(client: Redi
 
 
 async def seconds_until_unavailable(call: Awaitable[object]) -> float:
-    start = time.monotonic()
-    with pytest.raises(Unavailable):
-        await call
-    return time.monotonic() - start
+    async def fails() -> None:
+        with pytest.raises(Unavailable):
+            await call
+
+    return await seconds_waited_for(fails())
 
 
 async def test_a_redis_that_is_not_there_is_unavailable_at_once() -> None:
@@ -220,7 +221,10 @@ async def test_a_redis_that_is_not_there_is_unavailable_at_once() -> None:
 
 
 @pytest.mark.parametrize("answer", [silence, says_that_it_is_loading, speaks_no_redis, hangs_up])
-async def test_one_that_is_of_no_use_is_asked_once_and_then_left_alone_for_a_while(answer: Handler) -> None:
+async def test_one_that_is_of_no_use_is_asked_once_and_then_left_alone_for_a_while(
+    answer: Handler, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("common.adapters.redis.client.PAUSE_SECONDS", 60)
     connections: list[float] = []
     async with Server(counted(answer, connections)) as server, connected(f"redis://{server.address}/0", LIMIT_SECONDS) as client:
         limiter = RedisRateLimiter(client, 10, 60)
@@ -233,7 +237,8 @@ async def test_one_that_is_of_no_use_is_asked_once_and_then_left_alone_for_a_whi
         assert len(connections) == 1
 
 
-async def test_what_the_limiter_has_found_out_the_cache_knows() -> None:
+async def test_what_the_limiter_has_found_out_the_cache_knows(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("common.adapters.redis.client.PAUSE_SECONDS", 60)
     connections: list[float] = []
     async with Server(counted(silence, connections)) as server, connected(f"redis://{server.address}/0", LIMIT_SECONDS) as client:
         await seconds_until_unavailable(RedisRateLimiter(client, 10, 60).admit("alice"))

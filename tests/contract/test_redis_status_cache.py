@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -15,6 +14,7 @@ from common.adapters.redis import RedisClient, RedisStatusCache
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.status_cache import StatusCache
 from tests.support.builders import image
+from tests.support.clock import seconds_waited_for
 from tests.support.polling import eventually, wait_until
 from tests.support.redis_servers import counted, hangs_up, proxy_to_redis, says_that_it_is_loading, speaks_no_redis
 from tests.support.sockets import Handler, Server, free_port, silence
@@ -75,11 +75,12 @@ async def test_entries_are_shared_with_the_last_release_by_their_versions_alone(
 
 
 async def seconds_until_unavailable(call: Awaitable[object]) -> float:
-    start = time.monotonic()
-    with pytest.raises(Unavailable) as raised:
-        await call
-    assert raised.value.service == "cache"
-    return time.monotonic() - start
+    async def fails() -> None:
+        with pytest.raises(Unavailable) as raised:
+            await call
+        assert raised.value.service == "cache"
+
+    return await seconds_waited_for(fails())
 
 
 @every_operation
@@ -104,7 +105,7 @@ async def test_an_answer_that_is_of_no_use_is_unavailable(operation: Operation, 
 @every_operation
 async def test_nothing_is_tried_twice(operation: Operation) -> None:
     connections: list[float] = []
-    async with Server(counted(hangs_up, connections)) as server, cache_at(server.address) as cache:
+    async with Server(counted(hangs_up, connections)) as server, cache_at(server.address, 10) as cache:
         await seconds_until_unavailable(operation(cache))
 
     assert len(connections) == 1
@@ -152,7 +153,8 @@ async def test_more_callers_than_connections_all_learn_it_in_time() -> None:
     assert max(seconds) < LIMIT_SECONDS + SLACK_SECONDS
 
 
-async def test_after_a_failure_nobody_waits_again() -> None:
+async def test_after_a_failure_nobody_waits_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("common.adapters.redis.client.PAUSE_SECONDS", 60)
     async with Server(silence) as server, cache_at(server.address) as cache:
         await seconds_until_unavailable(cache.get(image().id))
 
@@ -163,7 +165,7 @@ async def test_after_a_failure_nobody_waits_again() -> None:
 
 async def test_it_works_again_soon_after_redis_does(to_redis: Handler) -> None:
     port, put = free_port(), image()
-    async with cache_at(f"127.0.0.1:{port}") as cache:
+    async with cache_at(f"127.0.0.1:{port}", limit_seconds=10) as cache:
         await seconds_until_unavailable(cache.put(put))
 
         async def is_put() -> bool:
@@ -174,7 +176,7 @@ async def test_it_works_again_soon_after_redis_does(to_redis: Handler) -> None:
             return True
 
         async with Server(to_redis, port):
-            await eventually(is_put, "the cache to work again", 3)
+            assert await seconds_waited_for(eventually(is_put, "the cache to work again")) < 3
             assert await cache.get(put.id) == put
 
 

@@ -30,7 +30,7 @@ async def there(redis_url: str) -> AsyncIterator[RedisStatusNotifier]:
 
 @asynccontextmanager
 async def opened_notifier(url: str) -> AsyncIterator[RedisStatusNotifier]:
-    client = RedisClient(url, 1)
+    client = RedisClient(url, 10)
     opened = RedisStatusNotifier(client)
     try:
         yield opened

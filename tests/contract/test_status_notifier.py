@@ -73,7 +73,7 @@ async def test_a_notification_reaches_all_who_wait_for_that_image(notifiers: Not
 async def test_an_earlier_notification_is_not_heard(notifiers: Notifiers) -> None:
     image_id = uuid7()
     await notifiers.there.notify(image_id)
-    await asyncio.sleep(SHORT_SECONDS)
+    await until_heard(notifiers.here, notifiers.there)  # they arrive in order
 
     with notifiers.here.subscribe(image_id) as notified:
         await asyncio.sleep(SHORT_SECONDS)

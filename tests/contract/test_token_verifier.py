@@ -45,7 +45,7 @@ async def keycloak(settings: Settings, keycloak_url: str) -> AsyncIterator[Issue
             "username": name,
             "password": "password",
         }
-        async with httpx.AsyncClient(trust_env=False) as client:
+        async with httpx.AsyncClient(trust_env=False, timeout=60) as client:
             answer = await client.post(f"{settings.issuer}/protocol/openid-connect/token", data=form)
         tokens: dict[str, str] = answer.raise_for_status().json()
         return tokens

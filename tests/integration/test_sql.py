@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 import asyncpg
 import pytest
 from prometheus_client import REGISTRY
-from sqlalchemy import exc, update
+from sqlalchemy import event, exc, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.migrate import upgrade
@@ -29,7 +29,8 @@ from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable, WrongConfiguration
 from common.usecases.list_images import list_images
 from tests.support.builders import image, several
-from tests.support.databases import OTHERS, execute, opened, poll, postgres_database, transaction
+from tests.support.databases import OTHERS, execute, opened, patient, poll, postgres_database, transaction
+from tests.support.deliveries import until
 from tests.support.sockets import Server, free_port, silence
 
 HOUR = timedelta(hours=1)
@@ -68,7 +69,8 @@ async def test_a_server_that_never_answers_is_unavailable_within_the_limit() -> 
 async def test_a_statement_that_hangs_is_unavailable_within_the_limit(database: str) -> None:
     new = image()
     async with opened(database, 1, 1) as store, transaction(database) as other:
-        await store.add(new, HOUR)
+        with patient(store):
+            await store.add(new, HOUR)
         # given another session that holds the row
         await other.execute("SELECT 1 FROM images WHERE id = $1 FOR UPDATE", new.id)
         begin = time.monotonic()
@@ -76,13 +78,15 @@ async def test_a_statement_that_hangs_is_unavailable_within_the_limit(database: 
             await store.claim(new.id, HOUR)
         assert time.monotonic() - begin < 5
         # then the connection was not lost to the pool, and nothing was claimed
-        assert await store.get(new.id) == new
+        with patient(store):
+            assert await store.get(new.id) == new
 
 
 async def test_a_pool_used_up_is_unavailable_within_the_limit(database: str) -> None:
     new = image()
     async with opened(database, 1, 1) as store, transaction(database) as other:
-        await store.add(new, HOUR)
+        with patient(store):
+            await store.add(new, HOUR)
         await other.execute("SELECT 1 FROM images WHERE id = $1 FOR UPDATE", new.id)
         answers = await asyncio.gather(*(store.claim(new.id, HOUR) for _ in range(5)), return_exceptions=True)
         assert [type(answer) for answer in answers] == [Unavailable] * 5
@@ -91,13 +95,16 @@ async def test_a_pool_used_up_is_unavailable_within_the_limit(database: str) -> 
 async def test_connections_that_the_server_closed_cost_nothing(database: str) -> None:
     # given a pool of idle connections
     async with opened(database, 3) as store:
+        idle = []
+        event.listen(store._engine.sync_engine, "connect", lambda connection, _: idle.append(connection.driver_connection))
         await asyncio.gather(*(store.get(image().id) for _ in range(3)))
         # when the server restarts, or somebody ends its sessions
         await execute(
             database,
             f"SELECT pg_terminate_backend(pid) {OTHERS}",
         )
-        await poll(database, f"SELECT count(*) {OTHERS}", 0)
+        # A session leaves pg_stat_activity before its socket closes.
+        await until(lambda: idle and all(each.is_closed() for each in idle), "the connections to close")
         # then no call notices
         await asyncio.gather(*(store.get(image().id) for _ in range(3)))
 
@@ -247,9 +254,11 @@ async def test_sqlite_locked_for_too_long_is_unavailable_and_then_works(sqlite_u
                 await store.add(new, HOUR)
             assert outage.value.service == "database"
             # readers do not wait for writers
-            assert await store.get(new.id) is None
-        await store.add(new, HOUR)
-        assert await store.get(new.id) == new
+            with patient(store):
+                assert await store.get(new.id) is None
+        with patient(store):
+            await store.add(new, HOUR)
+            assert await store.get(new.id) == new
 
 
 async def test_sqlite_in_a_place_that_cannot_be_is_unavailable(tmp_path: Path) -> None:

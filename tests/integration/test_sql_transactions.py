@@ -15,7 +15,7 @@ from common.adapters.sql import SqlImageStore
 from common.domain.image import IdempotencyKey
 from common.errors import IdempotencyMismatch, QuotaExceeded, Unavailable
 from tests.support.builders import image
-from tests.support.databases import OTHERS, execute, opened, poll, transaction
+from tests.support.databases import OTHERS, execute, opened, patient, poll, transaction
 
 HOUR = timedelta(hours=1)
 KEY = IdempotencyKey(text="a key", fingerprint="1" * 64)
@@ -174,7 +174,8 @@ async def test_an_upload_that_waits_too_long_for_a_key_is_unavailable_and_leaves
             with pytest.raises(Unavailable):
                 await store.add(new, HOUR, KEY)
         await poll(emptied, f"SELECT count(*) {OTHERS} AND state = 'active'", 0)
-        assert await store.get(new.id) is None
+        with patient(store):
+            assert await store.get(new.id) is None
         assert await number_of(store, "idempotency_keys") == 0
 
 
@@ -205,7 +206,8 @@ async def test_sqlite_locked_for_too_long_uses_no_key_and_then_works(sqlite_url:
             other.execute("BEGIN IMMEDIATE")
             with pytest.raises(Unavailable):
                 await store.add(new, HOUR, KEY)
-        assert await store.add(new, HOUR, KEY) == new
+        with patient(store):
+            assert await store.add(new, HOUR, KEY) == new
         assert not await is_in_transaction(store)
 
 

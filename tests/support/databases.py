@@ -2,8 +2,9 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import AbstractContextManager, asynccontextmanager
 from typing import Any
+from unittest.mock import patch
 from urllib.parse import urlsplit
 from uuid import uuid4
 
@@ -42,6 +43,11 @@ async def opened(url: str, pool_size: int = 2, time_limit_seconds: float = 10) -
         yield store
     finally:
         await store.close()
+
+
+def patient(store: SqlImageStore) -> AbstractContextManager[object]:
+    """For the calls that must succeed, of a store with a short time limit."""
+    return patch.object(store, "_time_limit_seconds", 30)
 
 
 @asynccontextmanager
