@@ -109,10 +109,10 @@ def _untrue(rendered: Rendered, target: Path) -> list[str]:
     return []
 
 
-def _children() -> dict[int, int]:
-    """Resident bytes of the processes below this one, by process id."""
+def _children(pool: RenderPool) -> dict[int, int]:
+    """Resident bytes of the pool's processes, by process id. Programs of other tests may still run below this process."""
     sizes = {}
-    for pid in tree(os.getpid()) - {os.getpid()}:
+    for pid in (pid for child in pool._children for pid in tree(child._server.pid)):
         try:
             status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
         except (OSError, ValueError):
@@ -143,7 +143,7 @@ async def test_no_mutated_file_does_harm(run: Run) -> None:
     whole = seeds()
     for number, content in enumerate(whole):
         await run.try_file(-1 - number, content, "resize:40|grayscale")
-    warm = _children()
+    warm = _children(run.pool)
     dice = random.Random(SEED)
     numbers = iter(range(FILES))
 
@@ -158,7 +158,7 @@ async def test_no_mutated_file_does_harm(run: Run) -> None:
     print(f"seed {SEED}:", dict(run.happened))  # noqa: T201 - what a long run is for
     assert run.harm == [], f"seed {SEED}; the files are in {KEPT}/"
     assert sum(count for kind, count in run.happened.items() if kind.startswith("worker")) == FILES + len(whole)
-    grown = _children()
+    grown = _children(run.pool)
     assert grown.keys() == warm.keys(), "a child was replaced"
     assert all(grown[pid] - warm[pid] < MAY_GROW_BYTES for pid in warm), (warm, grown)
     # Enough of them get past the first check to mean something.

@@ -54,10 +54,12 @@ class Installation:
         self.database = settings.postgres_url.get_secret_value()
 
     @asynccontextmanager
-    async def working(self) -> AsyncIterator[Ports]:
+    async def working(self, sweep_grace_seconds: float = 3600) -> AsyncIterator[Ports]:
+        """With a short grace, the sweep takes the object of an upload whose row is slow to commit."""
+        settings = self.settings.model_copy(update={"sweep_grace_seconds": sweep_grace_seconds})
         stop = asyncio.Event()
         async with open_ports(self.settings) as ports, open_renderer(self.settings) as renderer:
-            worker = asyncio.create_task(run_worker(self.settings, ports, renderer, stop, with_health=False))
+            worker = asyncio.create_task(run_worker(settings, ports, renderer, stop, with_health=False))
             yield ports
             stop.set()
             await worker
@@ -131,11 +133,9 @@ async def installation(
             storage_type="local",
             storage_path=tmp_path / "objects",
             worker_processes=1,
-            lease_seconds=1,
             stale_seconds=2,
             dispatch_interval_seconds=0.1,
             sweep_interval_seconds=1,
-            sweep_grace_seconds=0.5,
         )
         await asyncio.to_thread(migrate, own)
         installation = Installation(tmp_path, own, broker)
@@ -199,7 +199,7 @@ async def test_a_database_of_an_hour_ago_heals_itself(installation: Installation
     # and the backup is restored
     await installation.restore(backup)
 
-    async with installation.working() as ports:
+    async with installation.working(sweep_grace_seconds=0.5) as ports:
         # then every image of the backup is final, and right
         found = {image.id: image for image in await final(ports, completed, damaged, untold, *healing)}
         assert {found[image.id].status for image in (completed, *healing)} == {ImageStatus.COMPLETED}

@@ -13,6 +13,7 @@ from common.errors import NotMigrated
 from common.observability import probes
 from common.usecases import check_dependencies
 from tests.support.gateway import World, away, running
+from tests.unit.virtual_time import in_virtual_time
 
 OPERATIONS = {
     ("post", "/api/v1/upload"),
@@ -117,6 +118,7 @@ async def test_alive(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
         ("tokens", "identity_provider", away, 200, "degraded", "unavailable"),
     ],
 )
+@in_virtual_time
 async def test_ready_says_who_is_away(
     world: World, port: str, name: str, check: Any, status: int, said: str, word: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -33,6 +33,7 @@ async def process_after(world: World, image: Image, seconds: float) -> Image | N
 async def test_how_long_an_image_waited_and_took(world: World) -> None:
     # given
     image = await world.image_in(ImageStatus.UPLOADED)
+    world.now = image.created_at
     waited, took = sampled("queue_seconds_sum", priority="high"), sampled("turnaround_seconds_sum", status="completed")
 
     async def render_slowly() -> None:
