@@ -3,6 +3,7 @@
 import os
 import signal
 import socket
+import ssl
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -28,6 +29,8 @@ pytestmark = pytest.mark.slow
 
 REQUESTS = "image_processor_http_requests_total"
 ROUTE = "/api/v1/images/{id}"
+# Without this, httpx loads the CAs for each request, which takes much longer than the request.
+TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
 
 class Two(Stack):
@@ -66,7 +69,7 @@ class Two(Stack):
 
             def crowd() -> bool:
                 nonlocal asked
-                answers = threads.map(lambda _: httpx.get(f"{self.url}/api/v1/images/{uuid4()}", timeout=30), range(48))
+                answers = threads.map(lambda _: httpx.get(f"{self.url}/api/v1/images/{uuid4()}", timeout=30, verify=TLS), range(48))
                 assert {answer.status_code for answer in answers} == {401}
                 asked += 48
                 return all(self.counted_by(pid) > count for pid, count in before.items())
@@ -78,7 +81,7 @@ class Two(Stack):
 
     def refused(self) -> float:
         """How many requests were refused, by `/metrics`."""
-        text = httpx.get(f"{self.url}/metrics", timeout=30).raise_for_status().text
+        text = httpx.get(f"{self.url}/metrics", timeout=30, verify=TLS).raise_for_status().text
         samples = [sample for family in text_string_to_metric_families(text) for sample in family.samples]
         assert not any("pid" in sample.labels for sample in samples)
         return sum(one.value for one in samples if one.name == REQUESTS and one.labels["status"] == "401")
