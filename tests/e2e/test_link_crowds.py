@@ -1,9 +1,11 @@
 """A thousand clients ask two gateways for a size that isn't there yet."""
 
 import asyncio
+import os
 import signal
 from collections.abc import Iterator
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
@@ -18,7 +20,7 @@ from tests.support.stack import Stack
 pytestmark = pytest.mark.slow
 
 CLIENTS = 1000
-# Takes about a second, so that there is a middle in which to kill.
+# Takes about a second, so that the whole crowd waits.
 STEPS = "resize:4000|blur:2|blur:3|blur:4|blur:5|resize:300"
 OF_THE_LINK = "FROM images WHERE upload_id IS NOT NULL"
 
@@ -35,6 +37,25 @@ def stacks(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iter
             running.enter_context(closing(stack)).start(workers)
             stacks.append(stack)
         yield stacks
+
+
+def children(pid: int) -> list[int]:
+    return [int(child) for task in Path(f"/proc/{pid}/task").iterdir() for child in (task / "children").read_text().split()]
+
+
+@contextmanager
+def renders_held(worker: int) -> Iterator[None]:
+    """Pauses the worker's render processes, so that it can claim a picture but not finish it."""
+    held = [render for fork_server in children(worker) for render in children(fork_server)]
+    assert held
+    for pid in held:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        for pid in held:
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGCONT)
 
 
 async def ask(stack: Stack, path: str) -> bytes | None:
@@ -63,13 +84,14 @@ async def test_all_get_the_picture_and_it_is_made_once(stacks: list[Stack], kill
     first.workers[0].send(signal.SIGSTOP)
     crowd = asyncio.gather(*(ask(stacks[number % 2], path) for number in range(CLIENTS)))
     await poll(database, f"SELECT count(*) {OF_THE_LINK} AND status = 'queued'", 1)
-    first.workers[0].send(signal.SIGCONT)
-    await poll(database, f"SELECT sum(attempts) {OF_THE_LINK}", 1)
-    if killed == "gateway":
-        second.kill()
-    elif killed == "worker":
-        first.workers[0].kill()
-        first.start_worker()
+    with renders_held(first.workers[0].pid):
+        first.workers[0].send(signal.SIGCONT)
+        await poll(database, f"SELECT sum(attempts) {OF_THE_LINK}", 1)
+        if killed == "gateway":
+            second.kill()
+        elif killed == "worker":
+            first.workers[0].kill()
+            first.start_worker()
     pictures = await crowd
 
     # then only the clients of a dead gateway have to ask again
