@@ -261,6 +261,24 @@ async def test_sqlite_locked_for_too_long_is_unavailable_and_then_works(sqlite_u
             assert await store.get(new.id) == new
 
 
+async def test_sqlite_keeps_no_lock_for_a_write_that_was_cancelled(sqlite_url):
+    new = image()
+    async with opened(sqlite_url) as store:
+        await store.add(new, HOUR)
+        claimed = await store.claim(new.id, HOUR)
+        with closing(sqlite3.connect(sqlite_url.removeprefix("sqlite:///"), isolation_level=None)) as other:
+            other.execute("BEGIN IMMEDIATE")
+            renewing = asyncio.create_task(store.renew(claimed.id, claimed.fence, HOUR))
+            # It waits for the lock, so nobody will fetch the row that it returns.
+            await asyncio.sleep(0.1)
+            renewing.cancel()
+            other.execute("ROLLBACK")
+            await asyncio.wait([renewing])
+
+            other.execute("BEGIN IMMEDIATE")
+            assert other.in_transaction
+
+
 async def test_sqlite_in_a_place_that_cannot_be_is_unavailable(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("not a folder")
     (tmp_path / "images.db").write_text("not a database, " * 1000)

@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 from typing import Any
+from weakref import WeakSet
 
 import asyncpg
 from sqlalchemy import URL, event, exc
@@ -62,10 +63,30 @@ def _postgres(url: str, pool_size: int, ca_file: Path | None) -> AsyncEngine:
     return engine
 
 
+class _SqliteConnection(sqlite3.Connection):
+    """Closes its cursors with itself. A cancelled call leaves rows unfetched, and their statement would keep its lock on the
+    database until the garbage collector finds the cursor."""
+
+    def __init__(self, *arguments: Any, **named: Any) -> None:
+        super().__init__(*arguments, **named)
+        self._cursors: WeakSet[sqlite3.Cursor] = WeakSet()
+
+    def cursor(self, *arguments: Any, **named: Any) -> Any:
+        cursor = super().cursor(*arguments, **named)
+        self._cursors.add(cursor)
+        return cursor
+
+    def close(self) -> None:
+        for cursor in list(self._cursors):
+            cursor.close()
+        self._cursors.clear()
+        super().close()
+
+
 def _sqlite(path: str, pool_size: int, time_limit_seconds: float) -> AsyncEngine:
     engine = create_async_engine(
         URL.create("sqlite+aiosqlite", database=path),
-        connect_args={"timeout": time_limit_seconds},
+        connect_args={"timeout": time_limit_seconds, "factory": _SqliteConnection},
         isolation_level="AUTOCOMMIT",
         pool_size=pool_size,
         max_overflow=0,
