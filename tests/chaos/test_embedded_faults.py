@@ -2,6 +2,7 @@
 
 import errno
 import os
+import shutil
 import sqlite3
 import subprocess
 from collections.abc import Iterator
@@ -238,6 +239,10 @@ def test_a_full_disk_refuses_uploads_and_finishes_what_was_accepted_when_there_i
     filler.unlink()
 
     # then
-    wait_until(lambda: stack.http.get("/health/ready").status_code == 200, "room to be seen")
+    try:
+        wait_until(lambda: stack.http.get("/health/ready").status_code == 200, "room to be seen")
+    except AssertionError as error:
+        error.add_note(f"{stack.http.get('/health/ready').text}\n{shutil.disk_usage(embedded.data)}\n{stack.log()}")
+        raise
     embedded.accept()
     embedded.audit()
