@@ -24,6 +24,8 @@ FILES = Path(__file__).parents[1] / "static"
 CLIENT = Path(__file__).parents[2] / "client/js"
 # After an upgrade, a page must not run with files of two versions.
 NOT_REUSED = {"Cache-Control": "no-cache"}
+# Browsers look for the tab's icon whenever the page's address changes, also while the service is unavailable.
+TAB_ICON, REUSED = "/icon.svg", {"Cache-Control": "max-age=86400"}
 
 
 def add_page(app: FastAPI, settings: Settings) -> None:
@@ -107,5 +109,5 @@ class KnownFiles(StaticFiles):
         if (file := self._files.get(path)) is None:
             raise HTTPException(HTTPStatus.NOT_FOUND)
         response = self.file_response(file, file.stat(), scope)
-        response.headers.update(self._headers)
+        response.headers.update(REUSED if path == TAB_ICON else self._headers)
         return response

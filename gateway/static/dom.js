@@ -62,12 +62,12 @@ export function settled(callback, milliseconds = 250) {
   }
 }
 
-// One of the drawings in icons.svg.
+// One of the drawings at the end of index.html.
 export function icon(name) {
   const [svg, use] = ["svg", "use"].map((each) => document.createElementNS("http://www.w3.org/2000/svg", each))
   svg.setAttribute("class", "icon")
   svg.ariaHidden = true
-  use.setAttribute("href", `static/icons.svg#${name}`)
+  use.setAttribute("href", `#icon-${name}`)
   svg.append(use)
   return svg
 }

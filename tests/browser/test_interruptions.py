@@ -8,7 +8,8 @@ from uuid import uuid4
 import pytest
 from playwright.sync_api import Page, Route, expect
 
-from tests.browser.test_page import PHOTO, expect_done, file, row, send
+from tests.browser.test_page import PHOTO, expect_done, file, row, send, visit
+from tests.support.polling import wait_until
 from tests.support.stack import Stack
 
 UPLOADS = re.compile("/api/v1/images$")
@@ -30,7 +31,7 @@ def refuse_once(page: Page, address: re.Pattern[str]) -> None:
 
 
 def test_an_expired_token_is_renewed(page: Page, stack: Stack) -> None:
-    page.goto(stack.url)
+    visit(page, stack.url)
     refuse_once(page, UPLOADS)
 
     with page.expect_request(TOKENS) as renewal:
@@ -49,6 +50,13 @@ def test_the_service_goes_away_and_comes_back(page: Page, own_stack: Stack) -> N
     expect(page.get_by_role("status").filter(has_text="can't be reached")).to_be_visible()
     send(page, file("meanwhile.jpg"))
     expect(row(page, "meanwhile.jpg")).to_contain_text("Trying again")
+    # This draws new icons. And with a new address, the browser looks for the tab's icon again.
+    page.get_by_role("button", name="New folder").click()
+    page.get_by_label("Name of the folder").fill("new")
+    page.keyboard.press("Enter")
+    icon = page.get_by_role("navigation", name="Folders").get_by_role("link", name="new").locator("use")
+    wait_until(lambda: icon.evaluate("(use) => use.getBBox().width"), "the folder's icon")
+    page.go_back()
     own_stack.start()
 
     expect_done(page, "meanwhile.jpg")
@@ -73,8 +81,7 @@ def test_without_a_stream_it_asks(page: Page, stack: Stack) -> None:
 
 def test_an_upload_ends_while_events_are_held_back(page: Page, stack: Stack) -> None:
     page.route("**/api/v1/events*", lambda route: route.continue_() if "json" in route.request.headers["accept"] else None)
-    page.goto(stack.url)
-    expect(page.locator("#reading")).to_be_hidden()
+    visit(page, stack.url)
 
     send(page, file("unannounced.jpg"))
 
@@ -129,11 +136,11 @@ def test_an_event_of_an_image_that_is_gone_does_not_hold_up_later_ones(page: Pag
 
     page.route("**/api/v1/events*", with_that_event_first)
     page.goto(stack.url)
-    expect(page.get_by_text("Live updates don't get through")).to_be_visible(timeout=10_000)
+    expect(page.get_by_text("Live updates don't get through")).to_be_visible()
 
     stack.upload(stack.as_user(), PHOTO, f"after-{kind}.jpg")
 
-    expect_done(page, f"after-{kind}.jpg", timeout=15_000)
+    expect_done(page, f"after-{kind}.jpg")
     page.unroute_all(behavior="ignoreErrors")
 
 

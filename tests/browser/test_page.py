@@ -33,10 +33,15 @@ def expect_done(page: Page, name: str, timeout: float | None = None) -> None:
     expect(row(page, name)).to_have_attribute("data-state", "completed", timeout=timeout)
 
 
+def visit(page: Page, url: str) -> None:
+    """Returns when the page has logged in and read the list. It asks for the stream after that."""
+    with page.expect_request(lambda request: request.headers.get("accept") == "text/event-stream"):
+        page.goto(url)
+
+
 @pytest.fixture
 def opened(page: Page, stack: Stack) -> Page:
-    page.goto(stack.url)
-    expect(page.locator("#page")).to_be_visible()
+    visit(page, stack.url)
     return page
 
 
@@ -73,7 +78,7 @@ def test_deleting_asks_first(opened: Page) -> None:
     expect_done(opened, "unwanted.jpg")
     delete = row(opened, "unwanted.jpg").get_by_role("button", name="Delete")
     delete.click()
-    opened.get_by_role("button", name="Cancel").click()
+    opened.get_by_role("dialog").get_by_role("button", name="Cancel").click()
     expect(row(opened, "unwanted.jpg")).to_be_visible()
 
     delete.click()
@@ -180,7 +185,7 @@ def test_the_list_shows_the_result_if_browsers_cannot_show_the_file(opened: Page
     send(opened, file("listed.heic", stored("alpha.heic") + b"\0\0\0\x08free"))
     expect_done(opened, "listed.heic")
 
-    expect(row(opened, "listed.heic").locator("img")).to_be_visible(timeout=5000)
+    expect(row(opened, "listed.heic").locator("img")).to_be_visible()
 
 
 def test_an_upload_that_waits_is_cancelled_at_once(opened: Page) -> None:
@@ -198,6 +203,7 @@ def test_an_upload_that_waits_is_cancelled_at_once(opened: Page) -> None:
 
 def test_a_long_name_fits_into_the_question(opened: Page) -> None:
     send(opened, file("long" * 40 + ".jpg"))
+    expect_done(opened, "longlong")
 
     opened.get_by_label("Delete: longlong").click()
 

@@ -38,8 +38,9 @@ async def test_the_page_and_its_files_need_no_token(world: World) -> None:
     for file in files:
         answer = await world.http.get(f"/{file}")
         assert answer.status_code == 200, file
-        # A page must not run with files of another version.
-        assert answer.headers["Cache-Control"] == page.headers["Cache-Control"] == "no-cache"
+        # A page must not run with files of another version. The tab's icon fits all.
+        assert answer.headers["Cache-Control"] == ("max-age=86400" if file == "static/icon.svg" else "no-cache")
+    assert page.headers["Cache-Control"] == "no-cache"
 
 
 async def test_every_module_that_is_imported_is_there(world: World) -> None:
