@@ -43,8 +43,9 @@ export const storedImage = () => stored
 export async function refresh(id) {
   const before = changes
   const found = await service.get(id)
-  // A change may have overtaken this response.
+  // A change, or the response to a later request, may have overtaken this response.
   if (changes !== before) return refresh(id)
+  changes += 1
   if (stored?.id === id) show(found)
   update(found)
 }

@@ -11,7 +11,7 @@ from PIL import Image
 from playwright.sync_api import expect
 
 from tests.browser.test_looks import assert_accessible
-from tests.browser.test_page import CUT_OFF, LARGE, PHOTO, file
+from tests.browser.test_page import CUT_OFF, LARGE, PHOTO, file, visit
 from tests.support import pictures
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
@@ -314,6 +314,23 @@ def test_a_picture_that_is_finished_while_it_opens(page, stack):
 
     expect(page.locator("#large img")).to_have_js_property("naturalWidth", 400)
     expect(page.locator("#renditions")).to_contain_text("100 × 50")
+
+
+def test_a_late_response_does_not_undo_a_newer_one(page, stack):
+    image, held = stored(stack, "overtaken.jpg"), []
+    address = f"**/api/v1/images/{image['id']}"
+    # Opening asks twice. The later route is used first.
+    page.route(address, lambda route: held.append(route), times=1)
+    page.route(address, lambda route: route.fulfill(json=image), times=1)
+    visit(page, f"{stack.url}/#{image['id']}")
+    wait_until(lambda: page.title() and held, "the second request")
+    stack.http.put(f"/api/v1/images/{image['id']}/renditions/more", headers=stack.as_user(), json={"processing": "resize:9"})
+    expect(page.locator("#made-count")).to_have_text("2")
+
+    with page.expect_response(lambda response: response.url.endswith(image["id"]) and response.request != held[0].request):
+        held[0].fulfill(json=image)
+
+    assert page.locator("#made-count").text_content() == "2"
 
 
 def test_it_goes_on_after_the_service_was_unavailable(page, stack):
