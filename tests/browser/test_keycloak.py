@@ -76,7 +76,8 @@ def test_a_session_from_the_login_to_its_end(page: Page, services_stack: Stack, 
     log_in(window.value)
     expect_done(page, "in-between.jpg")
     expect(page.get_by_text("Your session has ended")).to_be_hidden()
-    assert window.value.is_closed()
+    if not window.value.is_closed():
+        window.value.wait_for_event("close")
 
     # Who has logged out has to log in again.
     page.get_by_role("button", name="Log out").click()

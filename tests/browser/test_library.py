@@ -83,6 +83,9 @@ def test_a_name_that_is_taken_is_replaced_kept_or_skipped(page, stack):
         expect(page.get_by_role("dialog")).to_contain_text(f"“taken-{name}.jpg” exists already in taken")
         page.get_by_label("Do the same for all").set_checked(name == "c")
         page.get_by_role("dialog").get_by_role("button", name=answer).click()
+        if answer == "Keep both":
+            # The next files could overtake it, and their order counts below.
+            expect_done(page, "taken-b-2.jpg")
 
     expect(report).to_contain_text("1 picture added, 2 pictures replaced")
     report.get_by_label("Close").click()
@@ -115,6 +118,7 @@ def test_a_name_that_is_taken_is_replaced_kept_or_skipped(page, stack):
     stack.http.delete(f"/api/v1/images/{successor}", headers=stack.as_user())
     page.reload()
     page.get_by_role("searchbox").fill("taken-")
+    expect(names).to_have_text([f"taken-{name}.jpg" for name in ("a", "b", "b-2", "d")])
     page.get_by_role("button", name="Earlier versions").click()
     expect(names).to_have_text(["taken-c.jpg", "taken-d.jpg"])
     names.first.click()

@@ -2,6 +2,7 @@
 
 import re
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import httpx
@@ -14,6 +15,8 @@ from tests.support.polling import wait_until
 from tests.support.stack import PROGRAM, Process, free_port
 
 SHOP = Path(__file__).parents[2] / "examples/shop"
+
+http = partial(httpx.request, timeout=60)
 
 
 @contextmanager
@@ -40,7 +43,7 @@ def add_a_photo(page, shop):
     assert photo.evaluate("(img) => img.currentSrc").endswith("/resize:320x240:fill/format:auto")
     page.wait_for_load_state()
     assert page.locator("canvas").evaluate("(canvas) => canvas.getContext('2d').getImageData(0, 0, 1, 1).data[3]") == 255
-    assert "<img" not in httpx.get(f"{shop}/products/canoe").raise_for_status().text
+    assert "<img" not in http("GET", f"{shop}/products/canoe").raise_for_status().text
 
 
 @pytest.mark.timeout(300)
@@ -50,20 +53,20 @@ def test_a_visitors_photo_appears_stays_and_goes(page, tmp_path):
     with running_shop(tmp_path, [SHOP / "run", "--data", "data"], free_port(), GATEWAY_PORT=str(port)) as shop:
         add_a_photo(page, shop)
         image_id = page.locator("figure").get_attribute("id")
-        assert httpx.post(f"{shop}/webhook", json={"data": {"id": image_id}}).status_code == 400
+        assert http("POST", f"{shop}/webhook", json={"data": {"id": image_id}}).status_code == 400
 
         with running_shop(tmp_path, ["node", SHOP / "shop.mjs"], free_port(), SERVICE_URL=service) as restarted:
-            assert image_id in httpx.get(restarted).text
+            assert image_id in http("GET", restarted).text
 
         login = {"grant_type": "client_credentials", "client_id": "my-backend", "client_secret": "secret"}
-        token = httpx.post(f"{service}/realms/ImageProcessor/protocol/openid-connect/token", data=login).json()["access_token"]
-        httpx.delete(f"{service}/api/v1/images/{image_id}", headers={"Authorization": f"Bearer {token}"})
-        wait_until(lambda: image_id not in httpx.get(shop).text, "the photo to go", 30)
+        token = http("POST", f"{service}/realms/ImageProcessor/protocol/openid-connect/token", data=login).json()["access_token"]
+        http("DELETE", f"{service}/api/v1/images/{image_id}", headers={"Authorization": f"Bearer {token}"})
+        wait_until(lambda: image_id not in http("GET", shop).text, "the photo to go", 30)
 
         original = {"files": {"image": ("alone.jpg", PHOTO)}, "data": {"processing": "none", "tag": "product:tent"}}
-        httpx.post(f"{service}/api/v1/images", headers={"Authorization": f"Bearer {token}"}, **original).raise_for_status()
-        wait_until(lambda: "alone.jpg" in httpx.get(shop).text, "a photo without renditions", 30)
+        http("POST", f"{service}/api/v1/images", headers={"Authorization": f"Bearer {token}"}, **original).raise_for_status()
+        wait_until(lambda: "alone.jpg" in http("GET", shop).text, "a photo without renditions", 30)
 
     for stopped in (service, shop):
         with pytest.raises(httpx.ConnectError):
-            httpx.get(stopped)
+            http("GET", stopped)
