@@ -29,6 +29,10 @@ _KEY_LOCK = 7_240_117
 _IS_PLAIN = or_(_C.replaces.is_(None), _C.asked_by != AskedBy.UPLOAD)
 # As in the index `images_replacing`.
 _WANTS_KEY = text("wanted_key IS NOT NULL AND NOT deleted")
+_LOCKING_KEY = select(func.pg_advisory_xact_lock(_KEY_LOCK, func.hashtext(bindparam("of_name", type_=Text))))
+_LOCKING_HOLDER = (
+    select(IMAGES).where(_C.key == bindparam("of_key"), _C.owner == bindparam("of_owner"), ~_C.deleted).with_for_update()
+)
 # Earlier releases don't set the first.
 _ACCEPTED_AT = func.coalesce(_C.accepted_at, _C.created_at)
 
@@ -163,11 +167,12 @@ class SqlKeys(SqlClaims, SqlPlaceholders):
         if key is None:
             return None
         await self._lock_key(connection, owner, key)
-        return await self._locked(connection, (_C.key == key) & (_C.owner == owner))
+        row = (await connection.execute(_LOCKING_HOLDER, {"of_owner": owner, "of_key": key})).mappings().one_or_none()
+        return None if row is None else (await self._whole(connection, [to_job(row)]))[0]
 
     async def _lock_key(self, connection: AsyncConnection, owner: str, key: str) -> None:
         if self._is_postgres:  # SQLite has one writer at a time
-            await connection.execute(select(func.pg_advisory_xact_lock(_KEY_LOCK, func.hashtext(f"{owner} {key}"))))
+            await connection.execute(_LOCKING_KEY, {"of_name": f"{owner} {key}"})
 
     async def _locked(self, connection: AsyncConnection, first: ColumnElement[bool]) -> Image | None:
         """Locks the row that `first` finds, and returns its image."""

@@ -1,8 +1,9 @@
 """Gives the stand-in of an image without renditions the placeholder of a later rendition. See common/domain/placeholder.py."""
 
 from contextlib import suppress
+from functools import cache
 
-from sqlalchemy import Text, literal_column, or_, update
+from sqlalchemy import Text, Update, bindparam, literal_column, or_, update
 
 from common.adapters.sql.listing import SqlListing
 from common.adapters.sql.rows import IMAGES, to_job
@@ -34,16 +35,21 @@ class SqlPlaceholders(SqlListing):
         is_whole = shows_whole_picture(job)
         if state != _MISSING and not is_whole:
             return []
-        wants_it = or_(_C.result_color.is_(None), _C.result_sha256 == _PROVISIONAL) if is_whole else _C.result_color.is_(None)
-        lending = (
-            update(IMAGES)
-            .where(_C.id == job.image_id, _C.status == ImageStatus.COMPLETED, ~_C.deleted, wants_it)
-            .values(result_color=job.result.color, result_thumbhash=job.result.thumbhash, version=_C.version + 1)
-            .values(result_sha256="" if is_whole else _PROVISIONAL)
-        )
+        placeholder = {"of_image": job.image_id, "result_color": job.result.color, "result_thumbhash": job.result.thumbhash}
         # The job is completed, whatever happens here. The next rendition tries again.
         with suppress(Unavailable):
             async with self.transaction() as connection:
-                rows = (await connection.execute(lending.returning(IMAGES))).mappings().all()
+                rows = (await connection.execute(_lending(is_whole=is_whole), placeholder)).mappings().all()
                 return await self._whole(connection, [to_job(row) for row in rows])
         return []
+
+
+@cache  # to make it takes longer than to execute it
+def _lending(*, is_whole: bool) -> Update:
+    wants_it = or_(_C.result_color.is_(None), _C.result_sha256 == _PROVISIONAL) if is_whole else _C.result_color.is_(None)
+    return (
+        update(IMAGES)
+        .where(_C.id == bindparam("of_image"), _C.status == ImageStatus.COMPLETED, ~_C.deleted, wants_it)
+        .values(version=_C.version + 1, result_sha256="" if is_whole else _PROVISIONAL)
+        .returning(IMAGES)
+    )

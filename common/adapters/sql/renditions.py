@@ -22,6 +22,8 @@ from common.ports.image_store import DELETION_GRACE
 
 _C = IMAGES.c
 _ID = bindparam("of_image", type_=_C.id.type)
+# Its other parameters set the columns of their names.
+_CHANGING = update(IMAGES).where(_C.id == _ID).values(version=_C.version + 1)
 
 
 class SqlRenditions(SqlClaims):
@@ -81,7 +83,7 @@ class SqlRenditions(SqlClaims):
             if name is not None and first.given_names.get(name) != wanted.processing:
                 changes["names"] = await self._give_name(connection, first, name, wanted.processing, most)
             if changes:
-                await connection.execute(update(IMAGES).where(_C.id == first.id).values(**changes, version=_C.version + 1))
+                await connection.execute(_CHANGING, {"of_image": first.id} | changes)
         if evicted is not None:
             evicted += gone
         return job

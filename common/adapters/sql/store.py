@@ -23,6 +23,8 @@ from common.domain.job import Job, image_of, jobs_of
 from common.errors import IdempotencyMismatch, NotMigrated, Unavailable
 
 _C = IMAGES.c
+# Its other parameters set the columns of their names.
+_SETTING = update(IMAGES).where(_C.id == bindparam("of_image"))
 
 
 class SqlImageStore(SqlRenditions, SqlKeys, SqlUpkeep, SqlEvents, SqlTickets, SqlWebhooks):
@@ -73,7 +75,7 @@ class SqlImageStore(SqlRenditions, SqlKeys, SqlUpkeep, SqlEvents, SqlTickets, Sq
         await connection.execute(adding, self._new_rows(jobs, due_in))
         if jobs[0].is_stand_in and jobs[0].status.is_final:
             # A statement of its own, because only a change of the status writes the event.
-            await connection.execute(update(IMAGES).where(_C.id == image.id).values(completed_stand_in(image)))
+            await connection.execute(_SETTING, {"of_image": image.id} | completed_stand_in(image))
 
     async def change(self, image_id: UUID, owner: str | None, change: Change) -> Image | None:
         first = first_row(image_id, owner)
