@@ -25,6 +25,8 @@ TAG = Annotated[list[str] | None, typer.Option(metavar="TEXT", help="a tag for e
 EXCLUDE = Annotated[
     list[str] | None, typer.Option(metavar="PATTERN", help="files or folders to leave out, as in '*.tif' or drafts; repeatable")
 ]
+USER = Annotated[str, typer.Option(help="user name in the realm")]
+PASSWORD = Annotated[str, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password")]
 CLIENT_ID = Annotated[
     str | None, typer.Option(envvar="IMAGE_PROCESSOR_CLIENT_ID", metavar="ID", help="a backend's client, or the user's public one")
 ]
@@ -37,8 +39,8 @@ app = typer.Typer()
 
 @app.command()
 def token(
-    user: Annotated[str, typer.Option(help="user name in the realm")] = "user",
-    password: Annotated[str, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password")] = "password",  # noqa: S107 - the demo user's
+    user: USER = "user",
+    password: PASSWORD = "password",  # noqa: S107 - the demo user's
     url: Annotated[
         str | None,
         typer.Option(
@@ -69,8 +71,8 @@ def push(
         bool, typer.Option("--json", help="one JSON object a file, with its id and links; the last has the sums")
     ] = False,
     url: GATEWAY = None,
-    user: Annotated[str, typer.Option(help="user name in the realm")] = "user",
-    password: Annotated[str, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password")] = "password",  # noqa: S107 - the demo user's
+    user: USER = "user",
+    password: PASSWORD = "password",  # noqa: S107 - the demo user's
     client_id: CLIENT_ID = None,
     client_secret: CLIENT_SECRET = None,
 ) -> None:
@@ -118,8 +120,8 @@ def import_(
         str | None, typer.Option(metavar="NAME", help="a list's column that names the picture or product")
     ] = None,
     url: GATEWAY = None,
-    user: Annotated[str, typer.Option(help="user name in the realm")] = "user",
-    password: Annotated[str, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password")] = "password",  # noqa: S107 - the demo user's
+    user: USER = "user",
+    password: PASSWORD = "password",  # noqa: S107 - the demo user's
     client_id: CLIENT_ID = None,
     client_secret: CLIENT_SECRET = None,
 ) -> None:

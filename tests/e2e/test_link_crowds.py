@@ -5,7 +5,6 @@ import os
 import signal
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
-from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
@@ -13,6 +12,7 @@ import pytest
 from common.config.settings import Settings
 from common.runtime.serving import allow_open_files
 from tests.e2e.conftest import migrate, own_services
+from tests.support.chaos.system import children_of
 from tests.support.databases import poll
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import Stack
@@ -39,14 +39,10 @@ def stacks(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iter
         yield stacks
 
 
-def children(pid: int) -> list[int]:
-    return [int(child) for task in Path(f"/proc/{pid}/task").iterdir() for child in (task / "children").read_text().split()]
-
-
 @contextmanager
 def renders_held(worker: int) -> Iterator[None]:
     """Pauses the worker's render processes, so that it can claim a picture but not finish it."""
-    held = [render for fork_server in children(worker) for render in children(fork_server)]
+    held = [render for fork_server in children_of(worker) for render in children_of(fork_server)]
     assert held
     for pid in held:
         os.kill(pid, signal.SIGSTOP)

@@ -62,10 +62,10 @@ class Program(Process):
 
     def children(self) -> list[int]:
         """The processes it has started: of a worker, its fork servers."""
-        return _children_of(self.pid)
+        return children_of(self.pid)
 
     def renderers(self) -> list[int]:
-        return [child for server in self.children() for child in _children_of(server)]
+        return [child for server in self.children() for child in children_of(server)]
 
     def resident_bytes(self) -> int:
         return sum(_resident_bytes(process) for process in (self.pid, *self.renderers()))
@@ -278,7 +278,7 @@ def _lasting_port(servers: Servers, taken: set[int]) -> int:
             return port
 
 
-def _children_of(process: int) -> list[int]:
+def children_of(process: int) -> list[int]:
     try:
         return [int(child) for task in Path(f"/proc/{process}/task").iterdir() for child in (task / "children").read_text().split()]
     except OSError:
