@@ -65,7 +65,8 @@ class Database:
     def prepared(self, statement: Statement) -> PreparedStatement:
         return PreparedStatement(statement, self._engine.dialect)
 
-    async def one_row(self, statement: PreparedStatement, parameters: dict[str, Any]) -> Row | None:
+    async def one_row(self, statement: PreparedStatement, parameters: dict[str, Any], *, durable: bool = True) -> Row | None:
+        """Unless it is `durable`, the commit needn't wait for the disk."""
         if not self.is_postgres:
             engine = self._lookups if statement.statement.is_select else self._engine
             async with connected(engine, self.time_limit_seconds) as connection:
@@ -74,9 +75,9 @@ class Database:
             async with asyncio.timeout(self.time_limit_seconds):
                 return await statement.one_from_pool(self._engine, parameters)
 
-    async def one_job(self, statement: PreparedStatement, parameters: dict[str, Any]) -> Job | None:
+    async def one_job(self, statement: PreparedStatement, parameters: dict[str, Any], *, durable: bool = True) -> Job | None:
         """Returns the job that the statement found or changed, if any."""
-        row = await self.one_row(statement, parameters)
+        row = await self.one_row(statement, parameters, durable=durable)
         return to_job(row) if row is not None else None
 
     async def changed(self, statement: Update) -> Job | None:
@@ -88,7 +89,7 @@ class Database:
             return await connection.execute(statement, parameters)
 
     @asynccontextmanager
-    async def transaction(self) -> AsyncIterator[AsyncConnection]:
+    async def transaction(self, *, durable: bool = True) -> AsyncIterator[AsyncConnection]:
         """Yields a connection for several statements in one transaction."""
         async with self.connected() as connection:
             # SQLite stays in autocommit. A call that is cancelled while it changes the level wouldn't change it back, and later
