@@ -48,6 +48,7 @@ async def open_ports(settings: Settings, issuer: DevIssuer | None = None, *, sha
 
 
 def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStack, shares_keys: bool = False) -> Ports:
+    from common.adapters.handover import MemoryHandover
     from common.adapters.keycloak import KeycloakTokenVerifier
     from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
     from common.adapters.shared_bucket import SharedBlobStore
@@ -76,6 +77,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         dead_letters=queue,
         cache=MemoryStatusCache(),
         notifier=MemoryStatusNotifier(),
+        handover=MemoryHandover(),
         tokens=verifier,
         known_keys=verifier,
         discovery=discovery,
@@ -88,7 +90,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
 
 
 def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool) -> Ports:
-    from common.adapters.redis import RedisClient, RedisRateLimiter, RedisStatusCache, RedisStatusNotifier
+    from common.adapters.redis import RedisClient, RedisHandover, RedisRateLimiter, RedisStatusCache, RedisStatusNotifier
     from common.adapters.sql.database import Database
     from common.adapters.sql.issuer_keys import SqlIssuerKeyStore
 
@@ -99,6 +101,8 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool) -
     stack.push_async_callback(queue.close)
     redis = RedisClient(settings.redis_url.get_secret_value(), min(limit, 1.0), ca_file)
     stack.push_async_callback(redis.aclose, close_connection_pool=True)
+    redis_for_files = RedisClient(settings.redis_url.get_secret_value(), min(limit, 1.0), ca_file)
+    stack.push_async_callback(redis_for_files.aclose, close_connection_pool=True)
     notifier = RedisStatusNotifier(redis)
     stack.push_async_callback(notifier.close)
     tokens, discovery = _login(settings, stack, SqlIssuerKeyStore(database) if shares_keys else None)
@@ -112,6 +116,7 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool) -
         dead_letters=queue if isinstance(queue, DeadLetters) else None,
         cache=RedisStatusCache(redis),
         notifier=notifier,
+        handover=RedisHandover(redis_for_files),
         tokens=verifier,
         known_keys=verifier,
         discovery=discovery,

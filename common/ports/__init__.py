@@ -15,6 +15,7 @@ from common.ports.catalog import Catalog
 from common.ports.dispatch_store import DispatchStore
 from common.ports.downloader import Downloader
 from common.ports.event_log import EventLog
+from common.ports.handover import Handover
 from common.ports.image_store import ImageStore
 from common.ports.issuer_discovery import IssuerDiscovery
 from common.ports.job_store import JobStore
@@ -62,6 +63,7 @@ class Ports(Stores):
     messages: JobSource
     cache: StatusCache
     notifier: StatusNotifier
+    handover: Handover
     tokens: TokenVerifier
     web: WebClient
     known_keys: KnownApiKeys | None = None

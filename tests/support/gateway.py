@@ -11,6 +11,7 @@ import httpx
 from fastapi import FastAPI
 from starlette.datastructures import State
 
+from common.adapters.handover import MemoryHandover
 from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
 from common.config.settings import Settings
 from common.domain.job import Job, image_of
@@ -75,6 +76,7 @@ class World:
             }
         )
         self.notifier, self.events = MemoryStatusNotifier(), FakeEventLog()
+        self.handover = MemoryHandover()
         self.ports = Ports(
             **self.images.ports,
             events=self.events,
@@ -83,6 +85,7 @@ class World:
             messages=self.queue,
             cache=self.cache,
             notifier=self.notifier,
+            handover=self.handover,
             tokens=self.tokens,
             webhooks=NO_WEBHOOKS,
             api_keys=FakeApiKeyStore(),

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
+from common.adapters.handover import MemoryHandover
 from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
 from common.domain import image as domain
 from common.domain.ids import uuid7
@@ -152,6 +153,7 @@ class World:
         self.cache = MemoryStatusCache(lambda: self.now.timestamp())
         self.renderer = ScriptedRenderer()
         self.slots = JobSlots(1)
+        self.handover = MemoryHandover()
         self.ports = Ports(
             **self.images.ports,
             events=FakeEventLog(),
@@ -162,6 +164,7 @@ class World:
             messages=self.queue,
             cache=self.cache,
             notifier=self.notifier,
+            handover=self.handover,
             tokens=FakeTokenVerifier({}),
             webhooks=NO_WEBHOOKS,
             api_keys=FakeApiKeyStore(),

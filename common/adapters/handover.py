@@ -1,0 +1,62 @@
+"""The handover within one process, and the count of bytes that every handover keeps."""
+
+import asyncio
+from dataclasses import dataclass
+
+from common.ports.handover import HANDOVER_BYTES, HANDOVER_SECONDS
+
+# The least that an entry is charged, so that their number has a limit too.
+MIN_ENTRY_BYTES = 16 * 1024
+
+
+@dataclass(frozen=True, slots=True)
+class _Entry:
+    size_bytes: int
+    expiry: asyncio.TimerHandle
+    content: bytes | None
+
+
+class HandoverRoom:
+    """The entries that one process has put. A timer removes each, so an idle process holds none."""
+
+    def __init__(self, max_bytes: int, seconds: float) -> None:
+        self._free_bytes, self._seconds = max_bytes, seconds
+        self._entries: dict[str, _Entry] = {}
+
+    @property
+    def keys(self) -> list[str]:
+        """The oldest first."""
+        return list(self._entries)
+
+    def reserve(self, key: str, size_bytes: int, content: bytes | None = None) -> bool:
+        """Returns False, and changes nothing, if there is no room."""
+        size_bytes, replaced = max(size_bytes, MIN_ENTRY_BYTES), self._entries.get(key)
+        if size_bytes > self._free_bytes + (replaced.size_bytes if replaced else 0):
+            return False
+        self.release(key)
+        self._free_bytes -= size_bytes
+        self._entries[key] = _Entry(size_bytes, asyncio.get_running_loop().call_later(self._seconds, self.release, key), content)
+        return True
+
+    def content(self, key: str) -> bytes | None:
+        entry = self._entries.get(key)
+        return entry.content if entry else None
+
+    def release(self, key: str) -> None:
+        if entry := self._entries.pop(key, None):
+            self._free_bytes += entry.size_bytes
+            entry.expiry.cancel()
+
+
+class MemoryHandover:
+    def __init__(self, max_bytes: int = HANDOVER_BYTES, seconds: float = HANDOVER_SECONDS) -> None:
+        self._room = HandoverRoom(max_bytes, seconds)
+
+    async def put(self, key: str, content: bytes) -> bool:
+        return bool(content) and self._room.reserve(key, len(content), content)
+
+    async def get(self, key: str) -> bytes | None:
+        return self._room.content(key)
+
+    async def discard(self, key: str) -> None:
+        self._room.release(key)

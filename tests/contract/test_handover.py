@@ -1,0 +1,53 @@
+"""The promises of Handover, over every adapter."""
+
+import os
+from contextlib import AsyncExitStack
+
+import pytest
+
+from common.adapters.handover import MemoryHandover
+from common.adapters.redis import RedisClient, RedisHandover
+from common.ports.blob_store import IN_MEMORY_BYTES
+from tests.support.polling import eventually
+
+
+@pytest.fixture(params=["memory", "redis"])
+async def open_pair(request):
+    """Opens two handovers that share their entries, as those of two processes do."""
+    async with AsyncExitStack() as stack:
+
+        def open_one(**limits):
+            client = RedisClient(request.getfixturevalue("redis_url"), 5)
+            stack.push_async_callback(client.aclose, close_connection_pool=True)
+            return RedisHandover(client, **limits)
+
+        yield lambda **limits: [MemoryHandover(**limits)] * 2 if request.param == "memory" else (open_one(**limits), open_one())
+
+
+async def test_others_read_an_entry_until_it_is_discarded(open_pair):
+    (here, there), content = open_pair(), os.urandom(IN_MEMORY_BYTES)
+    assert await here.put("a", content)
+    assert [await there.get(key) == content for key in "aab"] == [True, True, False]
+    await there.discard("a")
+    await there.discard("b")
+    assert [await here.get(key) for key in "ab"] == [None, None]
+
+
+async def test_an_entry_takes_room_until_any_process_discards_it(open_pair):
+    here, there = open_pair(max_bytes=100_000)
+    assert [await here.put(key, bytes(60_000)) for key in "aab"] == [True, True, False]
+    assert await there.get("b") is None
+    await there.discard("a")
+    assert await here.put("b", bytes(60_000))
+    assert not await here.put("c", b"")
+
+
+async def test_an_entry_expires_and_frees_its_room(open_pair):
+    here, there = open_pair(max_bytes=100_000, seconds=0.05)
+    assert await here.put("a", bytes(60_000))
+
+    async def is_gone():
+        return await there.get("a") is None
+
+    await eventually(is_gone)
+    assert await here.put("b", bytes(60_000))
