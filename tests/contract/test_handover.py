@@ -49,5 +49,5 @@ async def test_an_entry_expires_and_frees_its_room(open_pair):
     async def is_gone():
         return await there.get("a") is None
 
-    await eventually(is_gone)
+    await eventually(is_gone, "the entry to expire")
     assert await here.put("b", bytes(60_000))
