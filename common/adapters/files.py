@@ -52,14 +52,24 @@ class FileBlobStore:
         with suppress(OSError):
             _remove_leftovers(self._incoming)
 
-    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str) -> None:
+    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
         # The row has the content type, so the file doesn't need it.
         target = self._path_of(bucket, key)
-        await self._call(lambda: self._write(io.BytesIO(source) if isinstance(source, bytes) else source.open("rb"), target))
+        await self._call(
+            lambda: self._write(io.BytesIO(source) if isinstance(source, bytes) else source.open("rb"), target, durable)
+        )
+
+    async def sync(self, bucket: Bucket, key: str) -> None:
+        def flush() -> None:
+            with self._opened(bucket, key, None)[0] as file:
+                os.fsync(file.fileno())
+            self._sync_folders(self._path_of(bucket, key))
+
+        await self._call(flush)
 
     async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str) -> None:
         target = self._path_of(bucket, key)
-        await self._call(lambda: self._write(self._opened(bucket, source_key, None)[0], target))
+        await self._call(lambda: self._write(self._opened(bucket, source_key, None)[0], target, durable=True))
 
     async def fetch(self, bucket: Bucket, key: str, target: Path) -> str:
         def copy() -> str:
@@ -179,12 +189,15 @@ class FileBlobStore:
             for start in range(0, len(read), CHUNK_BYTES):
                 yield read[start : start + CHUNK_BYTES]
 
-    def _write(self, origin: BinaryIO, target: Path) -> None:
+    def _write(self, origin: BinaryIO, target: Path, durable: bool) -> None:
         with origin, self._new_file() as (file, path):
             shutil.copyfileobj(origin, file, CHUNK_BYTES)
             file.flush()
-            os.fsync(file.fileno())
+            if durable:
+                os.fsync(file.fileno())
             self._move(path, target)
+        if durable:
+            self._sync_folders(target)
 
     @contextmanager
     def _new_file(self) -> Iterator[tuple[BinaryIO, Path]]:
@@ -208,7 +221,9 @@ class FileBlobStore:
                 # mkdir raises FileExistsError if the folder existed, and was gone when it looked again.
                 if attempt == MOVE_ATTEMPTS:
                     raise
-        # All folders up to the root, because another process may have made one of them without syncing it yet.
+
+    def _sync_folders(self, target: Path) -> None:
+        # All folders up to the root, because another put may have made one of them without syncing it.
         for folder in target.parents:
             _sync(folder)
             if folder == self._root:

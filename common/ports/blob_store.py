@@ -45,8 +45,14 @@ LINK_SECONDS = 15 * 60
 class BlobStore(Protocol):
     """Stores objects by bucket and key. An object exists completely or not at all. Once `put` returns, it survives any crash."""
 
-    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str) -> None:
-        """Stores the bytes, or the content of the file. Replaces the object if it exists."""
+    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
+        """Stores the bytes, or the content of the file. Replaces the object if it exists.
+
+        `durable`: if False, doesn't wait for the disk. The object still survives a killed process. But until `sync` is called, a
+        power loss may remove it, or leave only a part of it."""
+
+    async def sync(self, bucket: Bucket, key: str) -> None:
+        """Makes the object durable, as it is now. Raises BlobNotFound."""
 
     async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str) -> None:
         """Stores the content of another object, as `put` does. Raises BlobNotFound."""

@@ -397,6 +397,18 @@ async def test_a_walk_through_the_keys_that_is_broken_off_leaves_the_store_usabl
     assert await fetched(blobs, key, tmp_path) == b"content"
 
 
+@pytest.mark.parametrize("content", [b"", b"content"])
+async def test_an_unsynced_object_is_readable_and_can_be_synced(blobs, key, content):
+    with pytest.raises(BlobNotFound):
+        await blobs.sync(Bucket.RAW, key)
+
+    await blobs.put(Bucket.RAW, key, content, "image/png", durable=False)
+    assert await streamed(blobs, key) == content
+
+    await blobs.sync(Bucket.RAW, key)
+    assert await streamed(blobs, key) == content
+
+
 async def test_it_says_that_it_can_work(blobs: BlobStore) -> None:
     await blobs.check()
     await blobs.check()

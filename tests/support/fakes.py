@@ -54,14 +54,20 @@ def _is_old(event: Event, keep_for: timedelta) -> bool:
 
 
 class FakeBlobStore:
-    """`objects` is what is stored. `links`: where presigned links lead; None for a store that makes none."""
+    """`objects` is what is stored, and `unsynced` what a power loss may take. `links`: where presigned links lead, if any."""
 
     def __init__(self, links: str | None = None) -> None:
         self.links = links
         self.objects: dict[tuple[Bucket, str], bytes] = {}
+        self.unsynced: set[tuple[Bucket, str]] = set()
 
-    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str) -> None:
+    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
         self.objects[bucket, key] = source if isinstance(source, bytes) else source.read_bytes()
+        (self.unsynced.discard if durable else self.unsynced.add)((bucket, key))
+
+    async def sync(self, bucket, key):
+        self._content(bucket, key)
+        self.unsynced.discard((bucket, key))
 
     async def read(self, bucket, key, max_bytes):
         return self._content(bucket, key)[:max_bytes]
@@ -104,6 +110,7 @@ class FakeBlobStore:
 
     async def delete(self, bucket: Bucket, key: str) -> None:
         self.objects.pop((bucket, key), None)
+        self.unsynced.discard((bucket, key))
 
     def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
         return self.links and f"{self.links}/{bucket}/{key}?{urlencode({'type': content_type, 'disposition': disposition})}"

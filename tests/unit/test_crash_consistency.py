@@ -581,6 +581,8 @@ APART = {"jobs.renew", "dispatch.make_all_due", "dispatch.make_waiting_due", "bl
 APART |= {"keys.mark_checked", "keys.withdraw"}
 # If this is lost, the caller gets no link.
 APART |= {"keys.mark_linked"}
+# This changes nothing that a killed process could lose, see test_keep_copy.py.
+APART |= {"blobs.sync"}
 # If these are lost, a size is evicted sooner or later than it should be. What they mark as deleted is due, as after a deletion.
 APART |= {"renditions.mark_used", "renditions.free_bytes"}
 

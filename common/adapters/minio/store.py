@@ -101,7 +101,7 @@ class MinioBlobStore:
         await asyncio.to_thread(self._threads.shutdown)
         self._http.clear()
 
-    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str) -> None:
+    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
         send = partial(self._transfers.put, self._url_of(bucket, key), source, content_type)
 
         async def send_and_make_bucket() -> None:
@@ -114,6 +114,10 @@ class MinioBlobStore:
                 await send()
 
         await self._write(send_and_make_bucket)
+
+    async def sync(self, bucket: Bucket, key: str) -> None:
+        # S3 has no weaker kind of write, so an object that exists is durable.
+        await self.head(bucket, key, 1)
 
     async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str) -> None:
         source = self._url_of(bucket, source_key), quote("/".join(self._locate(bucket, source_key)))
