@@ -22,6 +22,7 @@ from cli.served_folder import (
 from cli.server_settings import IN_CONTAINER, configured_settings, server_settings
 from cli.sources import named_sources
 from cli.standalone import address_of, running_service
+from common.adapters.sorted_files import has_files
 from common.config.links import DEVELOPMENT_LINK_KEY
 from common.config.settings import Settings
 from common.config.unused import warn_of_overridden
@@ -90,15 +91,15 @@ def _prepare_folder(configured: Settings, settings: Settings) -> Settings:
 def _check_store(settings: Settings) -> None:
     """With another store, every image would seem to have lost its files."""
     data, blobs = settings.data_dir, settings.storage_path
-    has_files = any(files for folder in blobs.glob("[!.]*") for _, _, files in os.walk(folder))
-    if settings.storage_type == "s3" and has_files:
+    has_pictures = any(has_files(str(folder)) for folder in blobs.glob("[!.]*"))
+    if settings.storage_type == "s3" and has_pictures:
         raise WrongConfiguration("STORAGE_TYPE", f"the pictures are in {blobs}. Unset this, or first move them to the bucket")
     recorded = recorded_settings(data)
     if settings.storage_type == recorded.get("storage_type") == "s3":
         for name in sorted(OF_BUCKET - {"minio_region"}):
             if getattr(settings, name) != recorded.get(name):
                 log.warning(f"{name.upper()} has changed since the last start. Stored pictures must be at the new place too.")
-    if settings.storage_type == "local" and recorded.get("storage_type") == "s3" and not has_files:
+    if settings.storage_type == "local" and recorded.get("storage_type") == "s3" and not has_pictures:
         raise WrongConfiguration(
             "STORAGE_TYPE", f"the pictures of {data} are in a bucket. Unset this, copy them to {blobs}, or choose a new folder"
         )

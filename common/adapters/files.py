@@ -1,28 +1,28 @@
 """Objects in a folder: one file an object, one folder a bucket. For one machine; several processes may share the folder.
 
-`put` copies into a new file beside the buckets, makes sure that it is on the disk, and renames it into place. Meanwhile it holds a
-lock on the file. So the next start can tell the files of killed processes from those that are still being written, and removes
-them.
-Keys come from this program itself, so a key that would leave its bucket raises ValueError. `keys` holds all names of a
-bucket in memory.
+`put` writes a new file beside the buckets, makes sure that it is on the disk if it has to be durable, and moves it into place.
+Meanwhile it holds a lock on the file. So the next start can tell the files of killed processes from those that are still being
+written, and removes them.
+Keys come from this program itself, so a key that would leave its bucket raises ValueError. Paths are strings here, because
+pathlib takes longer than the system calls.
 """
 
 import errno
 import fcntl
 import hashlib
-import heapq
-import io
 import os
 import shutil
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, closing, contextmanager, nullcontext, suppress
 from functools import partial
+from io import BufferedWriter, FileIO
 from itertools import islice
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import BinaryIO, TypeVar
 from uuid import uuid4
 
+from common.adapters.sorted_files import sorted_files
 from common.adapters.threads import THREADS, run_to_end
 from common.errors import DISK_FULL, BlobNotFound, Full, Unavailable
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head, UploadLink
@@ -37,8 +37,7 @@ MOVE_ATTEMPTS = 100
 # Room for an ordinary upload and its result. A larger file that finds no room is refused by itself.
 LEAST_FREE_BYTES = 32 * 1024 * 1024
 FETCHED_BYTES = 256 * 1024
-# Sorting holds the interpreter's lock, so a million names at once would stall every request.
-SORTED_AT_ONCE = 10_000
+LISTED_AT_ONCE = 1000
 # Deleted objects wait in this folder while a backup runs.
 HELD = ".held"
 
@@ -46,18 +45,16 @@ HELD = ".held"
 class FileBlobStore:
     def __init__(self, root: Path) -> None:
         self._root = root.absolute()
-        self._incoming = self._root / ".incoming"
+        self._incoming = f"{self._root}/.incoming"
         self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="files")
         # If the folder can't be used, `check` says so. The program starts all the same.
         with suppress(OSError):
-            _remove_leftovers(self._incoming)
+            _remove_leftovers(Path(self._incoming))
 
     async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
         # The row has the content type, so the file doesn't need it.
         target = self._path_of(bucket, key)
-        await self._call(
-            lambda: self._write(io.BytesIO(source) if isinstance(source, bytes) else source.open("rb"), target, durable)
-        )
+        await self._call(lambda: self._write(source if isinstance(source, bytes) else source.open("rb"), target, durable=durable))
 
     async def sync(self, bucket: Bucket, key: str) -> None:
         def flush() -> None:
@@ -101,7 +98,7 @@ class FileBlobStore:
                 origin.close()
 
     async def delete(self, bucket: Bucket, key: str) -> None:
-        target = self._path_of(bucket, key)
+        target = Path(self._path_of(bucket, key))
 
         def remove() -> None:
             try:
@@ -118,15 +115,12 @@ class FileBlobStore:
 
     async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
         root = self._root / bucket
-        top = self._path_of(bucket, folder) if folder else root
-
-        def sorted_runs() -> list[list[str]]:
-            root.stat()  # perhaps the folder isn't mounted
-            names = (f"{each}/{name}".removeprefix(f"{root}/") for each, _, files in os.walk(top) for name in files)
-            return list(iter(lambda: sorted(islice(names, SORTED_AT_ONCE)), []))
-
-        for key in heapq.merge(*await self._call(sorted_runs)):
-            yield key
+        await self._call(root.stat)  # perhaps the folder isn't mounted
+        top, prefix = (self._path_of(bucket, folder), f"{folder}/") if folder else (str(root), "")
+        with closing(sorted_files(top)) as names:
+            while batch := await self._call(lambda: list(islice(names, LISTED_AT_ONCE))):
+                for name in batch:
+                    yield prefix + name
 
     def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
         return None
@@ -144,7 +138,7 @@ class FileBlobStore:
         def read() -> Head:
             file, size_bytes = self._opened(bucket, key, None)
             with file:
-                return Head(file.read(min(count, size_bytes)), size_bytes)
+                return Head(_read(file, min(count, size_bytes)), size_bytes)
 
         return await self._call(read)
 
@@ -163,21 +157,22 @@ class FileBlobStore:
 
         await self._call(try_out)
 
-    def _path_of(self, bucket: Bucket, key: str) -> Path:
-        path = PurePosixPath(key)
-        if not path.parts or path.is_absolute() or ".." in path.parts or "\0" in key:
+    def _path_of(self, bucket: Bucket, key: str) -> str:
+        parts = [part for part in key.split("/") if part not in ("", ".")]
+        if not parts or key.startswith("/") or ".." in parts or "\0" in key:
             raise ValueError(f"not a key: {key!r}")
-        return self._root / bucket / path
+        return "/".join([str(self._root), bucket, *parts])
 
     def _opened(self, bucket: Bucket, key: str, part: range | None) -> tuple[BinaryIO, int]:
         try:
-            file = self._path_of(bucket, key).open("rb")
+            file = FileIO(self._path_of(bucket, key))
         except ABSENT:
             if (self._root / bucket).is_dir():
                 raise BlobNotFound("The object store has no such object.") from None
             # Perhaps the folder isn't mounted, which doesn't mean that the object is lost.
             raise
-        file.seek(part.start if part else 0)
+        if part:
+            file.seek(part.start)
         return file, len(part) if part else os.fstat(file.fileno()).st_size
 
     async def _chunks(self, origin: BinaryIO, size: int, read_bytes: int) -> AsyncGenerator[bytes, None]:
@@ -189,42 +184,42 @@ class FileBlobStore:
             for start in range(0, len(read), CHUNK_BYTES):
                 yield read[start : start + CHUNK_BYTES]
 
-    def _write(self, origin: BinaryIO, target: Path, durable: bool) -> None:
-        with origin, self._new_file() as (file, path):
-            shutil.copyfileobj(origin, file, CHUNK_BYTES)
+    def _write(self, origin: BinaryIO | bytes, target: str, *, durable: bool) -> None:
+        with nullcontext() if isinstance(origin, bytes) else origin, self._new_file() as (file, path):
+            if isinstance(origin, bytes):
+                file.write(origin)
+            else:
+                shutil.copyfileobj(origin, file, CHUNK_BYTES)
             file.flush()
-            if durable:
-                os.fsync(file.fileno())
-            self._move(path, target)
-        if durable:
-            self._sync_folders(target)
+            if not durable:
+                # A hard link never replaces a file, which may be durable already. If it fails, the slow way is always right.
+                with suppress(OSError):
+                    _place(os.link, path, target)
+                    return
+            os.fsync(file.fileno())
+            _place(os.replace, path, target)
+        self._sync_folders(target)
 
     @contextmanager
-    def _new_file(self) -> Iterator[tuple[BinaryIO, Path]]:
-        """Yields a new, locked file in the same file system as the buckets. Deletes it at the end, unless it was moved away."""
-        self._incoming.mkdir(parents=True, exist_ok=True)
-        path = self._incoming / uuid4().hex
+    def _new_file(self) -> Iterator[tuple[BinaryIO, str]]:
+        """Yields a new, locked file in the same file system as the buckets. Removes its name at the end."""
+        path = f"{self._incoming}/{uuid4().hex}"
         try:
-            with path.open("xb") as file:
+            created = FileIO(path, "x")
+        except FileNotFoundError:
+            Path(self._incoming).mkdir(parents=True, exist_ok=True)
+            created = FileIO(path, "x")
+        try:
+            with BufferedWriter(created) as file:
                 fcntl.flock(file, fcntl.LOCK_EX)
                 yield file, path
         finally:
-            path.unlink(missing_ok=True)
+            with suppress(FileNotFoundError):
+                Path(path).unlink()
 
-    def _move(self, path: Path, target: Path) -> None:
-        for attempt in range(1, MOVE_ATTEMPTS + 1):
-            try:
-                target.parent.mkdir(parents=True, exist_ok=True)
-                path.replace(target)
-                break
-            except (FileNotFoundError, FileExistsError):
-                # mkdir raises FileExistsError if the folder existed, and was gone when it looked again.
-                if attempt == MOVE_ATTEMPTS:
-                    raise
-
-    def _sync_folders(self, target: Path) -> None:
+    def _sync_folders(self, target: str) -> None:
         # All folders up to the root, because another put may have made one of them without syncing it.
-        for folder in target.parents:
+        for folder in Path(target).parents:
             _sync(folder)
             if folder == self._root:
                 break
@@ -288,6 +283,25 @@ def _locked(folder: Path, how: int) -> Iterator[None]:
         yield
     finally:
         os.close(handle)
+
+
+def _place(move: Callable[[str, str], None], path: str, target: str) -> None:
+    """Gives the file its name, and makes the folders that are missing."""
+    for _ in range(MOVE_ATTEMPTS):
+        with suppress(FileNotFoundError):
+            return move(path, target)
+        # mkdir raises FileExistsError if the folder existed, and was gone when it looked again.
+        with suppress(FileNotFoundError, FileExistsError):
+            Path(target).parent.mkdir(parents=True, exist_ok=True)
+    return move(path, target)
+
+
+def _read(file: BinaryIO, count: int) -> bytes:
+    """An unbuffered file may return less than it has."""
+    content = file.read(count)
+    while len(content) < count and (more := file.read(count - len(content))):
+        content += more
+    return content
 
 
 def _sync(folder: Path) -> None:

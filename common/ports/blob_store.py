@@ -49,7 +49,7 @@ class BlobStore(Protocol):
         """Stores the bytes, or the content of the file. Replaces the object if it exists.
 
         `durable`: if False, doesn't wait for the disk. The object still survives a killed process. But until `sync` is called, a
-        power loss may remove it, or leave only a part of it."""
+        power loss may remove it, or leave only a part of it. An object that replaces another is always durable."""
 
     async def sync(self, bucket: Bucket, key: str) -> None:
         """Makes the object durable, as it is now. Raises BlobNotFound."""

@@ -2,6 +2,8 @@
 
 import asyncio
 import fcntl
+import os
+import random
 import resource
 import shutil
 import signal
@@ -235,3 +237,69 @@ async def test_the_transfers_of_two_callers_do_not_wait_for_each_other_on_a_slow
     await asyncio.gather(*(store.put(Bucket.RAW, str(number), source, "image/png") for number in range(all_there.parties)))
 
     assert len([key async for key in store.keys(Bucket.RAW)]) == all_there.parties
+
+
+@pytest.fixture
+def synced(monkeypatch):
+    """Returns a function that says which of the given paths were synced."""
+    inodes = set()
+    monkeypatch.setattr(os, "fsync", lambda handle: inodes.add(os.fstat(handle).st_ino))
+    return lambda paths: [path for path in paths if path.stat().st_ino in inodes]
+
+
+def file_and_folders(root, key):
+    path = root / Bucket.PROCESSED / key
+    return [path, *path.parents[:3]]
+
+
+async def test_a_durable_put_syncs_its_file_and_the_folders_that_an_unsynced_put_made(root, synced):
+    store = FileBlobStore(root)
+
+    await store.put(Bucket.PROCESSED, "job/1", b"content", "image/png", durable=False)
+    assert synced(file_and_folders(root, "job/1")) == []
+    assert files_under(root) == {"processed-images/job/1"}
+
+    await store.put(Bucket.PROCESSED, "job/2", b"content", "image/png")
+    assert synced(paths := file_and_folders(root, "job/2")) == paths
+
+
+async def test_sync_syncs_the_file_and_its_folders(root, synced):
+    store = FileBlobStore(root)
+    await store.put(Bucket.PROCESSED, "job/1", b"content", "image/png", durable=False)
+
+    await store.sync(Bucket.PROCESSED, "job/1")
+
+    assert synced(paths := file_and_folders(root, "job/1")) == paths
+
+
+async def test_a_late_unsynced_put_leaves_an_object_durable(root, synced):
+    store = FileBlobStore(root)
+    await store.put(Bucket.PROCESSED, "job/1", b"first", "image/png")
+
+    await store.put(Bucket.PROCESSED, "job/1", b"second", "image/png", durable=False)
+
+    assert synced(paths := file_and_folders(root, "job/1")) == paths
+    assert paths[0].read_bytes() == b"second"
+
+
+async def test_an_unsynced_put_works_without_hard_links(root, monkeypatch):
+    def refuse(*_):
+        raise PermissionError
+
+    monkeypatch.setattr(os, "link", refuse)
+
+    await FileBlobStore(root).put(Bucket.RAW, "key", b"content", "image/png", durable=False)
+
+    assert files_under(root) == {"raw-images/key"}
+
+
+@pytest.mark.parametrize("count", [6, 7, 8, 70])
+async def test_keys_of_several_runs_are_merged_in_order(root, monkeypatch, count):
+    monkeypatch.setattr("common.adapters.sorted_files.SORTED_AT_ONCE", 7)
+    monkeypatch.setattr("common.adapters.sorted_files.READ_BYTES", 5)
+    store, choose = FileBlobStore(root), random.Random(count).choice
+    keys = [f"{choose(['', 'a/', 'a-', 'é/'])}{number}" for number in range(count)]
+    for key in keys:
+        await store.put(Bucket.RAW, key, b"content", "image/png", durable=False)
+
+    assert [key async for key in store.keys(Bucket.RAW)] == sorted(keys)

@@ -62,8 +62,8 @@ class FakeBlobStore:
         self.unsynced: set[tuple[Bucket, str]] = set()
 
     async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
+        (self.unsynced.discard if durable or (bucket, key) in self.objects else self.unsynced.add)((bucket, key))
         self.objects[bucket, key] = source if isinstance(source, bytes) else source.read_bytes()
-        (self.unsynced.discard if durable else self.unsynced.add)((bucket, key))
 
     async def sync(self, bucket, key):
         self._content(bucket, key)
