@@ -19,8 +19,8 @@ class _Entry:
 class HandoverRoom:
     """The entries that one process has put. A timer removes each, so an idle process holds none."""
 
-    def __init__(self, max_bytes: int, seconds: float) -> None:
-        self._free_bytes, self._seconds = max_bytes, seconds
+    def __init__(self, max_bytes: int) -> None:
+        self._free_bytes = max_bytes
         self._entries: dict[str, _Entry] = {}
 
     @property
@@ -28,14 +28,14 @@ class HandoverRoom:
         """The oldest first."""
         return list(self._entries)
 
-    def reserve(self, key: str, size_bytes: int, content: bytes | None = None) -> bool:
+    def reserve(self, key: str, size_bytes: int, seconds: float, content: bytes | None = None) -> bool:
         """Returns False, and changes nothing, if there is no room."""
         size_bytes, replaced = max(size_bytes, MIN_ENTRY_BYTES), self._entries.get(key)
         if size_bytes > self._free_bytes + (replaced.size_bytes if replaced else 0):
             return False
         self.release(key)
         self._free_bytes -= size_bytes
-        self._entries[key] = _Entry(size_bytes, asyncio.get_running_loop().call_later(self._seconds, self.release, key), content)
+        self._entries[key] = _Entry(size_bytes, asyncio.get_running_loop().call_later(seconds, self.release, key), content)
         return True
 
     def content(self, key: str) -> bytes | None:
@@ -49,11 +49,11 @@ class HandoverRoom:
 
 
 class MemoryHandover:
-    def __init__(self, max_bytes: int = HANDOVER_BYTES, seconds: float = HANDOVER_SECONDS) -> None:
-        self._room = HandoverRoom(max_bytes, seconds)
+    def __init__(self, max_bytes: int = HANDOVER_BYTES) -> None:
+        self._room = HandoverRoom(max_bytes)
 
-    async def put(self, key: str, content: bytes) -> bool:
-        return bool(content) and self._room.reserve(key, len(content), content)
+    async def put(self, key: str, content: bytes, seconds: float = HANDOVER_SECONDS) -> bool:
+        return bool(content) and self._room.reserve(key, len(content), seconds, content)
 
     async def get(self, key: str) -> bytes | None:
         return self._room.content(key)

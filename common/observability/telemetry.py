@@ -97,6 +97,13 @@ SOURCE_REVALIDATIONS = Counter(
 SOURCE_EVICTIONS = Counter(
     "image_processor_source_evictions_total", "Sizes that were deleted to make room for new ones", ["source"]
 )
+SOURCE_HANDOVERS = _from_zero(
+    Counter(
+        "image_processor_source_handovers_total", "New small sizes by whether the gateway got them from the worker", ["result"]
+    ),
+    "taken",
+    "missed",
+)
 RATE_LIMITED = Counter("image_processor_rate_limited_total", "Requests refused because they were over their caller's rate")
 RATE_UNKNOWN = Counter("image_processor_rate_unknown_total", "Requests let through because the rate could not be looked up")
 UPLOADS_SHED = Counter("image_processor_uploads_shed_total", "Uploads refused because too many were under way")

@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-# How long an entry lasts, unless it is discarded.
+# How long an entry usually lasts.
 HANDOVER_SECONDS = 10
 # How much one process may have in there.
 HANDOVER_BYTES = 16 * 1024 * 1024
@@ -11,9 +11,9 @@ HANDOVER_BYTES = 16 * 1024 * 1024
 class Handover(Protocol):
     """Short-lived bytes that every process can read. It may lose entries at any time, and no method raises."""
 
-    async def put(self, key: str, content: bytes) -> bool:
+    async def put(self, key: str, content: bytes, seconds: float = HANDOVER_SECONDS) -> bool:
         """Replaces the key's entry. Returns False if `content` is empty, this process has no room left, or the service is
-        unavailable. An entry takes room until it expires, or until any process discards it."""
+        unavailable. An entry takes room for `seconds`, or until any process discards it."""
 
     async def get(self, key: str) -> bytes | None:
         """Leaves the entry for other readers."""

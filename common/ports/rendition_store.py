@@ -56,6 +56,9 @@ class RenditionStore(Protocol):
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
         """Returns an image's rendition with this canonical processing."""
 
+    async def evict_size(self, job_id: UUID) -> None:
+        """Evicts the rendition, as `add_rendition` does. Does nothing unless it is `by_source`."""
+
     async def mark_used(self, source: str, job_ids: Collection[UUID], today: int) -> None:
         """Raises the use score of these sizes and copies, and charges them to the source unless another one pays. May skip jobs
         that are being changed, and skips those that aren't a source's."""

@@ -35,6 +35,11 @@ class Cache(Generic[Key, Value]):
             return None
         return entry.value
 
+    def get_recent(self, key: Key) -> Value | None:
+        """Returns the value unless it has expired, even if its source has changed."""
+        entry = self._entries.get(key)
+        return None if entry is None or time.monotonic() >= entry.expires_at else entry.value
+
     def get_stale(self, key: Key) -> Value | None:
         """Returns the value even if it is stale, so that a reload can reuse the parts that haven't changed."""
         entry = self._entries.get(key)

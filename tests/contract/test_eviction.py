@@ -50,6 +50,15 @@ async def test_a_new_rendition_takes_the_room_of_a_sources_least_used(images, wh
     assert await widths(images, image) == ([1, 2] if who == "source" else [2, 3])
 
 
+async def test_only_a_sources_size_is_evicted_by_its_id(images):
+    image = await added(images)
+    size, linked = await ask(images, image, 1), await ask(images, image, 2, "link")
+    for job in (size, size, linked, image):
+        await images.evict_size(job.id)
+    assert await widths(images, image) == [2]
+    assert (await ask(images, image, 1)).id != size.id
+
+
 @pytest.mark.parametrize("who", ["link", "name"])
 async def test_a_rendition_that_its_owner_asks_for_is_kept_and_counted(images, who):
     image = await added(images, size_bytes=1000)

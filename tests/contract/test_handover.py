@@ -43,8 +43,8 @@ async def test_an_entry_takes_room_until_any_process_discards_it(open_pair):
 
 
 async def test_an_entry_expires_and_frees_its_room(open_pair):
-    here, there = open_pair(max_bytes=100_000, seconds=0.05)
-    assert await here.put("a", bytes(60_000))
+    here, there = open_pair(max_bytes=100_000)
+    assert await here.put("a", bytes(60_000), 0.05)
 
     async def is_gone():
         return await there.get("a") is None

@@ -341,6 +341,10 @@ class FakeRenditionStore:
         job = self._job_for(image_id, processing)
         return job.rendition if job else None
 
+    async def evict_size(self, job_id):
+        if (row := self._db.seen(job_id)) and row.job.by_source:
+            self._evict(row)
+
     async def mark_used(self, source, job_ids, today):
         for row in filter(None, map(self._db.seen, job_ids)):
             if row.job.by_source or row.job.upload.copy:

@@ -584,7 +584,7 @@ APART |= {"keys.mark_linked"}
 # This changes nothing that a killed process could lose, see test_keep_copy.py.
 APART |= {"blobs.sync"}
 # If these are lost, a size is evicted sooner or later than it should be. What they mark as deleted is due, as after a deletion.
-APART |= {"renditions.mark_used", "renditions.free_bytes"}
+APART |= {"renditions.mark_used", "renditions.free_bytes", "renditions.evict_size"}
 
 
 def test_no_call_is_forgotten() -> None:

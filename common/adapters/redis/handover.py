@@ -19,21 +19,21 @@ RECOUNTED = 32
 class RedisHandover:
     """Give it a client of its own: megabytes would delay other commands, and a timeout would pause them all."""
 
-    def __init__(self, redis: RedisClient, max_bytes: int = HANDOVER_BYTES, seconds: float = HANDOVER_SECONDS) -> None:
-        self._redis, self._milliseconds = redis, int(seconds * 1000)
-        self._room = HandoverRoom(max_bytes, seconds)
+    def __init__(self, redis: RedisClient, max_bytes: int = HANDOVER_BYTES) -> None:
+        self._redis = redis
+        self._room = HandoverRoom(max_bytes)
         self._sending: set[str] = set()
 
-    async def put(self, key: str, content: bytes) -> bool:
+    async def put(self, key: str, content: bytes, seconds: float = HANDOVER_SECONDS) -> bool:
         if not content:
             return False
         try:
-            if not self._room.reserve(key, len(content)):
+            if not self._room.reserve(key, len(content), seconds):
                 await self._release_discarded()
-                if not self._room.reserve(key, len(content)):
+                if not self._room.reserve(key, len(content), seconds):
                     return False
             self._sending.add(key)
-            await self._redis.set(PREFIX + key, content, px=self._milliseconds)
+            await self._redis.set(PREFIX + key, content, px=int(seconds * 1000))
         except Unavailable:
             # The room stays reserved, because Redis may have got the bytes.
             return False

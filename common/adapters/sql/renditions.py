@@ -82,6 +82,10 @@ class SqlRenditionStore:
         job = await self._db.one_job(self._rendition, {"of_image": image_id, "of_processing": processing})
         return job.rendition if job else None
 
+    async def evict_size(self, job_id: UUID) -> None:
+        async with self._db.transaction() as connection:
+            await eviction.evict(self._db, connection, [job_id])
+
     async def mark_used(self, source: str, job_ids: Collection[UUID], today: int) -> None:
         await self._db.execute(eviction.marking_used(source, job_ids, today))
 

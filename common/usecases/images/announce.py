@@ -20,7 +20,7 @@ async def announce(ports: Ports, job: Job, *deleted_with: Job) -> None:
     if job.asked_by is not AskedBy.LINK:
         await _update_cache(ports, job, deleted_with)
     if job.state.has_outcome or job.state is JobState.DELETED:
-        await _notify(ports, job.image_id)
+        await notify(ports, job.image_id)
 
 
 async def announce_images(ports: Ports, images: Iterable[Image]) -> None:
@@ -33,10 +33,11 @@ async def announce_images(ports: Ports, images: Iterable[Image]) -> None:
         except Unavailable as error:
             CACHE_LOST_INVALIDATIONS.inc()
             log.debug("cache not updated", reason=error.reason)
-        await _notify(ports, image.id)
+        await notify(ports, image.id)
 
 
-async def _notify(ports: Ports, image_id: UUID) -> None:
+async def notify(ports: Ports, image_id: UUID) -> None:
+    """Only wakes the readers."""
     try:
         await ports.notifier.notify(image_id)
     except Unavailable as error:

@@ -4,7 +4,7 @@ import asyncio
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager
+from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager, suppress
 from dataclasses import fields, replace
 from functools import lru_cache, partial
 from pathlib import Path
@@ -14,10 +14,10 @@ from uuid import uuid4
 from common.domain import processing
 from common.domain.job import Job
 from common.domain.processing import Processing
-from common.domain.rendition import Rendered, Result
+from common.domain.rendition import Result
 from common.domain.sentinels import empty_result_key, placeholder_mark
 from common.domain.turns import TURN_SECONDS
-from common.errors import DISK_FULL, Full
+from common.errors import DISK_FULL, BlobNotFound, Full, Unavailable
 from common.observability.telemetry import (
     PROCESS_SECONDS,
     PROCESSED,
@@ -31,6 +31,7 @@ from common.usecases.images.announce import announce, announce_images
 from common.usecases.jobs.end_attempt import record_final
 from common.usecases.jobs.fetch_marks import MarkFiles
 from common.usecases.jobs.fetch_upload import fetch_upload
+from common.usecases.jobs.hand_over_result import hand_over_result
 
 # Releasing an image's other renditions discards the decoded picture.
 # So they keep their turn for this multiple of the time that decoding took.
@@ -113,10 +114,9 @@ async def attempt_job(
     """`render_slot` is held while the picture is rendered."""
     with _full_disk_is_an_outage():
         try:
-            rendered = await _render_and_store(ports, renderer, job, files, render_slot)
+            result = await _render_and_store(ports, renderer, job, files, render_slot)
         finally:
             files.remove_attempt_files()
-    result = Result(key=job.result_key, **{field.name: getattr(rendered, field.name) for field in fields(rendered)})
     if job.is_stand_in:
         # Its picture isn't stored. Only the placeholder is worth keeping.
         result = replace(result, key=empty_result_key(job.id), size_bytes=0, sha256=placeholder_mark(is_final=True))
@@ -127,6 +127,8 @@ async def attempt_job(
         log.warning("result dropped: the image is gone or was taken over", attempt=job.attempts)
         await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
         return
+    if job.by_source and not completed.job.by_source:
+        await _make_durable(ports, result)
     PROCESSED.labels("completed").inc()
     record_final(completed.job, is_retried=job.is_retried)
     await announce_images(ports, completed.affected)
@@ -136,7 +138,7 @@ async def attempt_job(
 
 async def _render_and_store(
     ports: Ports, renderer: Renderer, job: Job, files: SourceFiles, render_slot: Callable[[Job], AbstractAsyncContextManager[None]]
-) -> Rendered:
+) -> Result:
     source = await files.source(job)
     steps = _parse(job.work)
     marks = await files.marks(job, steps)
@@ -146,12 +148,25 @@ async def _render_and_store(
         async with render_slot(job):
             await files.share(renderer, job)
             rendered = await renderer.render(source, target, steps, job.owner, marks, files.shared)
+    result = Result(key=job.result_key, **{field.name: getattr(rendered, field.name) for field in fields(rendered)})
     if job.is_stand_in:
-        return rendered
+        return result
     with _stage("put"):
         content = target.content if isinstance(target, Spool) else target
-        await ports.blobs.put(Bucket.PROCESSED, job.result_key, content, rendered.content_type)
-    return rendered
+        if job.by_source and isinstance(content, bytes):
+            await hand_over_result(ports, job, result, content)
+        # A source's size can be made again.
+        await ports.blobs.put(Bucket.PROCESSED, result.key, content, result.content_type, durable=not job.by_source)
+    return result
+
+
+async def _make_durable(ports: Ports, result: Result) -> None:
+    """For a source's size that a link or a name has taken over since its claim."""
+    try:
+        with suppress(BlobNotFound):  # the image was deleted just now
+            await ports.blobs.sync(Bucket.PROCESSED, result.key)
+    except Unavailable as error:
+        log.warning("result not synced to the disk", service=error.service, reason=error.reason)
 
 
 @contextmanager

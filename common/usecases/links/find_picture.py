@@ -18,32 +18,32 @@ from common.domain.image import Priority, Upload
 from common.domain.job import Job
 from common.domain.link import Link
 from common.domain.processing import Processing, parse
-from common.domain.rendition import AskedBy, FailureCode, Rendition
+from common.domain.rendition import AskedBy, FailureCode, ImageStatus, Rendition
 from common.domain.source import Source
-from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded
+from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded, Unavailable
 from common.formats import Format
-from common.observability.telemetry import SOURCE_EVICTIONS
+from common.observability.telemetry import SOURCE_EVICTIONS, SOURCE_HANDOVERS
 from common.ports import Ports
-from common.ports.blob_store import Bucket
 from common.ports.client import Client
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from common.usecases.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from common.usecases.jobs.hand_over_result import SMALL_BYTES, take_result
 from common.usecases.links.auto_format import Choice, is_photo, link_choices, source_choices
 from common.usecases.links.make_room import SourceRoom
+from common.usecases.links.read_result import check_large, read_small
 from common.usecases.links.verify_link import seconds_left
 from common.usecases.links.wait_for_task import waiting_client
 from common.usecases.rates.requester import Requester, visitors_of
 from common.usecases.rates.spend_budget import on_own_budget, spend_on_size
 
 LONGEST_WAIT_SECONDS = 20.0
-# Pictures up to this size are sent from memory.
-SMALL_BYTES = 256 * 1024
 CACHE_BYTES = 64 * 1024 * 1024
 # The maximum that a cache entry takes beside the picture's bytes.
 OVERHEAD_BYTES = 8192
+KNOWN_UPLOADS = 1000
 # The account that the limits charge for links until the image's owner is known.
 VISITORS = "visitors"
 
@@ -72,6 +72,8 @@ class LinkedPictures:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
         self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
         self._cache: Cache[Key, Picture] = Cache(CACHE_BYTES, CACHED_SECONDS, Picture.size_bytes)
+        # What requests to sources have brought along. Only facts about the file are used, which never change.
+        self._uploads: Cache[UUID, Upload] = Cache(KNOWN_UPLOADS, CACHED_SECONDS, lambda _: 1)
         self._queries = Coalescer(self._load)
         self._waits = Coalescer(self._wait_until_final, cancel_abandoned=True)
         self._rooms: dict[Source, SourceRoom] = {}
@@ -99,6 +101,8 @@ class LinkedPictures:
         self, client: Client, upload: Upload, steps: Processing | Choice, auto_formats: frozenset[Format], requester: Requester
     ) -> Picture:
         """Does what `find` does. A client gets one of `auto_formats` if it names it. Also raises RateLimited."""
+        if self._uploads.get(upload.id) is None:
+            self._uploads.put(upload.id, upload)
         if not auto_formats or isinstance(steps, Choice) or steps.format is Format.SVG:
             return await self._final_picture(client, (upload.id, steps, requester))
         options = source_choices(steps, upload, client.accept, self._policy, auto_formats)
@@ -149,15 +153,55 @@ class LinkedPictures:
         if steps is None:
             return await self._query_upload(image_id)
         stale = self._cache.get_stale(key)
+        awaited = self._cache.get_recent(key) if requester and stale and not stale.is_final else None
+        if awaited and (handed := await self._take(awaited.rendition)) and self._cache.get_recent(key):
+            return handed
         if isinstance(steps, Choice):
             steps = parse(stale.rendition.processing) if stale else await self._choose(image_id, steps, requester)
         async with self._limits.reads.slot(requester.account if requester else VISITORS):
             rendition = await self._ports.renditions.rendition(image_id, steps.canonical)
-        if rendition is None or _takes_over(requester, rendition, is_first_query=stale is None):
-            rendition = await self._add_rendition(image_id, steps, requester)
-        if stale and stale.rendition.result == rendition.result:
-            return Picture(rendition, stale.body)
-        return Picture(rendition, await self._read_if_small(rendition, requester))
+        known = stale if stale and stale.is_final else awaited
+        picture = await self._read(rendition, known, requester) if rendition else None
+        if picture is None or _takes_over(requester, picture.rendition, is_first_query=stale is None):
+            picture = await self._read(await self._add_rendition(image_id, steps, requester), picture or known, requester)
+        if picture is None:
+            raise _lost_at_once()
+        if requester and not awaited and picture.rendition.status is ImageStatus.PROCESSING:
+            # The worker may have handed it over before this query subscribed.
+            return await self._take(picture.rendition) or picture
+        return picture
+
+    async def _take(self, rendition: Rendition) -> Picture | None:
+        """Only for requests to a source. A link keeps its bytes for good, so it waits until they are stored."""
+        if not rendition.by_source or (taken := await take_result(self._ports, rendition)) is None:
+            return None
+        SOURCE_HANDOVERS.labels("taken").inc()
+        return Picture(*taken)
+
+    async def _read(self, rendition: Rendition, known: Picture | None, requester: Requester | None) -> Picture | None:
+        """Evicts a source's size whose object is missing or damaged, and returns None. `known`: an earlier state."""
+        result = rendition.result
+        if result is None or (result.size_bytes > SMALL_BYTES and not rendition.by_source):
+            return Picture(rendition)
+        if known and known.body and known.rendition.result == result:
+            return Picture(rendition, known.body)
+        was_awaited = known is not None and known.rendition.id == rendition.id and not known.is_final
+        try:
+            async with self._limits.transfers.slot(_account(rendition.owner, requester)):
+                if result.size_bytes > SMALL_BYTES:
+                    await check_large(self._ports, result)
+                    return Picture(rendition)
+                if was_awaited and requester and rendition.by_source:
+                    SOURCE_HANDOVERS.labels("missed").inc()
+                return Picture(rendition, await read_small(self._ports, result, is_checked=rendition.by_source))
+        except BlobNotFound:
+            if not rendition.by_source:
+                raise ImageNotFound from None
+        async with self._limits.changes.slot(_account(rendition.owner, requester)):
+            await self._ports.renditions.evict_size(rendition.id)
+        if was_awaited and await self._ports.images.job(rendition.image_id):
+            raise _lost_at_once()
+        return None
 
     async def _query_upload(self, image_id: UUID) -> Picture:
         """Reads only the first of the image's rows. Drops names and labels, which can take 100 kilobytes."""
@@ -168,7 +212,7 @@ class LinkedPictures:
         return Picture(job.rendition, upload=replace(job.upload, names={}, tags=(), metadata={}))
 
     async def _upload(self, image_id: UUID) -> Upload:
-        return cast(Upload, (await self._get((image_id, None, None))).upload)
+        return self._uploads.get(image_id) or cast(Upload, (await self._get((image_id, None, None))).upload)
 
     async def _choose(self, image_id: UUID, choice: Choice, requester: Requester | None) -> Processing:
         if choice.legacy:
@@ -206,15 +250,10 @@ class LinkedPictures:
             error.detail = "The image's owner has no room left for another picture."  # visitors needn't know the quota
             raise
 
-    async def _read_if_small(self, rendition: Rendition, requester: Requester | None) -> bytes | None:
-        result = rendition.result
-        if result is None or result.size_bytes > SMALL_BYTES:
-            return None
-        try:
-            async with self._limits.transfers.slot(_account(rendition.owner, requester)):
-                return await self._ports.blobs.read(Bucket.PROCESSED, result.key, SMALL_BYTES)
-        except BlobNotFound:
-            raise ImageNotFound from None
+
+def _lost_at_once() -> Unavailable:
+    """To make such a picture again and again wouldn't help."""
+    return Unavailable("object store", "a picture that was stored just now is missing or damaged")
 
 
 def _takes_over(requester: Requester | None, rendition: Rendition, *, is_first_query: bool) -> bool:

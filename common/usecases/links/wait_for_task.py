@@ -3,42 +3,54 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from typing import Any
 
 from common.errors import Unavailable
 from common.ports.client import Client
 from common.runtime.coalescer import Coalescer, Key, Value
 
+# Watching the client and the gateway's stop costs two tasks. Most requests have their picture within this time, and need none.
+UNWATCHED_SECONDS = 0.3
 
-@dataclass(frozen=True, slots=True)
+
 class WaitingClient:
-    """`deadline` is a time of the event loop."""
-
-    deadline: float
-    gone: asyncio.Task[Exception]
-    stopping: asyncio.Task[bool]
+    def __init__(self, client: Client, stopping: asyncio.Event, seconds: float) -> None:
+        self._client, self._stopping = client, stopping
+        self._now = asyncio.get_running_loop().time
+        self._deadline, self._watch_at = self._now() + seconds, self._now() + min(seconds, UNWATCHED_SECONDS)
+        self._watchers: tuple[asyncio.Task[Exception], asyncio.Task[bool]] | None = None
 
     async def wait_for(self, coalescer: Coalescer[Key, Value], key: Key) -> Value:
         """Raises the client's error if it disconnects, and Unavailable at the deadline or when the gateway stops."""
-        seconds = self.deadline - asyncio.get_running_loop().time()
         with coalescer.join(key) as task:
-            await asyncio.wait([task, self.gone, self.stopping], timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+            if (seconds := self._watch_at - self._now()) > 0:
+                await asyncio.wait([task], timeout=seconds)
             if task.done():
                 return task.result()
-        if self.gone.done():
-            raise self.gone.result()
+            if self._watchers is None:
+                self._watchers = asyncio.create_task(self._client.disconnection()), asyncio.create_task(self._stopping.wait())
+            gone, stopping = self._watchers
+            awaited: list[asyncio.Task[Any]] = [task, gone, stopping]
+            await asyncio.wait(awaited, timeout=self._deadline - self._now(), return_when=asyncio.FIRST_COMPLETED)
+            if task.done():
+                return task.result()
+        if gone.done():
+            raise gone.result()
         advice = "The picture is still being made; try again in a few seconds."
         raise Unavailable("workers", "a linked picture isn't ready", advice)
+
+    async def close(self) -> None:
+        if self._watchers:
+            for watcher in self._watchers:
+                watcher.cancel()
+            await asyncio.wait(self._watchers)
 
 
 @asynccontextmanager
 async def waiting_client(client: Client, stopping: asyncio.Event, seconds: float) -> AsyncIterator[WaitingClient]:
     """The client's waits within the block may take `seconds` together."""
-    deadline = asyncio.get_running_loop().time() + seconds
-    waiting = WaitingClient(deadline, asyncio.create_task(client.disconnection()), asyncio.create_task(stopping.wait()))
+    waiting = WaitingClient(client, stopping, seconds)
     try:
         yield waiting
     finally:
-        waiting.gone.cancel()
-        waiting.stopping.cancel()
-        await asyncio.wait([waiting.gone, waiting.stopping])
+        await waiting.close()
