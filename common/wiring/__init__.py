@@ -2,34 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
-from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
-from common.config.own_files import own_folders, own_prefixes, private_folders, store_of
 from common.config.settings import Settings
 from common.config.storage import SHARED_BUCKET
-from common.domain.webhook import RESPONSE_TIMEOUT_SECONDS
-from common.ports import Ports, Stores
+from common.ports import Ports
 from common.ports.blob_store import BlobStore
 from common.ports.broker import Broker, DeadLetters, QueueGauge
-from common.ports.downloader import Downloader
-from common.ports.issuer_discovery import Endpoints, IssuerDiscovery
-from common.ports.issuer_key_store import IssuerKeyStore
-from common.ports.origin import Origin
 from common.ports.rate_limiter import RateLimiter
 from common.ports.token_verifier import TokenVerifier
-from common.ports.web_client import WebClient
 from common.runtime.tls import trusting
+from common.wiring.database import database_url, migrate, migrate_with_copy, sql_stores
+from common.wiring.login import discover_issuer, open_dev_issuer, open_login, with_api_keys
+from common.wiring.sources import open_budgets, open_origins
+from common.wiring.web import open_downloader, open_web
 
 if TYPE_CHECKING:
-    from common.adapters.api_keys import ApiKeyVerifier
     from common.adapters.dev_issuer import DevIssuer
-    from common.adapters.sql.database import Database
 
-T = TypeVar("T")
+__all__ = [
+    "database_url",
+    "discover_issuer",
+    "migrate",
+    "migrate_with_copy",
+    "open_blobs",
+    "open_broker",
+    "open_dev_issuer",
+    "open_ports",
+    "sql_stores",
+]
 
 
 @asynccontextmanager
@@ -63,8 +67,8 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
     if issuer:
         tokens = KeycloakTokenVerifier(settings.issuer, settings.keycloak_client_id, issuer)
     elif settings.has_issuer:
-        tokens, discovery = _login(settings, stack, SqlIssuerKeyStore(database) if shares_keys else None)
-    verifier = _with_api_keys(tokens, database, stack)
+        tokens, discovery = open_login(settings, stack, SqlIssuerKeyStore(database) if shares_keys else None)
+    verifier = with_api_keys(tokens, database, stack)
     blobs = _blobs(settings, stack)
     is_shared = settings.storage_type == "s3" and (settings.data_dir / SHARED_BUCKET).exists()
     return Ports(
@@ -82,10 +86,10 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         known_keys=verifier,
         discovery=discovery,
         limiter=_limiter_in_memory(*settings.rate) if settings.rate else None,
-        web=_web(settings, stack),
-        downloader=_downloader(settings, stack) if settings.import_hosts else None,
-        origins=_origins(settings, stack),
-        budgets=_budgets(settings, _limiter_in_memory),
+        web=open_web(settings, stack),
+        downloader=open_downloader(settings, stack) if settings.import_hosts else None,
+        origins=open_origins(settings, stack),
+        budgets=open_budgets(settings, _limiter_in_memory),
     )
 
 
@@ -105,8 +109,8 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool) -
     stack.push_async_callback(redis_for_files.aclose, close_connection_pool=True)
     notifier = RedisStatusNotifier(redis)
     stack.push_async_callback(notifier.close)
-    tokens, discovery = _login(settings, stack, SqlIssuerKeyStore(database) if shares_keys else None)
-    verifier = _with_api_keys(tokens, database, stack)
+    tokens, discovery = open_login(settings, stack, SqlIssuerKeyStore(database) if shares_keys else None)
+    verifier = with_api_keys(tokens, database, stack)
     return Ports(
         **vars(sql_stores(database)),
         blobs=_blobs(settings, stack),
@@ -120,33 +124,11 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool) -
         tokens=verifier,
         known_keys=verifier,
         discovery=discovery,
-        web=_web(settings, stack),
-        downloader=_downloader(settings, stack) if settings.import_hosts else None,
+        web=open_web(settings, stack),
+        downloader=open_downloader(settings, stack) if settings.import_hosts else None,
         limiter=RedisRateLimiter(redis, *settings.rate) if settings.rate else None,
-        origins=_origins(settings, stack),
-        budgets=_budgets(settings, partial(RedisRateLimiter, redis)),
-    )
-
-
-def sql_stores(database: Database) -> Stores:
-    """Composes the stores on one database. The caller closes the database."""
-    from common.adapters.sql import api_keys, dispatch, events, images, jobs, keys, listing, renditions, tickets, upkeep, webhooks
-    from common.adapters.sql.owners import OwnerLimiter
-    from common.adapters.sql.published import PublishedBatch
-
-    limiter, published = OwnerLimiter(database), PublishedBatch(database)
-    return Stores(
-        images=images.SqlImageStore(database, limiter, published),
-        renditions=renditions.SqlRenditionStore(database, limiter),
-        keys=keys.SqlKeyStore(database),
-        catalog=listing.SqlCatalog(database, published),
-        jobs=jobs.SqlJobStore(database),
-        dispatch=dispatch.SqlDispatchStore(database, published),
-        tickets=tickets.SqlTicketStore(database),
-        events=events.SqlEventLog(database),
-        webhooks=webhooks.SqlWebhookStore(database),
-        upkeep=upkeep.SqlUpkeep(database),
-        api_keys=api_keys.SqlApiKeyStore(database),
+        origins=open_origins(settings, stack),
+        budgets=open_budgets(settings, partial(RedisRateLimiter, redis)),
     )
 
 
@@ -177,128 +159,10 @@ def open_broker(settings: Settings) -> Broker:
             return KafkaQueue(cluster)
 
 
-def _with_api_keys(tokens: TokenVerifier | None, database: Database, stack: AsyncExitStack) -> ApiKeyVerifier:
-    from common.adapters.api_keys import ApiKeyVerifier
-    from common.adapters.sql.api_keys import SqlApiKeyStore
-
-    verifier = ApiKeyVerifier(SqlApiKeyStore(database), tokens)
-    stack.push_async_callback(verifier.close)
-    return verifier
-
-
-def _login(
-    settings: Settings, stack: AsyncExitStack, store: IssuerKeyStore | None = None
-) -> tuple[TokenVerifier, IssuerDiscovery | None]:
-    from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
-    from common.adapters.oidc import DiscoveredJwks, OidcTokenVerifier
-
-    times = settings.jwks_refresh_seconds, settings.jwks_cooldown_seconds, settings.service_timeout_seconds
-    roles, owner = settings.oidc_roles_claim, settings.oidc_owner_claim
-    if settings.oidc_issuer:
-        found = DiscoveredJwks(settings.oidc_issuer, *times, ca_file=settings.tls_ca_file, store=store)
-        stack.push_async_callback(found.close)
-        return OidcTokenVerifier(settings.oidc_issuer, settings.oidc_audience, found, roles, owner_claim=owner), found
-    keys = RemoteJwks(settings.jwks_url, *times, ca_file=settings.tls_ca_file, store=store)
-    stack.push_async_callback(keys.close)
-    return KeycloakTokenVerifier(settings.issuer, settings.keycloak_client_id, keys, roles_claim=roles, owner_claim=owner), None
-
-
-async def discover_issuer(settings: Settings) -> Endpoints:
-    """Returns the addresses of the issuer of tokens, without opening the other ports. Raises Unavailable."""
-    async with AsyncExitStack() as stack:
-        _, discovery = _login(settings, stack)
-        return await discovery.endpoints() if discovery else Endpoints.of_realm(settings.issuer)
-
-
 def _limiter_in_memory(count: int, window_seconds: int) -> RateLimiter:
     from common.adapters.rates import WindowRateLimiter
 
     return WindowRateLimiter(count, window_seconds)
-
-
-def _web(settings: Settings, stack: AsyncExitStack) -> WebClient:
-    from common.adapters.web import HttpWebClient
-
-    web = HttpWebClient(settings.private_hosts, RESPONSE_TIMEOUT_SECONDS, settings.tls_ca_file)
-    stack.push_async_callback(web.close)
-    return web
-
-
-def _downloader(settings: Settings, stack: AsyncExitStack) -> Downloader:
-    from common.adapters.web_download import HttpDownloader
-
-    downloader = HttpDownloader(settings.import_hosts, settings.import_seconds, settings.tls_ca_file)
-    stack.push_async_callback(downloader.close)
-    return downloader
-
-
-class _OpenedOnUse(Mapping[str, T]):
-    """Opens each value when it is first read. So a worker, which reads none, imports nothing for them."""
-
-    def __init__(self, names: Iterable[str], open_one: Callable[[str], T]) -> None:
-        self._values: dict[str, T | None] = dict.fromkeys(names)
-        self._open_one = open_one
-
-    def __getitem__(self, name: str) -> T:
-        if (value := self._values[name]) is None:
-            value = self._values[name] = self._open_one(name)
-        return value
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(self._values)
-
-    def __len__(self) -> int:
-        return len(self._values)
-
-
-def _budgets(settings: Settings, limiter: Callable[[int, int], RateLimiter]) -> Mapping[str, RateLimiter]:
-    public = (name for name, source in settings.sources.items() if source.public)
-    return _OpenedOnUse(public, lambda name: limiter(settings.sources[name].new_per_minute, 60))
-
-
-def _origins(settings: Settings, stack: AsyncExitStack) -> Mapping[str, Origin]:
-    return _OpenedOnUse((name for name, source in settings.sources.items() if source.origin), partial(_origin, settings, stack))
-
-
-def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
-    source, limit, ca_file = settings.sources[name], settings.import_seconds, settings.tls_ca_file
-    origin: FolderOrigin | S3Origin | WebOrigin
-    if source.folder:
-        from common.adapters.origins.folder import FolderOrigin
-
-        folders = own_folders(source, settings, settings.embedded_dir) + private_folders(source, settings.sources.values())
-        origin = FolderOrigin(source.folder, limit, folders)
-    elif source.bucket:
-        from common.adapters.origins.s3 import S3Origin
-
-        store, hidden = store_of(source, settings), own_prefixes(source, settings)
-        keys = store.minio_access_key.get_secret_value(), store.minio_secret_key.get_secret_value()
-        account = keys if store.uses_minio_keys else None
-        origin = S3Origin(
-            store.minio_endpoint,
-            account,
-            store.s3_region,
-            source.bucket,
-            limit,
-            ca_file,
-            hidden,
-            missing=source.missing,
-            is_own_store=store.minio_endpoint == settings.minio_endpoint,
-        )
-    else:
-        from common.adapters.origins.web import WebOrigin
-
-        origin = WebOrigin(
-            source.address or "",
-            limit,
-            source.login,
-            settings.import_hosts,
-            ca_file,
-            missing=source.missing,
-            hides=settings.named_sources[name].hides,
-        )
-    stack.push_async_callback(origin.close)
-    return origin
 
 
 @asynccontextmanager
@@ -330,43 +194,3 @@ def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
     )
     stack.push_async_callback(blobs.close)
     return blobs
-
-
-def database_url(settings: Settings) -> str:
-    """Returns a URL for the SQL adapter: `sqlite:///PATH` in the embedded mode, else `postgresql://…`."""
-    if settings.is_one_process:
-        return f"sqlite:///{(settings.data_dir / 'images.db').absolute()}"
-    return settings.postgres_url.get_secret_value()
-
-
-def open_dev_issuer(settings: Settings) -> DevIssuer:
-    """Opens the embedded mode's token issuer, which uses Keycloak's URLs."""
-    from common.adapters.dev_issuer import DevIssuer
-
-    return DevIssuer(
-        settings.keycloak_public_url or settings.keycloak_url,
-        settings.keycloak_realm,
-        settings.keycloak_client_id,
-        settings.data_dir / "issuer.pem",
-    )
-
-
-def migrate_with_copy(settings: Settings) -> Path | None:
-    """Upgrades the database in DATA_DIR if it is older than this program. Returns its copy from before, unless it is new."""
-    from common.adapters.sql.copy_aside import copy_aside, revision_of
-    from common.adapters.sql.migrate import head_revision
-
-    database = settings.data_dir / "images.db"
-    revision = revision_of(database)
-    if revision is not None and revision >= head_revision():
-        return None
-    copy = copy_aside(database, revision) if revision else None
-    migrate(settings)
-    return copy
-
-
-def migrate(settings: Settings) -> None:
-    """Upgrades the database to this program's revision."""
-    from common.adapters.sql.migrate import upgrade
-
-    upgrade(database_url(settings), settings.tls_ca_file)

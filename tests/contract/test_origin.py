@@ -20,7 +20,7 @@ from common.adapters.origins.folder import PIECE_BYTES
 from common.config.settings import load
 from common.errors import ImageNotFound, OriginFailed, OriginRefused
 from common.ports.blob_store import CHUNK_BYTES
-from common.wiring import _origins
+from common.wiring.sources import open_origins
 from tests.support.origins import FakeOrigin, WebSite
 from tests.support.released.record import object_store
 from tests.support.sockets import ScriptedHttp, Server, free_port, http_response, silence
@@ -31,7 +31,7 @@ LARGE = bytes(range(251)) * (2 * PIECE_BYTES // 251 + 9)
 @asynccontextmanager
 async def origin_at(source, beside=None, **settings):
     async with AsyncExitStack() as stack:
-        yield _origins(load(sources={"shop": source, **(beside or {})}, **settings), stack)["shop"]
+        yield open_origins(load(sources={"shop": source, **(beside or {})}, **settings), stack)["shop"]
 
 
 async def read(origin, path, validator="", target=""):

@@ -1,0 +1,62 @@
+"""Composes the stores on the database, and migrates it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from common.config.settings import Settings
+from common.ports import Stores
+
+if TYPE_CHECKING:
+    from common.adapters.sql.database import Database
+
+
+def sql_stores(database: Database) -> Stores:
+    """Composes the stores on one database. The caller closes the database."""
+    from common.adapters.sql import api_keys, dispatch, events, images, jobs, keys, listing, renditions, tickets, upkeep, webhooks
+    from common.adapters.sql.owners import OwnerLimiter
+    from common.adapters.sql.published import PublishedBatch
+
+    limiter, published = OwnerLimiter(database), PublishedBatch(database)
+    return Stores(
+        images=images.SqlImageStore(database, limiter, published),
+        renditions=renditions.SqlRenditionStore(database, limiter),
+        keys=keys.SqlKeyStore(database),
+        catalog=listing.SqlCatalog(database, published),
+        jobs=jobs.SqlJobStore(database),
+        dispatch=dispatch.SqlDispatchStore(database, published),
+        tickets=tickets.SqlTicketStore(database),
+        events=events.SqlEventLog(database),
+        webhooks=webhooks.SqlWebhookStore(database),
+        upkeep=upkeep.SqlUpkeep(database),
+        api_keys=api_keys.SqlApiKeyStore(database),
+    )
+
+
+def database_url(settings: Settings) -> str:
+    """Returns a URL for the SQL adapter: `sqlite:///PATH` in the embedded mode, else `postgresql://…`."""
+    if settings.is_one_process:
+        return f"sqlite:///{(settings.data_dir / 'images.db').absolute()}"
+    return settings.postgres_url.get_secret_value()
+
+
+def migrate_with_copy(settings: Settings) -> Path | None:
+    """Upgrades the database in DATA_DIR if it is older than this program. Returns its copy from before, unless it is new."""
+    from common.adapters.sql.copy_aside import copy_aside, revision_of
+    from common.adapters.sql.migrate import head_revision
+
+    database = settings.data_dir / "images.db"
+    revision = revision_of(database)
+    if revision is not None and revision >= head_revision():
+        return None
+    copy = copy_aside(database, revision) if revision else None
+    migrate(settings)
+    return copy
+
+
+def migrate(settings: Settings) -> None:
+    """Upgrades the database to this program's revision."""
+    from common.adapters.sql.migrate import upgrade
+
+    upgrade(database_url(settings), settings.tls_ca_file)

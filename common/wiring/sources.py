@@ -1,0 +1,84 @@
+"""Opens each source's origin and budget when it is first used."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AsyncExitStack
+from functools import partial
+from typing import TypeVar
+
+from common.config.own_files import own_folders, own_prefixes, private_folders, store_of
+from common.config.settings import Settings
+from common.ports.origin import Origin
+from common.ports.rate_limiter import RateLimiter
+
+T = TypeVar("T")
+
+
+class _OpenedOnUse(Mapping[str, T]):
+    """Opens each value when it is first read. So a worker, which reads none, imports nothing for them."""
+
+    def __init__(self, names: Iterable[str], open_one: Callable[[str], T]) -> None:
+        self._values: dict[str, T | None] = dict.fromkeys(names)
+        self._open_one = open_one
+
+    def __getitem__(self, name: str) -> T:
+        if (value := self._values[name]) is None:
+            value = self._values[name] = self._open_one(name)
+        return value
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._values)
+
+    def __len__(self) -> int:
+        return len(self._values)
+
+
+def open_budgets(settings: Settings, limiter: Callable[[int, int], RateLimiter]) -> Mapping[str, RateLimiter]:
+    public = (name for name, source in settings.sources.items() if source.public)
+    return _OpenedOnUse(public, lambda name: limiter(settings.sources[name].new_per_minute, 60))
+
+
+def open_origins(settings: Settings, stack: AsyncExitStack) -> Mapping[str, Origin]:
+    return _OpenedOnUse((name for name, source in settings.sources.items() if source.origin), partial(_origin, settings, stack))
+
+
+def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
+    source, limit, ca_file = settings.sources[name], settings.import_seconds, settings.tls_ca_file
+    origin: FolderOrigin | S3Origin | WebOrigin
+    if source.folder:
+        from common.adapters.origins.folder import FolderOrigin
+
+        folders = own_folders(source, settings, settings.embedded_dir) + private_folders(source, settings.sources.values())
+        origin = FolderOrigin(source.folder, limit, folders)
+    elif source.bucket:
+        from common.adapters.origins.s3 import S3Origin
+
+        store, hidden = store_of(source, settings), own_prefixes(source, settings)
+        keys = store.minio_access_key.get_secret_value(), store.minio_secret_key.get_secret_value()
+        account = keys if store.uses_minio_keys else None
+        origin = S3Origin(
+            store.minio_endpoint,
+            account,
+            store.s3_region,
+            source.bucket,
+            limit,
+            ca_file,
+            hidden,
+            missing=source.missing,
+            is_own_store=store.minio_endpoint == settings.minio_endpoint,
+        )
+    else:
+        from common.adapters.origins.web import WebOrigin
+
+        origin = WebOrigin(
+            source.address or "",
+            limit,
+            source.login,
+            settings.import_hosts,
+            ca_file,
+            missing=source.missing,
+            hides=settings.named_sources[name].hides,
+        )
+    stack.push_async_callback(origin.close)
+    return origin
