@@ -84,7 +84,7 @@ def worker() -> None:
     from worker.app import open_renderer, run_worker
 
     async def program(stop: asyncio.Event) -> None:
-        async with open_ports(settings) as ports, open_renderer(settings) as renderer:
+        async with open_ports(settings, for_worker=True) as ports, open_renderer(settings) as renderer:
             await run_worker(settings, ports, renderer, stop)
 
     run("worker", settings, program)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from cli.embedded import only_user_of
 from cli.gateway import SWITCH_SECONDS
+from cli.one_process import address_of, running_service
 from cli.running import run
 from cli.served_folder import (
     LINK_KEY,
@@ -21,7 +22,6 @@ from cli.served_folder import (
 )
 from cli.server_settings import IN_CONTAINER, configured_settings, server_settings
 from cli.sources import named_sources
-from cli.standalone import address_of, running_service
 from common.adapters.sorted_files import has_files
 from common.config.links import DEVELOPMENT_LINK_KEY
 from common.config.settings import Settings

@@ -5,7 +5,7 @@ After a restart, even after `kill -9`, unfinished images go on: the queue is fil
 
 import asyncio
 import sys
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,26 +16,22 @@ from cli.connection import connect, token_url_of
 from cli.embedded import embedded_settings, on_free_port, only_user_of, service_using
 from cli.errors import RequestFailed
 from cli.gateway import SWITCH_SECONDS
+from cli.one_process import address_of, running_service
 from cli.push import push
 from cli.push.report import Report
 from cli.served_folder import is_served
 from cli.sources import how_to_see
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
-from common.errors import Unavailable, WrongConfiguration
-from common.observability.telemetry import log
-from common.runtime.serving import listen, serve
-from common.wiring import migrate, open_dev_issuer, open_ports
-from gateway.app import create_app
-from gateway.bucket_cors import applying_bucket_cors
-from gateway.server import LimitedProtocol
+from common.errors import WrongConfiguration
+from common.runtime.serving import listen
+from common.wiring import migrate, open_dev_issuer
 from image_processor_client import Password
-from worker.app import open_renderer, run_worker
 
 if TYPE_CHECKING:
     from common.adapters.dev_issuer import DevIssuer
 
-__all__ = ["address_of", "embedded_service", "embedded_settings", "run_standalone", "running_service"]
+__all__ = ["address_of", "embedded_service", "embedded_settings", "run_standalone"]
 
 
 async def run_standalone(
@@ -87,42 +83,6 @@ async def embedded_service(settings: Settings, stop: asyncio.Event, address: str
     with only_user_of(settings.data_dir, address):
         async with running_service(settings, stop, _prepare):
             yield
-
-
-@asynccontextmanager
-async def running_service(
-    settings: Settings, stop: asyncio.Event, prepare: Callable[[Settings], "DevIssuer | None"]
-) -> AsyncIterator[None]:
-    """Runs the gateway and the worker. The caller holds the folder's lock. `prepare`: migrates, and returns a built-in issuer."""
-    listener = listen(settings.gateway_host, settings.gateway_port, "--port")
-    # The render processes take as long to start as the database and the key to be made.
-    preparing = asyncio.create_task(asyncio.to_thread(prepare, settings))
-    async with (
-        open_renderer(settings) as renderer,
-        open_ports(settings, issuer := await preparing, shares_keys=True) as ports,
-        applying_bucket_cors(settings, ports.blobs),
-    ):
-        try:
-            await ports.dispatch.make_all_due()
-        except Unavailable as error:
-            # On a full disk, stored pictures can still be served. The dispatcher finds the jobs when they are due.
-            log.warning("unfinished images go on later", reason=error.reason)
-        LimitedProtocol.max_memory_bytes = settings.max_connections_bytes
-        async with asyncio.TaskGroup() as tasks:
-            gateway_drained = asyncio.Event()
-            tasks.create_task(run_worker(settings, ports, renderer, gateway_drained, with_health=False))
-            gateway = tasks.create_task(
-                serve(create_app(settings, ports, issuer, stop), listener, stop, settings.shutdown_seconds, LimitedProtocol)
-            )
-            gateway.add_done_callback(lambda _: gateway_drained.set())
-            try:
-                yield
-            finally:
-                stop.set()
-
-
-def address_of(settings: Settings) -> str:
-    return f"http://localhost:{settings.gateway_port}"
 
 
 def _is_port_free(settings: Settings) -> bool:

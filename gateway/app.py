@@ -15,6 +15,7 @@ from starlette.types import ASGIApp
 from common.config.settings import Settings
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
+from common.runtime.imports import without_extras
 from common.usecases.upkeep.check_dependencies import Dependencies
 from gateway.http.shortcut import Shortcut
 from gateway.middleware import RequestRecord, middleware
@@ -73,6 +74,7 @@ class _Api(DescribedApi):
         return layer
 
 
+@without_extras("fastapi")
 def create_app(
     settings: Settings,
     ports: Ports,

@@ -7,14 +7,18 @@ from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from typing import Any, Literal, TextIO, TypeVar
 
-import structlog
 from prometheus_client import Counter, Gauge, Histogram
 
 from common.domain.image import Priority
 from common.domain.job import Job
 from common.domain.rendition import FailureCode, ImageStatus
 from common.observability import tracing
-from common.observability.json_line import JsonLine
+from common.runtime.imports import without_extras
+
+with without_extras("structlog"):
+    import structlog
+
+    from common.observability.json_line import JsonLine
 
 NAME = "image_processor"
 log: structlog.stdlib.BoundLogger = structlog.get_logger(NAME)

@@ -14,14 +14,16 @@ from common.ports.blob_store import BlobStore
 from common.ports.broker import Broker, DeadLetters, QueueGauge
 from common.ports.rate_limiter import RateLimiter
 from common.ports.token_verifier import TokenVerifier
+from common.runtime.imports import import_minio_without_admin, without_extras
 from common.runtime.tls import trusting
 from common.wiring.database import database_url, migrate, migrate_with_copy, sql_stores
 from common.wiring.login import discover_issuer, open_dev_issuer, open_login, with_api_keys
 from common.wiring.sources import open_budgets, open_origins
-from common.wiring.web import open_downloader, open_web
+from common.wiring.web import WebClientOnUse, open_downloader
 
 if TYPE_CHECKING:
     from common.adapters.dev_issuer import DevIssuer
+    from common.adapters.redis import RedisClient
 
 __all__ = [
     "database_url",
@@ -37,23 +39,25 @@ __all__ = [
 
 
 @asynccontextmanager
-async def open_ports(settings: Settings, issuer: DevIssuer | None = None, *, shares_keys: bool = False) -> AsyncIterator[Ports]:
+async def open_ports(
+    settings: Settings, issuer: DevIssuer | None = None, *, shares_keys: bool = False, for_worker: bool = False
+) -> AsyncIterator[Ports]:
     """Opens all ports, and closes them at the end. Connects to nothing yet, so this works while services are unavailable.
 
     `issuer`: the embedded mode's token issuer, if it is open already. `shares_keys`: the issuer's keys are stored in the
-    database, and read from there if the issuer is unavailable. That is for gateways: `doctor` must notice the outage."""
+    database, and read from there if the issuer is unavailable. That is for gateways: `doctor` must notice the outage.
+    `for_worker`: leaves out what only requests need, which is the issuer, the rate limit and imports."""
     async with AsyncExitStack() as stack:
         if settings.mode == "embedded":
             yield _embedded(settings, issuer or open_dev_issuer(settings), stack)
         elif settings.mode == "server":
             yield _embedded(settings, None, stack, shares_keys)
         else:
-            yield _distributed(settings, stack, shares_keys)
+            yield _distributed(settings, stack, shares_keys, for_worker)
 
 
 def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStack, shares_keys: bool = False) -> Ports:
     from common.adapters.handover import MemoryHandover
-    from common.adapters.keycloak import KeycloakTokenVerifier
     from common.adapters.memory import MemoryQueue, MemoryStatusCache, MemoryStatusNotifier
     from common.adapters.shared_bucket import SharedBlobStore
     from common.adapters.sql.database import Database
@@ -65,6 +69,8 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
     tokens: TokenVerifier | None = None
     discovery = None
     if issuer:
+        from common.adapters.keycloak import KeycloakTokenVerifier
+
         tokens = KeycloakTokenVerifier(settings.issuer, settings.keycloak_client_id, issuer)
     elif settings.has_issuer:
         tokens, discovery = open_login(settings, stack, SqlIssuerKeyStore(database) if shares_keys else None)
@@ -86,15 +92,16 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         known_keys=verifier,
         discovery=discovery,
         limiter=_limiter_in_memory(*settings.rate) if settings.rate else None,
-        web=open_web(settings, stack),
+        web=WebClientOnUse(settings, stack),
         downloader=open_downloader(settings, stack) if settings.import_hosts else None,
         origins=open_origins(settings, stack),
         budgets=open_budgets(settings, _limiter_in_memory),
     )
 
 
-def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool) -> Ports:
-    from common.adapters.redis import RedisClient, RedisHandover, RedisRateLimiter, RedisStatusCache, RedisStatusNotifier
+def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, for_worker: bool) -> Ports:
+    with without_extras("redis"):
+        from common.adapters.redis import RedisClient, RedisHandover, RedisStatusCache, RedisStatusNotifier
     from common.adapters.sql.database import Database
     from common.adapters.sql.issuer_keys import SqlIssuerKeyStore
 
@@ -109,7 +116,8 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool) -
     stack.push_async_callback(redis_for_files.aclose, close_connection_pool=True)
     notifier = RedisStatusNotifier(redis)
     stack.push_async_callback(notifier.close)
-    tokens, discovery = open_login(settings, stack, SqlIssuerKeyStore(database) if shares_keys else None)
+    keys = SqlIssuerKeyStore(database) if shares_keys else None
+    tokens, discovery = (None, None) if for_worker else open_login(settings, stack, keys)
     verifier = with_api_keys(tokens, database, stack)
     return Ports(
         **vars(sql_stores(database)),
@@ -124,11 +132,11 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool) -
         tokens=verifier,
         known_keys=verifier,
         discovery=discovery,
-        web=open_web(settings, stack),
-        downloader=open_downloader(settings, stack) if settings.import_hosts else None,
-        limiter=RedisRateLimiter(redis, *settings.rate) if settings.rate else None,
+        web=WebClientOnUse(settings, stack),
+        downloader=open_downloader(settings, stack) if settings.import_hosts and not for_worker else None,
+        limiter=_limiter_in_redis(redis, *settings.rate) if settings.rate and not for_worker else None,
         origins=open_origins(settings, stack),
-        budgets=open_budgets(settings, partial(RedisRateLimiter, redis)),
+        budgets=open_budgets(settings, partial(_limiter_in_redis, redis)),
     )
 
 
@@ -159,6 +167,12 @@ def open_broker(settings: Settings) -> Broker:
             return KafkaQueue(cluster)
 
 
+def _limiter_in_redis(redis: RedisClient, count: int, window_seconds: int) -> RateLimiter:
+    from common.adapters.redis.limiter import RedisRateLimiter
+
+    return RedisRateLimiter(redis, count, window_seconds)
+
+
 def _limiter_in_memory(count: int, window_seconds: int) -> RateLimiter:
     from common.adapters.rates import WindowRateLimiter
 
@@ -177,6 +191,7 @@ def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
         from common.adapters.files import FileBlobStore
 
         return FileBlobStore(settings.storage_path)
+    import_minio_without_admin()
     from common.adapters.minio import MinioBlobStore
 
     is_proxied = settings.minio_upload_endpoint == "proxy"

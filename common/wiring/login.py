@@ -9,6 +9,7 @@ from common.config.settings import Settings
 from common.ports.issuer_discovery import Endpoints, IssuerDiscovery
 from common.ports.issuer_key_store import IssuerKeyStore
 from common.ports.token_verifier import TokenVerifier
+from common.runtime.imports import without_extras
 
 if TYPE_CHECKING:
     from common.adapters.api_keys import ApiKeyVerifier
@@ -28,8 +29,9 @@ def with_api_keys(tokens: TokenVerifier | None, database: Database, stack: Async
 def open_login(
     settings: Settings, stack: AsyncExitStack, store: IssuerKeyStore | None = None
 ) -> tuple[TokenVerifier, IssuerDiscovery | None]:
-    from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
-    from common.adapters.oidc import DiscoveredJwks, OidcTokenVerifier
+    with without_extras("httpx"):
+        from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
+        from common.adapters.oidc import DiscoveredJwks, OidcTokenVerifier
 
     times = settings.jwks_refresh_seconds, settings.jwks_cooldown_seconds, settings.service_timeout_seconds
     roles, owner = settings.oidc_roles_claim, settings.oidc_owner_claim

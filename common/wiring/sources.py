@@ -11,6 +11,7 @@ from common.config.own_files import own_folders, own_prefixes, private_folders, 
 from common.config.settings import Settings
 from common.ports.origin import Origin
 from common.ports.rate_limiter import RateLimiter
+from common.runtime.imports import import_minio_without_admin, without_extras
 
 T = TypeVar("T")
 
@@ -52,6 +53,7 @@ def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
         folders = own_folders(source, settings, settings.embedded_dir) + private_folders(source, settings.sources.values())
         origin = FolderOrigin(source.folder, limit, folders)
     elif source.bucket:
+        import_minio_without_admin()
         from common.adapters.origins.s3 import S3Origin
 
         store, hidden = store_of(source, settings), own_prefixes(source, settings)
@@ -69,7 +71,8 @@ def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
             is_own_store=store.minio_endpoint == settings.minio_endpoint,
         )
     else:
-        from common.adapters.origins.web import WebOrigin
+        with without_extras("httpx"):
+            from common.adapters.origins.web import WebOrigin
 
         origin = WebOrigin(
             source.address or "",

@@ -2,24 +2,42 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import AsyncExitStack
+from functools import cached_property
 
 from common.config.settings import Settings
 from common.domain.webhook import RESPONSE_TIMEOUT_SECONDS
 from common.ports.downloader import Downloader
-from common.ports.web_client import WebClient
+from common.ports.web_client import ResponseHead, WebClient
+from common.runtime.imports import without_extras
 
 
-def open_web(settings: Settings, stack: AsyncExitStack) -> WebClient:
-    from common.adapters.web import HttpWebClient
+class WebClientOnUse:
+    """Opens the client at its first use. So an installation without webhooks imports nothing for them."""
 
-    web = HttpWebClient(settings.private_hosts, RESPONSE_TIMEOUT_SECONDS, settings.tls_ca_file)
-    stack.push_async_callback(web.close)
-    return web
+    def __init__(self, settings: Settings, stack: AsyncExitStack) -> None:
+        self._settings, self._stack = settings, stack
+
+    def check(self, url: str) -> None:
+        self._web.check(url)
+
+    async def post(self, url: str, headers: Mapping[str, str], body: bytes, owner: str) -> ResponseHead:
+        return await self._web.post(url, headers, body, owner)
+
+    @cached_property
+    def _web(self) -> WebClient:
+        with without_extras("httpx"):
+            from common.adapters.web import HttpWebClient
+
+        web = HttpWebClient(self._settings.private_hosts, RESPONSE_TIMEOUT_SECONDS, self._settings.tls_ca_file)
+        self._stack.push_async_callback(web.close)
+        return web
 
 
 def open_downloader(settings: Settings, stack: AsyncExitStack) -> Downloader:
-    from common.adapters.web_download import HttpDownloader
+    with without_extras("httpx"):
+        from common.adapters.web_download import HttpDownloader
 
     downloader = HttpDownloader(settings.import_hosts, settings.import_seconds, settings.tls_ca_file)
     stack.push_async_callback(downloader.close)

@@ -8,7 +8,8 @@ from uuid import uuid4
 import pytest
 from redis.asyncio import Redis
 
-from common.adapters.redis import RedisClient, RedisRateLimiter, RedisStatusCache
+from common.adapters.redis import RedisClient, RedisStatusCache
+from common.adapters.redis.limiter import RedisRateLimiter
 from common.errors import RateLimited, Unavailable
 from common.ports.rate_limiter import RateLimiter
 from tests.support.clock import seconds_waited_for

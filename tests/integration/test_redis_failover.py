@@ -6,7 +6,8 @@ from uuid import uuid4
 
 import pytest
 
-from common.adapters.redis import RedisClient, RedisRateLimiter, RedisStatusCache, RedisStatusNotifier
+from common.adapters.redis import RedisClient, RedisStatusCache, RedisStatusNotifier
+from common.adapters.redis.limiter import RedisRateLimiter
 from common.errors import Unavailable
 from tests.support.brokers import RedisQueues, running_valkey
 from tests.support.deliveries import consuming, until, until_one_gets_through

@@ -1,0 +1,55 @@
+"""Runs the gateway and the worker in one process, for `serve` and `standalone`."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING
+
+from common.config.settings import Settings
+from common.errors import Unavailable
+from common.observability.telemetry import log
+from common.runtime.serving import listen, serve
+from common.wiring import open_ports
+from gateway.app import create_app
+from gateway.bucket_cors import applying_bucket_cors
+from gateway.server import LimitedProtocol
+from worker.app import open_renderer, run_worker
+
+if TYPE_CHECKING:
+    from common.adapters.dev_issuer import DevIssuer
+
+
+@asynccontextmanager
+async def running_service(
+    settings: Settings, stop: asyncio.Event, prepare: Callable[[Settings], "DevIssuer | None"]
+) -> AsyncIterator[None]:
+    """Runs the gateway and the worker. The caller holds the folder's lock. `prepare`: migrates, and returns a built-in issuer."""
+    listener = listen(settings.gateway_host, settings.gateway_port, "--port")
+    # The render processes take as long to start as the database and the key to be made.
+    preparing = asyncio.create_task(asyncio.to_thread(prepare, settings))
+    async with (
+        open_renderer(settings) as renderer,
+        open_ports(settings, issuer := await preparing, shares_keys=True) as ports,
+        applying_bucket_cors(settings, ports.blobs),
+    ):
+        try:
+            await ports.dispatch.make_all_due()
+        except Unavailable as error:
+            # On a full disk, stored pictures can still be served. The dispatcher finds the jobs when they are due.
+            log.warning("unfinished images go on later", reason=error.reason)
+        LimitedProtocol.max_memory_bytes = settings.max_connections_bytes
+        async with asyncio.TaskGroup() as tasks:
+            gateway_drained = asyncio.Event()
+            tasks.create_task(run_worker(settings, ports, renderer, gateway_drained, with_health=False))
+            gateway = tasks.create_task(
+                serve(create_app(settings, ports, issuer, stop), listener, stop, settings.shutdown_seconds, LimitedProtocol)
+            )
+            gateway.add_done_callback(lambda _: gateway_drained.set())
+            try:
+                yield
+            finally:
+                stop.set()
+
+
+def address_of(settings: Settings) -> str:
+    return f"http://localhost:{settings.gateway_port}"
