@@ -9,7 +9,6 @@ from pathlib import Path
 from urllib.parse import quote, unquote
 
 from cli.embedded import embedded_settings
-from cli.push.finding import is_left_out, is_picture
 from common.config.one_source import NAME, OneSource, read_source
 from common.config.own_files import own_folders
 from common.config.settings import Settings
@@ -74,6 +73,8 @@ def how_to_see(settings: Settings) -> str:
 
 def _example(root: Path, hidden: Sequence[Path]) -> str | None:
     """Returns the encoded path of a picture that the source shows."""
+    from cli.push.finding import is_picture  # its package imports the client, which `serve` doesn't need
+
     for file in islice(_entries(root, {os.path.realpath(folder) for folder in hidden}), MAX_SEARCHED):
         with suppress(OSError, UnicodeError, ImageNotFound):
             if not file.is_symlink() and is_picture(file):
@@ -83,6 +84,8 @@ def _example(root: Path, hidden: Sequence[Path]) -> str | None:
 
 def _entries(root: Path, hidden: set[str]) -> Iterator[Path]:
     """Also yields folders, so that a limit on the entries limits the search."""
+    from cli.push.finding import is_left_out
+
     for parent, folders, files in os.walk(root):
         if os.path.realpath(parent) in hidden:
             folders.clear()

@@ -10,7 +10,6 @@ from functools import cache
 from pathlib import Path
 from typing import get_args
 
-import yaml
 from pydantic import SecretStr
 from pydantic_settings import (
     BaseSettings,
@@ -120,14 +119,6 @@ def warn_once(message: str) -> None:
     logger.warning(message)
 
 
-class _TextLoader(yaml.SafeLoader):
-    """Leaves values as text, like those of variables. YAML would read `off` as false and the password `0123` as 83."""
-
-    yaml_constructors = yaml.SafeLoader.yaml_constructors | {
-        f"tag:yaml.org,2002:{kind}": yaml.SafeLoader.construct_yaml_str for kind in ("bool", "int", "float", "timestamp")
-    }
-
-
 def config_file(settings_cls: type[BaseSettings], dotenv: PydanticBaseSettingsSource) -> InitSettingsSource:
     """Reads `config.yaml` or else `config.yml` if it exists, or the file that `CONFIG_FILE` names, which has to exist."""
     named = os.environ.get("CONFIG_FILE") or (dotenv.env_vars.get("config_file") if isinstance(dotenv, EnvSettingsSource) else None)
@@ -156,15 +147,6 @@ def config_file(settings_cls: type[BaseSettings], dotenv: PydanticBaseSettingsSo
 
 
 def _read_yaml(path: Path) -> dict[object, object]:
-    # YAML takes a bare * for the start of an alias.
-    text = re.sub(r"(?m)([:-] +|: +\[ *)\*(?= *\]? *(?: #.*)?$)", r'\1"*"', path.read_text(encoding=encoding_of(path)))
-    try:
-        content = yaml.load(text, _TextLoader) or {}  # noqa: S506 - a SafeLoader  # nosec B506
-    except yaml.YAMLError as error:
-        where = getattr(error, "problem_mark", None)
-        raise WrongConfiguration(
-            "CONFIG_FILE", f"{path} is not valid YAML" + (f", see line {where.line + 1}" if where else "")
-        ) from None
-    if not isinstance(content, dict):
-        raise WrongConfiguration("CONFIG_FILE", f"{path} must be lines of NAME: VALUE; see config.example.yaml")
-    return content
+    from common.config.yaml_file import read_yaml
+
+    return read_yaml(path, encoding_of(path))

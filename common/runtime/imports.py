@@ -11,6 +11,7 @@ from typing import Any
 
 # By library: the module that it imports if it can, and does without otherwise.
 EXTRAS = {
+    "alembic": "mako.ext.pygmentplugin",  # for errors in templates as HTML, with pygments
     "fastapi": "pydantic.v1",  # to refuse models of pydantic 1 when a route is made
     "httpx": "httpx._main",  # its command line, with rich and pygments
     "redis": "opentelemetry.sdk.metrics",  # for metrics that are off

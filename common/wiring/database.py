@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from common.config.settings import Settings
 from common.ports import Stores
+from common.runtime.imports import without_extras
 
 if TYPE_CHECKING:
     from common.adapters.sql.database import Database
@@ -59,4 +60,5 @@ def migrate(settings: Settings) -> None:
     """Upgrades the database to this program's revision."""
     from common.adapters.sql.migrate import upgrade
 
-    upgrade(database_url(settings), settings.tls_ca_file)
+    with without_extras("alembic"):
+        upgrade(database_url(settings), settings.tls_ca_file)

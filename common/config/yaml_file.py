@@ -1,0 +1,31 @@
+"""Parses `config.yaml`. Only installations that have one import this, and the library."""
+
+import re
+from pathlib import Path
+
+import yaml
+
+from common.errors import WrongConfiguration
+
+
+class _TextLoader(yaml.SafeLoader):
+    """Leaves values as text, like those of variables. YAML would read `off` as false and the password `0123` as 83."""
+
+    yaml_constructors = yaml.SafeLoader.yaml_constructors | {
+        f"tag:yaml.org,2002:{kind}": yaml.SafeLoader.construct_yaml_str for kind in ("bool", "int", "float", "timestamp")
+    }
+
+
+def read_yaml(path: Path, encoding: str) -> dict[object, object]:
+    # YAML takes a bare * for the start of an alias.
+    text = re.sub(r"(?m)([:-] +|: +\[ *)\*(?= *\]? *(?: #.*)?$)", r'\1"*"', path.read_text(encoding=encoding))
+    try:
+        content = yaml.load(text, _TextLoader) or {}  # noqa: S506 - a SafeLoader  # nosec B506
+    except yaml.YAMLError as error:
+        where = getattr(error, "problem_mark", None)
+        raise WrongConfiguration(
+            "CONFIG_FILE", f"{path} is not valid YAML" + (f", see line {where.line + 1}" if where else "")
+        ) from None
+    if not isinstance(content, dict):
+        raise WrongConfiguration("CONFIG_FILE", f"{path} must be lines of NAME: VALUE; see config.example.yaml")
+    return content
