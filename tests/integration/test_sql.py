@@ -147,7 +147,7 @@ async def test_a_connection_that_the_server_is_just_ending_is_an_outage(database
 
     async with opened(database) as store:
         with monkeypatch.context() as patched:
-            patched.setattr(asyncpg.Connection, "fetchrow", refuse)
+            patched.setattr(asyncpg.Connection, "fetch", refuse)
             with pytest.raises(Unavailable):
                 await store.get(image().id)
         # then the pool has replaced it

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from datetime import timedelta
+from itertools import groupby
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -11,7 +12,7 @@ from common.domain.image import IdempotencyKey
 from common.domain.rendition import ImageStatus
 from common.errors import IdempotencyMismatch
 from tests.support.builders import image
-from tests.support.databases import opened
+from tests.support.databases import opened, traced
 from tests.support.sockets import Server, proxy_to
 from tests.support.stores import SqlStores
 
@@ -94,14 +95,20 @@ async def test_a_call_is_one_round_trip_and_a_transaction_its_statements_and_two
 
 
 async def test_an_upload_is_an_insert_and_an_update_and_no_more(sqlite_url: str) -> None:
-    ran: list[str] = []
-    async with opened(sqlite_url, 1) as store:
-        # given that a transaction was before it on the same connection
-        await store.add(image(), HOUR, IdempotencyKey(text="a key", fingerprint="1"))
-        async with store._engine.connect() as connection:
-            raw: Any = (await connection.get_raw_connection()).driver_connection
-            await raw.set_trace_callback(ran.append)
-        new = (await store.add(image(), HOUR)).image
-        await store.mark_queued(new.id, 0, HOUR)
+    with traced() as ran:
+        async with opened(sqlite_url, 1) as store:
+            new = (await store.add(image(), HOUR)).image
+            await store.mark_queued(new.id, 0, HOUR)
     # SQLite reports a statement again when it executes a trigger.
-    assert [statement.split()[0] for statement in dict.fromkeys(ran)] == ["INSERT", "UPDATE"]
+    verbs = [statement.split()[0] for statement, _ in groupby(ran)]
+    assert [verb for verb in verbs if verb != "PRAGMA"] == ["BEGIN", "INSERT", "COMMIT", "BEGIN", "UPDATE", "COMMIT"]
+
+
+async def test_sqlite_keeps_its_statements_prepared_across_transactions(sqlite_url):
+    with traced() as ran:
+        async with opened(sqlite_url, 1) as store:
+            new = (await store.add(image(), HOUR, IdempotencyKey(text="a key", fingerprint="1"))).image
+            await store.mark_deleted(new.id, None, HOUR)
+    assert "BEGIN IMMEDIATE" in ran
+    # After this pragma is set, SQLite prepares every statement again. SQLAlchemy reads it once, at the start.
+    assert [statement for statement in ran if "read_uncommitted" in statement] == ["PRAGMA read_uncommitted"]

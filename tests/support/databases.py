@@ -1,8 +1,10 @@
 """Databases of a test's own on the real PostgreSQL, which other tests and the developer's own data don't meet."""
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import AbstractContextManager, asynccontextmanager
+import sqlite3
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
+from functools import partial
 from typing import Any
 from unittest.mock import patch
 from urllib.parse import urlsplit
@@ -82,6 +84,10 @@ def recorded(store: SqlStores) -> list[tuple[str, tuple[Any, ...]]]:
     for engine in store.database._engines:
         event.listen(engine.sync_engine, "before_cursor_execute", record)
 
+    if not store.database.is_postgres:
+        for lane in (store.database._calls._lookups, store.database._calls._writes):
+            lane.call = partial(_recording_call, lane.call, ran)
+
     @event.listens_for(store._engine.sync_engine, "checkout")
     def listen(connection: Any, *_: Any) -> None:
         if isinstance(connection.driver_connection, asyncpg.Connection):
@@ -93,3 +99,33 @@ def recorded(store: SqlStores) -> list[tuple[str, tuple[Any, ...]]]:
             ran.append((logged.query, tuple(logged.args)))
 
     return ran
+
+
+async def _recording_call(call, ran, script, **options):
+    def recording():
+        steps, rows = script(), None
+        try:
+            while True:
+                statement, parameters = steps.send(rows)
+                text, arguments = statement.form(parameters).bound(parameters)
+                ran.append((text, tuple(arguments)))
+                rows = yield statement, parameters
+        except StopIteration as end:
+            return end.value
+
+    return await call(recording, **options)
+
+
+@contextmanager
+def traced() -> Iterator[list[str]]:
+    """What SQLite executes on the connections that are opened meanwhile."""
+    ran: list[str] = []
+    connect = sqlite3.connect
+
+    def tracing(*arguments, **named):
+        connection = connect(*arguments, **named)
+        connection.set_trace_callback(ran.append)
+        return connection
+
+    with patch.object(sqlite3, "connect", tracing):
+        yield ran

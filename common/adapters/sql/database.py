@@ -2,26 +2,31 @@
 
 The clock is PostgreSQL's. With SQLite, it is this process's.
 
-SQLite has connections for three kinds of work, so that none waits for another: lookups of one row, which links need; scans, whose
+SQLite has connections for three kinds of work, so that none waits for another: prepared lookups, which links need; scans, whose
 time may grow with the tables; and everything else, including all writes. On PostgreSQL, they share one pool.
+
+A write that isn't `durable` doesn't wait for the disk. A power failure may undo it, whole, until a later durable write commits.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from sqlalchemy import ColumnElement, CursorResult, Executable, Interval, Table, Update, bindparam, func, literal
 from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.engine import connected, open_engine, translated
-from common.adapters.sql.prepared import PreparedStatement, Statement
+from common.adapters.sql.postgres_calls import NOT_DURABLE_TRANSACTION, PostgresCalls
+from common.adapters.sql.prepared import Parameters, PreparedStatement, Script, Statement
 from common.adapters.sql.rows import IMAGES, Row, UtcDateTime, to_job
+from common.adapters.sql.sqlite_calls import SqliteCalls
 from common.domain.job import Job
 
+T = TypeVar("T")
 SQLITE_SCANS_AT_ONCE = 2
 
 
@@ -33,9 +38,14 @@ class Database:
         self.time_limit_seconds = time_limit_seconds
         self.pool_size = pool_size
         self.is_postgres = self._engine.dialect.name == "postgresql"
-        self._lookups = self._engine if self.is_postgres else open_engine(url, 1, time_limit_seconds)
         self._scans = self._engine if self.is_postgres else open_engine(url, SQLITE_SCANS_AT_ONCE, time_limit_seconds)
-        self._engines = {self._engine, self._lookups, self._scans}
+        self._engines = {self._engine, self._scans}
+        self._write_lock = asyncio.Lock()
+        self._calls = (
+            PostgresCalls(self._engine)
+            if self.is_postgres
+            else SqliteCalls(url.removeprefix("sqlite:///"), time_limit_seconds, self._write_lock)
+        )
         self._before_close: list[Callable[[], Awaitable[None]]] = []
 
     def before_close(self, flush: Callable[[], Awaitable[None]]) -> None:
@@ -45,11 +55,25 @@ class Database:
     async def close(self) -> None:
         for flush in self._before_close:
             await flush()
+        if isinstance(self._calls, SqliteCalls):
+            await self._calls.close()
         for engine in self._engines:
             await engine.dispose()
 
     def connected(self) -> AbstractAsyncContextManager[AsyncConnection]:
-        return connected(self._engine, self.time_limit_seconds)
+        return connected(self._engine, self.time_limit_seconds) if self.is_postgres else self._sqlite_connected(durable=True)
+
+    @asynccontextmanager
+    async def _sqlite_connected(self, *, durable: bool) -> AsyncIterator[AsyncConnection]:
+        with translated(self.time_limit_seconds):
+            async with asyncio.timeout(self.time_limit_seconds), self._write_lock, self._engine.connect() as connection:
+                if connection.info.get("durable", True) is not durable:
+                    # Unknown meanwhile, so that the next call sets it again if this one is cancelled.
+                    connection.info["durable"] = None
+                    await connection.exec_driver_sql(f"PRAGMA synchronous = {'FULL' if durable else 'NORMAL'}")
+                    await connection.commit()
+                    connection.info["durable"] = durable
+                yield connection
 
     def scanning(self) -> AbstractAsyncContextManager[AsyncConnection]:
         """Yields a connection for statements that only read, and may read many rows."""
@@ -62,18 +86,24 @@ class Database:
     def insert(self, table: Table) -> postgresql.Insert | sqlite.Insert:
         return (postgresql.insert if self.is_postgres else sqlite.insert)(table)
 
-    def prepared(self, statement: Statement) -> PreparedStatement:
-        return PreparedStatement(statement, self._engine.dialect)
+    def prepared(self, statement: Statement, *, durable_unless: ColumnElement[bool] | None = None) -> PreparedStatement:
+        return PreparedStatement(statement, self._engine.dialect, durable_unless)
 
-    async def one_row(self, statement: PreparedStatement, parameters: dict[str, Any], *, durable: bool = True) -> Row | None:
-        """Unless it is `durable`, the commit needn't wait for the disk."""
-        if not self.is_postgres:
-            engine = self._lookups if statement.statement.is_select else self._engine
-            async with connected(engine, self.time_limit_seconds) as connection:
-                return await statement.one(connection, parameters)
+    async def rows(self, statement: PreparedStatement, parameters: Parameters, *, durable: bool = True) -> Sequence[Row]:
+        """Executes a statement whose time doesn't grow with the tables, as a transaction of its own."""
         with translated(self.time_limit_seconds):
             async with asyncio.timeout(self.time_limit_seconds):
-                return await statement.one_from_pool(self._engine, parameters)
+                return await self._calls.rows(statement, parameters, durable=durable)
+
+    async def run(self, script: Script[T], *, durable: bool = True) -> T:
+        """Executes the script's statements as one transaction, and returns its result. This costs less than `transaction`."""
+        with translated(self.time_limit_seconds):
+            async with asyncio.timeout(self.time_limit_seconds):
+                return await self._calls.run(script, durable=durable)
+
+    async def one_row(self, statement: PreparedStatement, parameters: dict[str, Any], *, durable: bool = True) -> Row | None:
+        rows = await self.rows(statement, parameters, durable=durable)
+        return rows[0] if rows else None
 
     async def one_job(self, statement: PreparedStatement, parameters: dict[str, Any], *, durable: bool = True) -> Job | None:
         """Returns the job that the statement found or changed, if any."""
@@ -91,7 +121,7 @@ class Database:
     @asynccontextmanager
     async def transaction(self, *, durable: bool = True) -> AsyncIterator[AsyncConnection]:
         """Yields a connection for several statements in one transaction."""
-        async with self.connected() as connection:
+        async with self.connected() if self.is_postgres else self._sqlite_connected(durable=durable) as connection:
             # SQLite stays in autocommit. A call that is cancelled while it changes the level wouldn't change it back, and later
             # writes on that connection would be rolled back in silence.
             if self.is_postgres:
@@ -100,6 +130,8 @@ class Database:
                 if not self.is_postgres:
                     # Waits for the lock.
                     await connection.exec_driver_sql("BEGIN IMMEDIATE")
+                elif not durable:
+                    await connection.exec_driver_sql(NOT_DURABLE_TRANSACTION)
                 yield connection
 
     def after(self, duration: timedelta) -> ColumnElement[datetime]:
@@ -112,7 +144,7 @@ class Database:
         """Returns the time when the statement is executed."""
         if self.is_postgres:
             return func.now()
-        return bindparam(None, type_=UtcDateTime(), callable_=lambda: datetime.now(UTC))
+        return bindparam(None, type_=UtcDateTime(), callable_=_now)
 
     def due(self, name: str = "due_in") -> ColumnElement[datetime]:
         """Returns the execution time plus a parameter, for a statement that is made once. `due_in` makes the parameter's value."""
@@ -122,3 +154,7 @@ class Database:
 
     def due_in(self, duration: timedelta) -> timedelta | datetime:
         return duration if self.is_postgres else datetime.now(UTC) + duration
+
+
+def _now() -> datetime:
+    return datetime.now(UTC)

@@ -14,6 +14,7 @@ from common.adapters.sql.published import PublishedBatch
 from common.adapters.sql.rows import IMAGES, to_job
 from common.adapters.sql.transitions import (
     FENCE,
+    IS_SOURCES_SIZE,
     JOB_ID,
     crash_columns,
     fenced,
@@ -39,7 +40,7 @@ class SqlDispatchStore:
         )
         if queued is not None and queued.has_others and not queued.is_quarantined and not queued.account.is_unsigned:
             ids = {"of_image": queued.id, "of_upload": queued.image_id, "is_linked": queued.asked_by is AskedBy.LINK}
-            await self._db.execute(self._marking_others, ids | {"due_in": self._db.due_in(due_in)})
+            await self._db.rows(self._marking_others, ids | {"due_in": self._db.due_in(due_in)})
         return queued
 
     async def mark_published(self, image_id: UUID, due_in: timedelta) -> None:
@@ -71,17 +72,19 @@ class SqlDispatchStore:
             fenced(JOB_ID, FENCE)
             .where(or_(_C.status == ImageStatus.UPLOADED, _C.status == ImageStatus.QUEUED))
             .values(**queued_columns(self._db), turn=turn_or(turns.new_turn(account, _C.cost, is_postgres=self._db.is_postgres)))
-            .returning(IMAGES)
+            .returning(IMAGES),
+            durable_unless=IS_SOURCES_SIZE,
         )
 
     @cached_property
-    def _marking_others(self) -> Executable:
+    def _marking_others(self) -> PreparedStatement:
         waiting = lock_claimable(self._db)
         # A worker may have claimed the job meanwhile. Then its message leads to nothing.
         is_unclaimed = select(waiting.c.id).where(waiting.c.id == JOB_ID, waiting.c.queued_at.is_not(None)).exists()
         others = _C.id.in_(select(waiting.c.id)) & (_C.id != JOB_ID) & (_C.status != ImageStatus.PROCESSING)
         of_the_group = ((_C.asked_by == AskedBy.LINK) == bindparam("is_linked", type_=Boolean)) & ~turns.IS_UNSIGNED
-        return update(IMAGES).where(others, of_the_group, is_unclaimed).values(**queued_columns(self._db), turn=turn_or(None))
+        marking = update(IMAGES).where(others, of_the_group, is_unclaimed)
+        return self._db.prepared(marking.values(**queued_columns(self._db), turn=turn_or(None)))
 
     @cached_property
     def _taking_oldest(self) -> Executable:

@@ -97,23 +97,36 @@ def _sqlite(path: str, pool_size: int, time_limit_seconds: float) -> AsyncEngine
     def make_folder(*_: Any) -> None:
         Path(path).parent.mkdir(parents=True, exist_ok=True)
 
-    @event.listens_for(engine.sync_engine, "connect")
-    def set_pragmas(connection: Any, _record: Any) -> None:
-        # SQLite's own `upper` only knows the letters of ASCII.
-        connection.create_function("compared_name", 1, compared_name, deterministic=True)
-        cursor = connection.cursor()
-        # FULL: a commit has reached the disk when it returns. WAL alone would write it later.
-        cursor.execute("PRAGMA synchronous = FULL")
-        cursor.execute("PRAGMA foreign_keys = ON")
-        # Larger transactions need temporary files otherwise, and a read-only container has no place that SQLite knows.
-        cursor.execute("PRAGMA temp_store = MEMORY")
-        # The file keeps this mode. While another connection works on a new file, SQLite refuses at once, whatever the timeout. Then
-        # that connection sets the mode, or the next one does. Any other error comes up again with the first statement.
-        with suppress(sqlite3.OperationalError):
-            cursor.execute("PRAGMA journal_mode = WAL")
-        cursor.close()
-
+    event.listen(engine.sync_engine, "connect", lambda connection, _record: _configure(connection))
     return engine
+
+
+def connect_sqlite(path: str, time_limit_seconds: float) -> sqlite3.Connection:
+    """Returns a connection like those of an engine, for use without SQLAlchemy."""
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    connection = sqlite3.connect(path, timeout=time_limit_seconds, isolation_level=None)
+    try:
+        _configure(connection)
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+def _configure(connection: Any) -> None:
+    # SQLite's own `upper` only knows the letters of ASCII.
+    connection.create_function("compared_name", 1, compared_name, deterministic=True)
+    cursor = connection.cursor()
+    # FULL: a commit has reached the disk when it returns. WAL alone would write it later.
+    cursor.execute("PRAGMA synchronous = FULL")
+    cursor.execute("PRAGMA foreign_keys = ON")
+    # Larger transactions need temporary files otherwise, and a read-only container has no place that SQLite knows.
+    cursor.execute("PRAGMA temp_store = MEMORY")
+    # The file keeps this mode. While another connection works on a new file, SQLite refuses at once, whatever the timeout. Then
+    # that connection sets the mode, or the next one does. Any other error comes up again with the first statement.
+    with suppress(sqlite3.OperationalError):
+        cursor.execute("PRAGMA journal_mode = WAL")
+    cursor.close()
 
 
 @asynccontextmanager

@@ -7,7 +7,22 @@ from collections.abc import Collection
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import BigInteger, Select, Update, case, func, literal, literal_column, or_, select, text, update
+from sqlalchemy import (
+    BigInteger,
+    Integer,
+    Select,
+    Text,
+    Update,
+    bindparam,
+    case,
+    func,
+    literal,
+    literal_column,
+    or_,
+    select,
+    text,
+    update,
+)
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.database import Database
@@ -26,7 +41,9 @@ _BYTES = literal_column("(CASE WHEN upload_id IS NULL THEN size_bytes ELSE coale
 IS_SIZE = _C.by_source & (_C.asked_by == AskedBy.LINK) & ~_C.deleted
 
 
-def marking_used(source: str, job_ids: Collection[UUID], today: int) -> Update:
+def marking_used() -> Update:
+    source, today = bindparam("of_source", type_=Text), bindparam("today", type_=Integer)
+    job_ids = bindparam("of_jobs", type_=_C.id.type, expanding=True)
     score = func.coalesce(_C.use_score, today)
     # A size in steady use is written once a day.
     changes = or_(score < today + MAX_DAYS_AHEAD, _C.charged_to.is_(None))

@@ -23,6 +23,9 @@ _UPLOADS = bindparam("of_uploads", type_=_C.id.type, expanding=True)
 # With the uploads' own rows, because all rows of an upload have to be as they were at the same moment.
 _SEEN = or_(_C.id.in_(_UPLOADS), _C.upload_id.in_(_UPLOADS) & (_C.asked_by != AskedBy.LINK))
 _ROWS_OF = select(IMAGES).where(_SEEN, ~_C.deleted).order_by(*UPLOAD_FIRST)
+_IMAGE = bindparam("of_image", type_=_C.id.type)
+_SEEN_OF_IMAGE = or_(_C.id == _IMAGE, (_C.upload_id == _IMAGE) & (_C.asked_by != AskedBy.LINK))
+ROWS_OF_IMAGE = select(IMAGES).where(_SEEN_OF_IMAGE, ~_C.deleted).order_by(*UPLOAD_FIRST)
 _MARK = re.compile("watermark:([0-9a-f-]{36})")
 
 

@@ -8,6 +8,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import (
+    ROWS_OF_IMAGE,
     first_row,
     inserting,
     lock_further_rows,
@@ -42,6 +43,7 @@ class SqlImageStore:
         self._published = published
         self._add = self._db.prepared(inserting(self._db))
         self._get = self._db.prepared(select(IMAGES).where(_C.id == bindparam("of_image"), ~_C.deleted))
+        self._rows = self._db.prepared(ROWS_OF_IMAGE)
         self._add_with_key = inserting(self._db).values(accepted_at=this_moment(self._db))
 
     async def add(
@@ -122,8 +124,8 @@ class SqlImageStore:
             return None
         if not job.has_others:
             return image_of([job])
-        async with self._db.connected() as connection:
-            return next(iter(await whole_images(connection, [job])), None)
+        rows = await self._db.rows(self._rows, {"of_image": image_id})
+        return image_of([to_job(row) for row in rows]) if rows else None
 
     async def job(self, job_id: UUID) -> Job | None:
         return await self._db.one_job(self._get, {"of_image": job_id})

@@ -5,22 +5,22 @@ The statements that run for every image are built once, because building them ta
 
 from collections.abc import Collection
 from contextlib import suppress
-from dataclasses import asdict
 from datetime import timedelta
 from functools import cached_property
 from itertools import product
 from uuid import UUID
 
-from sqlalchemy import Boolean, ColumnElement, Executable, Update, bindparam, case, func, select, true, tuple_, update
+from sqlalchemy import Boolean, ColumnElement, Update, bindparam, case, func, select, true, tuple_, update
 
 from common.adapters.earlier_releases import stored_type
 from common.adapters.sql import turns
 from common.adapters.sql.database import Database
 from common.adapters.sql.keys import IS_PLAIN, end_replacement_job
-from common.adapters.sql.placeholders import PLACEHOLDER_STATE, lend_placeholder
+from common.adapters.sql.placeholders import PLACEHOLDER_STATE, PlaceholderLender
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST, to_job
+from common.adapters.sql.rows import IMAGES, OF_RESULT, UPLOAD_FIRST, to_job
 from common.adapters.sql.transitions import (
+    IS_SOURCES_SIZE,
     JOB_ID,
     claimed_columns,
     completing,
@@ -45,13 +45,14 @@ _C = IMAGES.c
 class SqlJobStore:
     def __init__(self, database: Database) -> None:
         self._db = database
+        self._placeholders = PlaceholderLender(database)
 
     async def claim(self, job_id: UUID, lease: timedelta) -> Job | None:
         return await self._db.one_job(self._claiming, {"of_image": job_id, "due_in": self._db.due_in(lease)})
 
     async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
         ids = {"of_image": job.id, "of_upload": job.image_id, "is_unsigned": job.account.is_unsigned}
-        rows = (await self._db.execute(self._claiming_others, ids | {"due_in": self._db.due_in(lease)})).mappings().all()
+        rows = await self._db.rows(self._claiming_others, ids | {"due_in": self._db.due_in(lease)})
         return sorted((to_job(row) for row in rows), key=lambda each: each.id)
 
     async def claim_next(
@@ -65,23 +66,24 @@ class SqlJobStore:
         job = to_job(row)
         if row["lowest_turn"] is not None and row["lowest_turn"] < row["turn"]:
             with suppress(Unavailable):  # the claim counts for more than one turn's fairness
-                await self._db.one_row(self._trading_turns, {"of_account": turns.account_name(job.account), "of_turn": row["turn"]})
+                trade = {"of_account": turns.account_name(job.account), "of_turn": row["turn"]}
+                await self._db.one_row(self._trading_turns, trade, durable=not job.by_source)
         return job
 
     async def next_accounts(self) -> list[Account]:
-        rows = await self._db.execute(turns.next_accounts())
-        return [Account(row.owner, bool(row.is_linked), bool(row.is_unsigned)) for row in rows]
+        rows = await self._db.rows(self._next_accounts, {})
+        return [Account(row["owner"], bool(row["is_linked"]), bool(row["is_unsigned"])) for row in rows]
 
     async def renew(self, job_id: UUID, fence: int, lease: timedelta) -> bool:
         return await self._db.changed(fenced(job_id, fence).values(due_at=self._db.after(lease))) is not None
 
     async def complete(self, job_id: UUID, fence: int, result: Result) -> EndedJob | None:
-        parameters = {"of_image": job_id, "of_fence": fence} | {f"result_{name}": value for name, value in asdict(result).items()}
+        parameters = {"of_image": job_id, "of_fence": fence} | {column: getattr(result, name) for name, column in OF_RESULT}
         parameters["result_content_type"] = stored_type(result.content_type)
         if (row := await self._db.one_row(self._completing_plain, parameters)) is None:
             return await end_replacement_job(self._db, job_id, completing(self._db), parameters)
         completed = to_job(row)
-        return EndedJob(completed, await lend_placeholder(self._db, completed, row["placeholder_state"]))
+        return EndedJob(completed, await self._placeholders.lend(completed, row["placeholder_state"]))
 
     async def fail(
         self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None
@@ -127,14 +129,15 @@ class SqlJobStore:
 
     @cached_property
     def _claiming(self) -> PreparedStatement:
-        return self._db.prepared(self._claiming_job(JOB_ID).returning(IMAGES))
+        return self._db.prepared(self._claiming_job(JOB_ID).returning(IMAGES), durable_unless=IS_SOURCES_SIZE)
 
     @cached_property
-    def _claiming_others(self) -> Executable:
+    def _claiming_others(self) -> PreparedStatement:
         # Only a worker of an earlier release leaves an unsigned job without a turn.
         may_join = case((turns.IS_UNSIGNED, _C.turn.is_(None)), else_=~bindparam("is_unsigned", type_=Boolean))
         waiting = lock_claimable(self._db, _C.id != JOB_ID, may_join)
-        return update(IMAGES).where(_C.id.in_(select(waiting.c.id))).values(claimed_columns(self._db)).returning(IMAGES)
+        claiming = update(IMAGES).where(_C.id.in_(select(waiting.c.id))).values(claimed_columns(self._db))
+        return self._db.prepared(claiming.returning(IMAGES))
 
     @cached_property
     def _claiming_next(self) -> dict[tuple[bool, bool], PreparedStatement]:
@@ -143,8 +146,12 @@ class SqlJobStore:
         for of_account, newest_link in product((False, True), repeat=2):
             job_id = func.coalesce(turns.next_job_id(of_account=of_account, newest_link=newest_link), JOB_ID)
             claiming = self._claiming_job(job_id).returning(IMAGES, turns.lowest_turn().label("lowest_turn"))
-            statements[of_account, newest_link] = self._db.prepared(claiming)
+            statements[of_account, newest_link] = self._db.prepared(claiming, durable_unless=IS_SOURCES_SIZE)
         return statements
+
+    @cached_property
+    def _next_accounts(self) -> PreparedStatement:
+        return self._db.prepared(turns.next_accounts())
 
     @cached_property
     def _trading_turns(self) -> PreparedStatement:
@@ -152,7 +159,8 @@ class SqlJobStore:
 
     @cached_property
     def _completing_plain(self) -> PreparedStatement:
-        return self._db.prepared(completing(self._db).where(IS_PLAIN).returning(IMAGES, PLACEHOLDER_STATE))
+        statement = completing(self._db).where(IS_PLAIN).returning(IMAGES, PLACEHOLDER_STATE)
+        return self._db.prepared(statement, durable_unless=IS_SOURCES_SIZE)
 
     def _claiming_job(self, job_id: ColumnElement[UUID]) -> Update:
         return (

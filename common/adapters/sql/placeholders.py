@@ -1,23 +1,23 @@
 """Gives the stand-in of an image without renditions the placeholder of a later rendition. See common/domain/placeholder.py."""
 
 from contextlib import suppress
-from functools import cache
 
-from sqlalchemy import Text, Update, bindparam, literal_column, or_, update
+from sqlalchemy import Boolean, Text, Update, bindparam, literal_column, or_, update
 
 from common.adapters.earlier_releases import NEEDS_NEWER_WORKER
 from common.adapters.sql.database import Database
-from common.adapters.sql.image_rows import whole_images
+from common.adapters.sql.image_rows import ROWS_OF_IMAGE
 from common.adapters.sql.rows import IMAGES, to_job
 from common.domain import sentinels
 from common.domain.image import NO_PROCESSING, Image
-from common.domain.job import Job
+from common.domain.job import Job, image_of
 from common.domain.placeholder import shows_whole_picture
 from common.domain.rendition import ImageStatus
 from common.errors import Unavailable
 
 _C = IMAGES.c
 _MISSING = "missing"
+_IS_COPY = _C.copy_checked_at.is_not(None)
 # For the statement that completes a job, so that no other job needs a second one. Null if the image wants no placeholder.
 PLACEHOLDER_STATE = literal_column(
     f"""CASE WHEN images.upload_id IS NOT NULL THEN (
@@ -29,23 +29,32 @@ PLACEHOLDER_STATE = literal_column(
 ).label("placeholder_state")
 
 
-async def lend_placeholder(db: Database, job: Job, state: str | None) -> list[Image]:
-    """Returns the image if it has taken the placeholder of this completed job. `state`: PLACEHOLDER_STATE."""
-    if state is None or job.result is None or job.result.color is None:
+class PlaceholderLender:
+    def __init__(self, database: Database) -> None:
+        self._db = database
+        self._lending = {
+            is_whole: database.prepared(_lending(is_whole=is_whole), durable_unless=_IS_COPY & bindparam("of_size", type_=Boolean))
+            for is_whole in (False, True)
+        }
+        self._rows = database.prepared(ROWS_OF_IMAGE)
+
+    async def lend(self, job: Job, state: str | None) -> list[Image]:
+        """Returns the image if it has taken the placeholder of this completed job. `state`: PLACEHOLDER_STATE."""
+        if state is None or job.result is None or job.result.color is None:
+            return []
+        is_whole = shows_whole_picture(job)
+        if state != _MISSING and not is_whole:
+            return []
+        image = {"of_image": job.image_id}
+        placeholder = {"of_size": job.by_source, "result_color": job.result.color, "result_thumbhash": job.result.thumbhash}
+        # The job is completed, whatever happens here. The next rendition tries again.
+        with suppress(Unavailable):
+            if await self._db.rows(self._lending[is_whole], image | placeholder):
+                rows = await self._db.rows(self._rows, image)
+                return [image_of([to_job(row) for row in rows])] if rows else []
         return []
-    is_whole = shows_whole_picture(job)
-    if state != _MISSING and not is_whole:
-        return []
-    placeholder = {"of_image": job.image_id, "result_color": job.result.color, "result_thumbhash": job.result.thumbhash}
-    # The job is completed, whatever happens here. The next rendition tries again.
-    with suppress(Unavailable):
-        async with db.transaction() as connection:
-            rows = (await connection.execute(_lending(is_whole=is_whole), placeholder)).mappings().all()
-            return await whole_images(connection, [to_job(row) for row in rows])
-    return []
 
 
-@cache  # building it takes longer than executing it
 def _lending(*, is_whole: bool) -> Update:
     wants_it = (
         or_(_C.result_color.is_(None), _C.result_sha256 == sentinels.placeholder_mark(is_final=False))
@@ -56,5 +65,5 @@ def _lending(*, is_whole: bool) -> Update:
         update(IMAGES)
         .where(_C.id == bindparam("of_image"), _C.status == ImageStatus.COMPLETED, ~_C.deleted, wants_it)
         .values(version=_C.version + 1, result_sha256=sentinels.placeholder_mark(is_final=is_whole))
-        .returning(IMAGES)
+        .returning(_C.id)
     )

@@ -1,86 +1,122 @@
-"""Statements that are compiled once, and then executed directly by PostgreSQL's driver.
+"""Statements that are compiled once, and then executed directly by the database's driver.
 
-SQLAlchemy still writes the text, converts the values and keeps the pool. `scripts/bench statements` shows what executing through it
-would cost. The caller translates the driver's errors: see `translated` in engine.py.
+SQLAlchemy still writes the text and converts the values. `scripts/bench statements` shows what executing through it would cost.
+The caller translates the driver's errors: see `translated` in engine.py.
 """
 
-import asyncio
-from collections.abc import Mapping
-from contextlib import suppress
-from typing import Any
+from collections.abc import Callable, Generator, Mapping, Sequence
+from typing import Any, TypeVar
 
 import asyncpg
-from sqlalchemy import Dialect, exc
-from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
+from sqlalchemy import ColumnElement, Dialect, Text, case, literal_column, true
+from sqlalchemy.ext.asyncio import AsyncConnection
 from sqlalchemy.sql.dml import Insert, Update
 from sqlalchemy.sql.selectable import Select
 
 from common.adapters.sql.rows import Row
 
+T = TypeVar("T")
 Statement = Select[Any] | Insert | Update
-CLOSE_SECONDS = 2
+Parameters = Mapping[str, Any]
+_Columns = Sequence[tuple[str, ColumnElement[Any]]]
+# A transaction as a generator, which yields each statement with its parameters and receives its rows. It may run in another
+# thread and more than once, so it must do nothing else.
+Script = Callable[[], Generator[tuple["PreparedStatement", Parameters], Sequence[Row], T]]
+
+# A returned column that isn't null if the commit needn't wait for the disk.
+NOT_DURABLE = "not_durable"
+# The setting ends with the transaction, so it can't reach another write, even through a pooler.
+_NOT_WAITING = literal_column("set_config('synchronous_commit', 'off', true)", Text)
 
 
 class PreparedStatement:
-    """A statement that returns at most one row, in its own transaction.
+    """A parameter with the name of a column sets that column. Use `statement` where SQLAlchemy executes it.
 
-    Each call has to use the same names of parameters. A parameter with the name of a column sets that column. Use `statement` in a
-    transaction with other statements."""
+    `durable_unless` is for a statement that changes and returns at most one row. If the changed row meets this condition, the
+    commit doesn't wait for the disk."""
 
-    def __init__(self, statement: Statement, dialect: Dialect) -> None:
+    def __init__(self, statement: Statement, dialect: Dialect, durable_unless: ColumnElement[bool] | None = None) -> None:
         self.statement = statement
+        self._columns = list(statement.exported_columns.items())
+        self.returns_rows = bool(self._columns)
         self._dialect = dialect
-        self._form: _Form | None = None
+        self._durable_unless = durable_unless
+        self._forms: dict[tuple[object, ...], Form] = {}
 
-    async def one(self, connection: AsyncConnection, parameters: Mapping[str, Any]) -> Row | None:
-        """Returns the row as a mapping, or None."""
+    def form(self, parameters: Parameters, *, durable: bool = True) -> "Form":
+        key = (durable, *parameters)
+        if (form := self._forms.get(key)) is None:
+            statement = self._marked(self._durable_unless if durable else true())
+            form = self._forms[key] = Form(statement, self._dialect, parameters, self._columns)
+        return form
+
+    def _marked(self, is_not_durable: ColumnElement[bool] | None) -> Statement:
+        if is_not_durable is None:
+            return self.statement
+        mark = _NOT_WAITING if self._dialect.name == "postgresql" else literal_column("'off'", Text)
+        column = case((is_not_durable, mark)).label(NOT_DURABLE)
+        return self.statement.add_columns(column) if isinstance(self.statement, Select) else self.statement.returning(column)
+
+    async def one(self, connection: AsyncConnection, parameters: Parameters) -> Row | None:
+        """Executes the statement in the connection's transaction. Returns its only row as a mapping, or None."""
         if self._dialect.driver != "asyncpg":
             result = await connection.execute(self.statement, parameters)
             return result.mappings().one_or_none() if result.returns_rows else None
+        text, arguments = self.form(parameters).bound(parameters)
         try:
-            return await self._fetch((await connection.get_raw_connection()).driver_connection, parameters)
+            driver: Any = (await connection.get_raw_connection()).driver_connection
+            row: Row | None = await driver.fetchrow(text, *arguments)
         except asyncpg.PostgresError:
             raise  # the server has responded, so the connection is still good
         except BaseException:
             await connection.invalidate()
             raise
-
-    async def one_from_pool(self, engine: AsyncEngine, parameters: Mapping[str, Any]) -> Row | None:
-        """Does what `one` does, on a connection straight from PostgreSQL's pool."""
-        try:
-            pooled = await engine.raw_connection()
-        except engine.dialect.loaded_dbapi.Error as error:  # wrapped, as `engine.connect` would
-            raise exc.DBAPIError.instance(None, None, error, engine.dialect.loaded_dbapi.Error) from error
-        driver: Any = pooled.driver_connection
-        try:
-            return await self._fetch(driver, parameters)
-        except asyncpg.PostgresError:
-            raise
-        except BaseException:
-            # Closing first cancels the statement on the server. The pool replaces a closed connection.
-            with suppress(Exception):
-                async with asyncio.timeout(CLOSE_SECONDS):
-                    await driver.close()
-            raise
-        finally:
-            pooled.close()
-
-    async def _fetch(self, driver: Any, parameters: Mapping[str, Any]) -> Row | None:
-        if self._form is None:
-            self._form = _Form(self.statement, self._dialect, parameters)
-        row: Row | None = await driver.fetchrow(self._form.text, *self._form.arguments(parameters))
         return row
 
 
-class _Form:
-    """The statement's text, and its parameters in the order and form that the driver takes."""
+class Form:
+    """A statement's text, and the conversion of its parameters and rows for the driver."""
 
-    def __init__(self, statement: Statement, dialect: Dialect, parameters: Mapping[str, Any]) -> None:
-        self._compiled = dialect.statement_compiler(dialect, statement, column_keys=list(parameters))
-        self.text = self._compiled.string
-        types = {name: parameter.type.dialect_impl(dialect) for name, parameter in self._compiled.binds.items()}
-        self._given = [(name, types[name].bind_processor(dialect)) for name in self._compiled.positiontup or ()]
+    def __init__(self, statement: Statement, dialect: Dialect, parameters: Parameters, columns: _Columns) -> None:
+        self._compiled = compiled = dialect.statement_compiler(dialect, statement, column_keys=list(parameters))
+        self._writers = {name: each.type.dialect_impl(dialect).bind_processor(dialect) for name, each in compiled.binds.items()}
+        self._has_lists = bool(compiled.post_compile_params or compiled.literal_execute_params)
+        self._constants: list[Any] = []
+        # Where each parameter goes, and the result of each function, such as the clock.
+        self._places: dict[tuple[str | Callable[[], Any], Any], list[int]] = {}
+        for place, name in enumerate(() if self._has_lists else compiled.positiontup or ()):
+            bind, write = compiled.binds[name], self._writers[name]
+            if source := name if name in parameters or bind.required else bind.callable:
+                self._places.setdefault((source, write), []).append(place)
+            self._constants.append(None if source else write(bind.value) if write else bind.value)
+        # asyncpg converts rows itself.
+        columns = columns if dialect.name == "sqlite" else []
+        self._names = [*(name for name, _ in columns), NOT_DURABLE]
+        readers = {name: column.type.dialect_impl(dialect).result_processor(dialect, None) for name, column in columns}
+        self._readers = [(name, read) for name, read in readers.items() if read]
 
-    def arguments(self, parameters: Mapping[str, Any]) -> list[Any]:
-        values = self._compiled.construct_params(parameters)
-        return [given(values[name]) if given else values[name] for name, given in self._given]
+    def bound(self, parameters: Parameters) -> tuple[str, list[Any]]:
+        """Returns the text and its arguments."""
+        if self._has_lists:
+            return self._expanded(parameters)
+        arguments = self._constants.copy()
+        for (source, write), places in self._places.items():
+            value = parameters[source] if isinstance(source, str) else source()
+            written = write(value) if write else value
+            for place in places:
+                arguments[place] = written
+        return self._compiled.string, arguments
+
+    def _expanded(self, parameters: Parameters) -> tuple[str, list[Any]]:
+        """The text has a placeholder for each item of a list."""
+        state = self._compiled.construct_expanded_state(parameters)
+        writers, values = {**self._writers, **state.processors}, state.parameters
+        return state.statement, [write(values[n]) if (write := writers.get(n)) else values[n] for n in state.positiontup or ()]
+
+    def row(self, values: Sequence[Any]) -> Row:
+        """Converts a row of SQLite."""
+        row = dict(zip(self._names, values, strict=False))  # NOT_DURABLE is optional
+        for name, read in self._readers:
+            if row[name] is not None:
+                row[name] = read(row[name])
+        return row

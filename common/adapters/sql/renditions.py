@@ -6,15 +6,15 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Text, bindparam, func, literal, or_, select, update
+from sqlalchemy import bindparam, func, literal, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from common.adapters.earlier_releases import NEEDS_NEWER_WORKER
 from common.adapters.sql import eviction
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import inserting, new_rows, newer_marks
 from common.adapters.sql.owners import OwnerLimiter, check_quota
 from common.adapters.sql.rows import IMAGES, Row, names_column, to_job
+from common.adapters.sql.sizes import HAS_PROCESSING, IS_THE_RENDITION, SizeAdder
 from common.adapters.sql.transitions import retrying
 from common.adapters.sql.turns import account_name, new_turn
 from common.domain.eviction import day_of, least_used
@@ -26,8 +26,6 @@ from common.ports.rendition_store import AddedRendition, Freed
 
 _C = IMAGES.c
 _ID = bindparam("of_image", type_=_C.id.type)
-_PROCESSING = bindparam("of_processing", type_=Text)
-_HAS_PROCESSING = _C.processing.in_([_PROCESSING, _PROCESSING + NEEDS_NEWER_WORKER])
 # Its other parameters set the columns of their names.
 _CHANGING = update(IMAGES).where(_C.id == _ID).values(version=_C.version + 1)
 
@@ -39,11 +37,11 @@ class SqlRenditionStore:
         self._add = self._db.prepared(inserting(self._db))
         self._locking = select(IMAGES).where(_C.id == _ID, ~_C.deleted).with_for_update()
         self._counting_further = select(func.count()).where(_C.upload_id == _ID)
-        made = or_((_C.id == _ID) & _C.upload_id.is_(None), _C.upload_id == _ID)
-        # An earlier gateway doesn't find a row that needs a newer worker, and may add a second one.
-        rendition = select(IMAGES).where(made, _HAS_PROCESSING, ~_C.deleted).limit(1)
+        rendition = select(IMAGES).where(IS_THE_RENDITION).limit(1)
         self._rendition, self._locking_rendition = self._db.prepared(rendition), self._db.prepared(rendition.with_for_update())
         self._scores = select(_C.id, _C.use_score).where(_C.upload_id == _ID, eviction.IS_SIZE)
+        self._sizes = SizeAdder(database)
+        self._marking_used = self._db.prepared(eviction.marking_used())
 
     async def add_rendition(
         self,
@@ -54,9 +52,15 @@ class SqlRenditionStore:
         max_stored_bytes: int | None = None,
     ) -> AddedRendition | None:
         max_stored_bytes = None if new.by_source else max_stored_bytes
-        evicted: list[Job] = []
+        is_size = new.by_source and name is None
         marks = await newer_marks(self._db, [new])
-        async with self._limiter.slot(new.owner, max_stored_bytes, by_source=new.by_source), self._db.transaction() as connection:
+        if is_size:
+            async with self._limiter.slot(new.owner, None, by_source=True):
+                if job := await self._sizes.add(new, due_in, max_renditions, marks):
+                    return AddedRendition(job, [])
+        evicted: list[Job] = []
+        slot = self._limiter.slot(new.owner, max_stored_bytes, by_source=new.by_source)
+        async with slot, self._db.transaction(durable=not is_size) as connection:
             # Whoever adds a rendition to this upload, or deletes it, waits here.
             found = await connection.execute(self._locking, {"of_image": new.image_id})
             if (locked := found.mappings().one_or_none()) is None:
@@ -87,7 +91,7 @@ class SqlRenditionStore:
             await eviction.evict(self._db, connection, [job_id])
 
     async def mark_used(self, source: str, job_ids: Collection[UUID], today: int) -> None:
-        await self._db.execute(eviction.marking_used(source, job_ids, today))
+        await self._db.rows(self._marking_used, {"of_source": source, "of_jobs": list(job_ids), "today": today}, durable=False)
 
     async def charged_bytes(self, source: str) -> int:
         return int((await self._db.scan(eviction.adding_up(source))).scalar() or 0)
@@ -133,7 +137,7 @@ class SqlRenditionStore:
         names = first.given_names
         if name not in names and len(names) >= max_renditions:
             raise _too_many(max_renditions)
-        unnamed = (_C.upload_id == first.id) & _HAS_PROCESSING & (_C.asked_by == AskedBy.LINK)
+        unnamed = (_C.upload_id == first.id) & HAS_PROCESSING & (_C.asked_by == AskedBy.LINK)
         # It moves from the visitors' account to the owner's.
         turn = new_turn(literal(account_name(Account(first.owner))), _C.cost, is_postgres=self._db.is_postgres)
         await connection.execute(

@@ -293,6 +293,7 @@ DELIVERIES: Table = METADATA.tables["deliveries"]
 
 # The fields of a Job, and of its Upload, whose columns have the same name and content.
 _OF_JOB = [field.name for field in fields(Job) if field.name in IMAGES.c and field.name not in ("first_error", "last_error")]
+OF_RESULT = [(field.name, f"result_{field.name}") for field in fields(Result)]
 _OF_UPLOAD = [name for name in UPLOAD_FIELDS if name not in ("id", "names", "tags", "metadata", "focus", "copy", "content_type")]
 
 
@@ -371,7 +372,7 @@ def to_job(row: Row) -> Job:
     values["is_retried"] = sentinels.is_retried(row["failure_code"], row["failure_detail"])
     values |= {"crashes": row["deaths"], "has_message": row["queued_at"] is not None, "is_finished": row["due_at"] is None}
     if row["result_key"] is not None and values["processing"] != NO_PROCESSING:
-        result = {field.name: row[f"result_{field.name}"] for field in fields(Result)}
+        result = {name: row[column] for name, column in OF_RESULT}
         values["result"] = Result(**result | {"content_type": real_type(result["content_type"])})
     if values["processing"] == NO_PROCESSING and row["result_color"] is not None:
         values["kept_placeholder"] = row["result_color"], row["result_thumbhash"]

@@ -4,7 +4,6 @@ WAITING, ACCOUNT and URGENCY are the texts of the indexes in migrations/versions
 index only for a query that writes them the same way.
 """
 
-from functools import cache
 from typing import Any
 from uuid import UUID
 
@@ -75,7 +74,6 @@ def trading_turns() -> Update:
     return update(IMAGES).where(_C.id == select(passed.c.id).scalar_subquery()).values(turn=turn)
 
 
-@cache
 def next_accounts() -> Select[Any]:
     jobs = waiting(_C.owner, (_C.asked_by == "link").label("is_linked"), IS_UNSIGNED.label("is_unsigned"), _C.turn)
     soon = jobs.order_by(_C.turn, _C.id).limit(NEXT_TURNS).subquery()

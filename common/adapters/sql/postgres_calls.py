@@ -1,0 +1,62 @@
+"""Executes prepared statements on connections straight from PostgreSQL's pool."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from typing import Any, TypeVar
+
+import asyncpg
+from sqlalchemy import exc
+from sqlalchemy.ext.asyncio import AsyncEngine
+
+from common.adapters.sql.prepared import Parameters, PreparedStatement, Script
+from common.adapters.sql.rows import Row
+
+T = TypeVar("T")
+CLOSE_SECONDS = 2
+NOT_DURABLE_TRANSACTION = "SET LOCAL synchronous_commit = off"
+_BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED"
+
+
+class PostgresCalls:
+    def __init__(self, engine: AsyncEngine) -> None:
+        self._engine = engine
+
+    async def rows(self, statement: PreparedStatement, parameters: Parameters, *, durable: bool) -> Sequence[Row]:
+        text, arguments = statement.form(parameters, durable=durable).bound(parameters)
+        rows: Sequence[Row] = await self._with_driver(lambda driver: driver.fetch(text, *arguments))
+        return rows if statement.returns_rows else []
+
+    async def run(self, script: Script[T], *, durable: bool) -> T:
+        async def transaction(driver: Any) -> T:
+            await driver.execute(_BEGIN if durable else f"{_BEGIN}; {NOT_DURABLE_TRANSACTION}")
+            steps = script()
+            try:
+                statement, parameters = next(steps)
+                while True:
+                    text, arguments = statement.form(parameters).bound(parameters)
+                    statement, parameters = steps.send(await driver.fetch(text, *arguments))
+            except StopIteration as end:
+                result: T = end.value
+            await driver.execute("COMMIT")
+            return result
+
+        return await self._with_driver(transaction)
+
+    async def _with_driver(self, call: Callable[[Any], Awaitable[T]]) -> T:
+        try:
+            pooled = await self._engine.raw_connection()
+        except self._engine.dialect.loaded_dbapi.Error as error:  # wrapped, as `engine.connect` would
+            raise exc.DBAPIError.instance(None, None, error, self._engine.dialect.loaded_dbapi.Error) from error
+        driver: Any = pooled.driver_connection
+        try:
+            return await call(driver)
+        except BaseException as error:
+            # Closing first cancels the statement on the server, and rolls back. The pool replaces a closed connection.
+            if not isinstance(error, asyncpg.PostgresError) or driver.is_in_transaction():
+                with suppress(Exception):
+                    async with asyncio.timeout(CLOSE_SECONDS):
+                        await driver.close()
+            raise
+        finally:
+            pooled.close()

@@ -1,0 +1,151 @@
+"""Which commits wait for the disk: all that concern an upload, and none that concern only a source's sizes."""
+
+import asyncio
+import sqlite3
+from contextlib import closing
+from datetime import timedelta
+
+import pytest
+from sqlalchemy import bindparam, column, exc, insert, table, text
+
+from common.adapters.sql.database import Database
+from common.domain.job import jobs_of
+from common.domain.rendition import AskedBy
+from tests.support.builders import image, rendition_of
+from tests.support.databases import execute, opened, traced
+from tests.support.image_stores import RESULT
+
+HOUR = timedelta(hours=1)
+# Records the setting with which each transaction that changed an image commits.
+RECORDING = """
+CREATE TABLE commits (number serial, setting text);
+CREATE FUNCTION record_commit() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN INSERT INTO commits (setting) VALUES (current_setting('synchronous_commit')); RETURN NULL; END $$;
+CREATE CONSTRAINT TRIGGER commits AFTER INSERT OR UPDATE ON images INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION record_commit();
+"""
+NUMBERS = table("numbers", column("number"))
+
+
+def synced_commits(ran):
+    """For each commit in SQLite's trace of one connection, whether it was synced."""
+    level, commits = None, []
+    for statement in ran:
+        if statement.startswith("PRAGMA synchronous"):
+            level = statement.split()[-1]
+        elif statement == "COMMIT":
+            commits.append(level == "FULL")
+    return commits
+
+
+@pytest.fixture(params=["sqlite", "postgres"])
+def url(request):
+    return request.getfixturevalue("sqlite_url" if request.param == "sqlite" else "database")
+
+
+@pytest.fixture
+async def watched(url):
+    """A store with one connection, and a function that returns whether the last commit waited for the disk."""
+    is_postgres = url.startswith("postgres")
+    if is_postgres:
+        await execute(url, f"TRUNCATE images; {RECORDING}")
+
+    async def was_synced():
+        if not is_postgres:
+            return synced_commits(ran)[-1]
+        return (await store.execute(text("SELECT setting FROM commits ORDER BY number DESC LIMIT 1"))).scalar_one() == "on"
+
+    try:
+        with traced() as ran:
+            async with opened(url, 1) as store:
+                yield store, was_synced
+    finally:
+        if is_postgres:
+            await execute(url, "DROP FUNCTION record_commit CASCADE; DROP TABLE commits")
+
+
+@pytest.mark.parametrize("claim", ["claim", "claim_next"])
+async def test_only_a_sources_size_is_written_without_waiting_for_the_disk(watched, claim):
+    store, was_synced = watched
+    first = jobs_of((await store.add(image(), HOUR)).image)[0]
+    assert await was_synced()
+    await store.claim(first.id, HOUR)
+    size = rendition_of(first, "resize:1", asked_by=AskedBy.LINK, by_source=True)
+    link = rendition_of(first, "resize:2", asked_by=AskedBy.LINK)
+
+    # when each step of a size is followed by the same step of an owner's job
+    for step in (
+        lambda job: store.add_rendition(job, None, HOUR, 10),
+        lambda job: store.mark_queued(job.id, 0, HOUR),
+        lambda job: store.claim(job.id, HOUR) if claim == "claim" else store.claim_next(HOUR, job.account),
+        lambda job: store.complete(job.id, 1, RESULT),
+    ):
+        assert await step(size)
+        assert not await was_synced()
+        assert await step(link)
+        assert await was_synced()
+
+    await store.mark_used("photos", [size.id], 1)
+    assert not await was_synced()
+    assert await store.complete(first.id, 1, RESULT)
+    assert await was_synced()
+
+
+async def test_a_transaction_that_is_not_durable_leaves_no_setting_behind(url):
+    asking, waits = ("SHOW synchronous_commit", "on") if url.startswith("postgres") else ("PRAGMA synchronous", 2)
+
+    async def not_durable():
+        async with store.transaction(durable=False) as connection:
+            assert await connection.scalar(text(asking)) != waits
+
+    async with opened(url, 1) as store:
+        for steps in (None, *range(8)):
+            task = asyncio.create_task(not_durable())
+            if steps is None:
+                await task
+            for _ in range(steps or 0):
+                await asyncio.sleep(0)
+            task.cancel()
+            await asyncio.wait([task])
+            assert (await store.execute(text(asking))).scalar() == waits
+
+
+@pytest.fixture
+async def numbers(tmp_path):
+    """A function that inserts a number on SQLite, one that returns those that are committed, and the trace."""
+    path = tmp_path / "test.db"
+    database = Database(f"sqlite:///{path}", 1, 60)
+    inserting = database.prepared(insert(NUMBERS).values(number=bindparam("new")))
+    with closing(sqlite3.connect(path, isolation_level=None)) as other, traced() as ran:
+        other.executescript("PRAGMA journal_mode = WAL; CREATE TABLE numbers (number UNIQUE)")
+        yield (
+            lambda number, **options: database.rows(inserting, {"new": number}, **options),
+            lambda: {number for (number,) in other.execute("SELECT number FROM numbers")},
+            ran,
+        )
+        await database.close()
+
+
+async def test_sqlite_shares_a_commit_and_syncs_it_if_one_write_is_durable(numbers):
+    add, committed, ran = numbers
+    await asyncio.gather(*(add(number, durable=False) for number in range(5)))
+    await asyncio.gather(*(add(number, durable=number == 7) for number in range(5, 10)))
+
+    assert (committed(), synced_commits(ran)) == (set(range(10)), [False, True])
+
+
+async def test_sqlite_fails_only_the_wrong_write_of_a_shared_commit(numbers):
+    add, committed, _ = numbers
+    ends = await asyncio.gather(add(1), add(1), add(2), return_exceptions=True)
+
+    assert ([isinstance(end, exc.IntegrityError) for end in ends], committed()) == ([False, True, False], {1, 2})
+
+
+async def test_sqlite_commits_what_it_confirms_beside_a_cancelled_write(numbers):
+    add, committed, ran = numbers
+    for steps in range(8):
+        cancelled, kept = asyncio.create_task(add(-1 - steps, durable=False)), asyncio.create_task(add(steps))
+        for _ in range(steps):
+            await asyncio.sleep(0)
+        cancelled.cancel()
+        await kept
+        assert (steps in committed(), synced_commits(ran)[-1]) == (True, True)
