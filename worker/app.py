@@ -27,8 +27,8 @@ from common.usecases.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy
 from worker.consume import consume
 from worker.health import create_health_app
 from worker.imaging.rendering import render, render_with_credit
-from worker.imaging.selftest import check_rendering
 from worker.pool.renderer import RenderPool
+from worker.selftest import check_rendering
 
 # The longest pause between two checks of whether the periodic upkeep is due.
 LONGEST_TICK_SECONDS = 30.0

@@ -15,9 +15,9 @@ from common.ports.renderer import Spool
 from worker.imaging.decoding import DECODERS
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.rendering import render
-from worker.imaging.selftest import check_rendering
 from worker.imaging.steps.drawing import FUNCTIONS
 from worker.pool.files import Files
+from worker.selftest import check_rendering
 
 
 class RendererInThisProcess:
