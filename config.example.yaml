@@ -320,6 +320,12 @@
 ## a render process that keeps more memory than this after a picture gives it back
 # render_resident_bytes: 402653184
 
+## memory for the idle render processes of further accounts; default: 192 MiB, or an eighth of the machine's or container's memory if that is less
+# render_idle_bytes:
+
+## how long an idle render process is kept for its account
+# render_idle_seconds: 300
+
 ## folder of more fonts (TTF, OTF, TTC) for text in an SVG; workers keep them in memory
 # fonts_dir:
 

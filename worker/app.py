@@ -26,8 +26,7 @@ from common.usecases.upkeep.wait_for_database import sleep_or_stop, wait_for_dat
 from common.usecases.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy
 from worker.consume import consume
 from worker.health import create_health_app
-from worker.imaging.rendering import render, render_with_credit
-from worker.pool.renderer import RenderPool
+from worker.pool.renderer import RENDER, RENDER_WITH_CREDIT, RenderPool
 from worker.selftest import check_rendering
 
 # The longest pause between two checks of whether the periodic upkeep is due.
@@ -36,9 +35,10 @@ LONGEST_TICK_SECONDS = 30.0
 
 @asynccontextmanager
 async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
-    """Starts the render processes, and the spare one of `JobSlots`. Raises WrongConfiguration if they render pictures wrongly."""
-    async with RenderPool(settings, render_with_credit if settings.keep_copyright else render, spare_processes=1) as renderer:
+    """Starts the pool, with room for the spare process of `JobSlots`. Raises WrongConfiguration if it renders pictures wrongly."""
+    async with RenderPool(settings, RENDER_WITH_CREDIT if settings.keep_copyright else RENDER, spare_processes=1) as renderer:
         await check_rendering(renderer)
+        renderer.end_idle_processes()
         if not renderer.is_sandboxed:
             # On another system, nobody can do anything about it.
             level = log.warning if sys.platform == "linux" else log.info

@@ -11,7 +11,6 @@ from common.domain.processing import Processing, parse
 from common.errors import RenderFailed, WrongConfiguration
 from common.formats import Format
 from common.ports.renderer import Renderer, Spool
-from worker.imaging.decoding import DECODERS
 
 # 32 × 32 pixels: red, green / blue, white.
 _PICTURE = b64decode(
@@ -35,8 +34,9 @@ _LEVELS, _TOLERANCE = (76, 150, 29, 255), 8
 
 async def check_rendering(renderer: Renderer) -> None:
     """Raises WrongConfiguration, which says which format comes out wrong, and why."""
-    for kind in DECODERS:
-        await _check(renderer, kind)
+    for kind in Format:
+        if not kind.is_vector:
+            await _check(renderer, kind)
 
 
 async def _render(renderer: Renderer, source: bytes, steps: Processing) -> bytes:

@@ -22,6 +22,13 @@ class WorkerSettings(BaseModel, title="Worker", defer_build=True):
     render_resident_bytes: int = Field(
         3 << 27, ge=1 << 27, description="a render process that keeps more memory than this after a picture gives it back"
     )
+    render_idle_bytes: int | None = Field(
+        None,
+        ge=0,
+        description="memory for the idle render processes of further accounts; default: 192 MiB, or an eighth of the machine's or "
+        "container's memory if that is less",
+    )
+    render_idle_seconds: float = Field(300, gt=0, description="how long an idle render process is kept for its account")
     fonts_dir: DirectoryPath | None = Field(
         None, description="folder of more fonts (TTF, OTF, TTC) for text in an SVG; workers keep them in memory"
     )

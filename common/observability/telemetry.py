@@ -164,7 +164,9 @@ RETRIES = _from_zero(
     "disk of the worker",
 )
 LEASES_LOST = Counter("image_processor_leases_lost_total", "Leases that ended while their worker was still at work")
-POOL_RESTARTS = Counter("image_processor_pool_restarts_total", "Render processes replaced because they were killed while idle")
+POOL_RESTARTS = Counter(
+    "image_processor_pool_restarts_total", "Idle render processes and fork servers replaced because they were killed"
+)
 CHILDREN_LOST = _from_zero(
     Counter("image_processor_children_lost_total", "Render processes that ended with their picture", ["reason"]),
     "time-limit",
@@ -173,6 +175,12 @@ CHILDREN_LOST = _from_zero(
 )
 CHILDREN_OUTGROWN = Counter(
     "image_processor_children_outgrown_total", "Renders after which the process had too much memory, and gave back what it could"
+)
+CHILDREN_KEPT = Gauge("image_processor_children_kept", "Idle render processes kept for their owners", multiprocess_mode="livesum")
+CHILDREN_USED = _from_zero(
+    Counter("image_processor_children_used_total", "Renders by whether their process was reused or new", ["process"]),
+    "reused",
+    "new",
 )
 IN_PROGRESS = Gauge("image_processor_in_progress", "Images being processed now", multiprocess_mode="livesum")
 DISPATCHED = _from_zero(

@@ -113,7 +113,7 @@ def _untrue(rendered: Rendered, target: Path) -> list[str]:
 def _children(pool: RenderPool) -> dict[int, int]:
     """Resident bytes of the pool's processes, by process id. Programs of other tests may still run below this process."""
     sizes = {}
-    for pid in (pid for child in pool._children for pid in tree(child._server.pid)):
+    for pid in tree(pool._server.pid):
         try:
             status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
         except (OSError, ValueError):
@@ -142,8 +142,8 @@ async def run(tmp_path: Path) -> AsyncIterator[Run]:
 async def test_no_mutated_file_does_harm(run: Run) -> None:
     # given
     whole = seeds()
-    for number, content in enumerate(whole):
-        await run.try_file(-1 - number, content, "resize:40|grayscale")
+    # All at once, so that both render processes start.
+    await asyncio.gather(*(run.try_file(-1 - number, content, "resize:40|grayscale") for number, content in enumerate(whole)))
     warm = _children(run.pool)
     dice = random.Random(SEED)
     numbers = iter(range(FILES))

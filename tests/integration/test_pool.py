@@ -64,6 +64,8 @@ def _obey(files: Files, text: str, limits: Limits) -> Rendered:
             _tell(files, _marks_in_new_memory())
         case "grow":
             _kept.append(bytearray(b"\1") * (160 << 20))
+        case "hold":
+            _kept.append(bytearray(b"\1") * (40 << 20))
         case "scatter":
             _kept.append([bytearray(b"\1") * (8 << 20) for _ in range(20)][-1])
         case "climb":
@@ -217,7 +219,7 @@ async def test_a_picture_that_takes_too_much_computing_is_refused_and_the_next_i
 
 
 async def test_a_picture_that_takes_too_long_to_share_is_refused_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("worker.pool.renderer.share", _obey)
+    monkeypatch.setattr("worker.pool.renderer.SHARE", f"{__name__}:_obey")
     monkeypatch.setattr("worker.pool.renderer.HANG_FACTOR", 200)
 
     async with RenderPool(load(worker_processes=1, render_seconds=0.3), _obey) as pool:
@@ -373,6 +375,7 @@ async def test_a_child_has_nothing_of_another_owner_and_no_secret(
         await pool.render(tmp_path / "keep", tmp_path / name, STEPS, OWNER)
         await pool.render(_order(tmp_path / "next"), tmp_path / "pid", STEPS, searcher)
         memory = _all_memory(_pid_in(tmp_path / "pid"))
+        assert picture.encode() not in _all_memory(pool._server.pid)
 
     found = {each for each in (picture, name, secret) if each.encode() in memory}
     assert (picture in found and secret not in found) if searcher == OWNER else not found
@@ -380,26 +383,98 @@ async def test_a_child_has_nothing_of_another_owner_and_no_secret(
 
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
 def test_a_child_has_only_its_own_socket_and_keeps_no_file(tmp_path: Path) -> None:
-    """With its server's socket, it could take the requests for later children. uvloop leaves a second copy of that open."""
+    """With its server's sockets, it could take the requests for other children. uvloop leaves a second copy of one open."""
 
     async def open_in_child() -> list[str]:
-        async with _open() as render:
-            await render(tmp_path / "source")
-            return [str(each.readlink()) for each in Path(f"/proc/{await _pid(tmp_path / 'source')}/fd").iterdir()]
+        async with RenderPool(load(worker_processes=1), _obey) as pool:
+            _, pid = await _pids_for(pool, tmp_path, "ab")
+            return [str(each.readlink()) for each in Path(f"/proc/{pid}/fd").iterdir()]
 
     files = [name for name in uvloop.run(open_in_child()) if not name.startswith(("/dev/null", "pipe:")) and "statm" not in name]
 
     assert [name.partition(":")[0] for name in files] == ["socket"]
 
 
-async def test_owners_keep_their_children_while_there_are_enough(tmp_path: Path) -> None:
+async def _pids_for(pool: RenderPool, folder: Path, owners: str, order: str = "source") -> list[int]:
+    """Renders for one owner after another. Each letter is an owner."""
     pids = []
-    async with RenderPool(load(worker_processes=2), _obey) as pool:
-        for owner in "aababcb":
-            await pool.render(_order(tmp_path / "source"), tmp_path / "target", STEPS, owner)
-            pids.append(_pid_in(tmp_path / "target"))
+    for owner in owners:
+        await pool.render(_order(folder / order), folder / "target", STEPS, owner)
+        pids.append(_pid_in(folder / "target"))
+    return pids
 
-    assert [pids.index(pid) for pid in pids] == [0, 0, 2, 0, 2, 5, 2]
+
+def _counts() -> list[float]:
+    used = (REGISTRY.get_sample_value("image_processor_children_used_total", {"process": each}) for each in ("new", "reused"))
+    return [*used, REGISTRY.get_sample_value("image_processor_children_kept")]
+
+
+async def test_owners_keep_their_children_while_there_are_enough(tmp_path: Path) -> None:
+    async with RenderPool(load(worker_processes=2, render_idle_bytes=0), _obey) as pool:
+        pids = await _pids_for(pool, tmp_path, "aababcba")
+
+    assert [pids.index(pid) for pid in pids] == [0, 0, 2, 0, 2, 5, 2, 7]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only there memory is measured")
+async def test_idle_children_of_recent_owners_are_kept_within_the_bound(tmp_path: Path) -> None:
+    before = _counts()
+    async with RenderPool(load(worker_processes=1, render_idle_bytes=75 << 20), _obey) as pool:
+        # given small children, which all fit
+        a, b, c, d, *again = await _pids_for(pool, tmp_path, "abcdabcd")
+        assert again == [a, b, c, d]
+        assert [now - then for now, then in zip(_counts(), before, strict=True)] == [4, 4, 4]
+
+        # when two grow by 40 MiB, and then one by 160
+        await _pids_for(pool, tmp_path, "ab", "hold")
+        await _pids_for(pool, tmp_path, "c", "grow")
+        await _pids_for(pool, tmp_path, "d")
+
+        # then the older of the two ends, and so does the one that never fits
+        await asyncio.to_thread(wait_until, lambda: not _is_alive(a) and not _is_alive(c), "two children to be gone")
+        assert await _pids_for(pool, tmp_path, "bd") == [b, d]
+
+    assert _counts()[-1] == before[-1]
+
+
+async def test_an_idle_child_ends_after_its_time(tmp_path: Path) -> None:
+    async with _open(render_idle_seconds=0.1) as render:
+        await render(tmp_path / "source")
+        pid = await _pid(tmp_path / "source")
+
+        await asyncio.to_thread(wait_until, lambda: not _is_alive(pid), "the child to be gone")
+        await render(tmp_path / "next")
+
+
+@pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "mallopt"), reason="it is glibc's")
+async def test_an_idle_child_gives_back_what_it_has_freed(tmp_path: Path) -> None:
+    async with RenderPool(load(worker_processes=1), _obey) as pool:
+        [pid] = await _pids_for(pool, tmp_path, "a", "scatter")
+
+        await asyncio.to_thread(wait_until, lambda: _resident_bytes(pid) < 1 << 27, "the child to shrink")
+        assert await _pids_for(pool, tmp_path, "a") == [pid]
+
+
+_STARTED_WORKER = """
+import asyncio, os, sys, time
+from bench.processes import tree
+from common.config.settings import load
+from tests.support.polling import wait_until
+from worker.app import open_renderer
+
+async def main():
+    async with open_renderer(load(worker_processes=3)):
+        wait_until(lambda: len(tree(os.getpid())) == 2, "only the worker and its fork server to be left")
+    print([name for name in ("PIL", "numpy", "worker.imaging") if name in sys.modules])
+
+asyncio.run(main())
+"""
+
+
+def test_a_started_worker_has_one_fork_server_no_render_process_and_no_decoder() -> None:
+    done = subprocess.run([sys.executable, "-c", _STARTED_WORKER], cwd=Path(__file__).parents[2], capture_output=True, text=True)
+
+    assert done.stdout.splitlines()[-1:] == ["[]"], done.stderr
 
 
 async def test_children_that_cannot_start_are_an_outage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -446,18 +521,26 @@ async def test_killing_idle_children_costs_no_picture_anything(tmp_path: Path, *
             await asyncio.gather(*(render(tmp_path / f"{round_}-{number}-after") for number in range(4)))
 
 
-async def test_killing_a_fork_server_ends_its_child(tmp_path: Path) -> None:
-    others = tree(os.getpid())
-    async with _open() as render:
-        rendering = render(tmp_path / "hang")
-        pid = await _pid(tmp_path / "hang")
-        (server,) = _started_since(others) - {pid}
+async def test_killing_the_fork_server_ends_its_children_and_costs_no_picture_anything(tmp_path: Path) -> None:
+    others, sources = tree(os.getpid()), [tmp_path / "wait:1", tmp_path / "wait:2"]
+    async with _open(worker_processes=2) as render:
+        # given two children at work, which have written more than their results will have
+        renders = [render(source) for source in sources]
+        pids = {await _pid(source) for source in sources}
+        (server,) = _started_since(others) - pids
+        for source in sources:
+            with _target_of(source).open("ab") as target:
+                target.write(b"half a picture")
 
+        # when
         os.kill(server, signal.SIGKILL)
 
-        with pytest.raises(RenderInterrupted, match="crashed"):
-            await asyncio.wait_for(rendering, 20)
-        await render(tmp_path / "next")
+        # then
+        await asyncio.to_thread(wait_until, lambda: not any(map(_is_alive, pids)), "the children to be gone")
+        for source in sources:
+            source.write_bytes(b"go")
+        assert [rendered.size_bytes for rendered in await asyncio.gather(*renders)] == [20, 20]
+        assert len(_started_since(others)) == 3
 
 
 async def test_cancelling_ends_the_child(tmp_path: Path) -> None:
@@ -606,7 +689,8 @@ def _children_at_work(folders: list[Path]) -> list[int]:
 
 def test_no_child_outlives_a_killed_worker(tmp_path: Path, folders: list[Path]) -> None:
     with _start_worker(tmp_path) as worker:
-        children = _children_at_work(folders)
+        _children_at_work(folders)
+        children = tree(worker.pid)
 
         worker.kill()
 

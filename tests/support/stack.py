@@ -70,7 +70,7 @@ class Stack:
         self.url = f"http://localhost:{self.port}"
         self.embedded = issuer is None
         self.issuer = issuer or f"{self.url}/realms/ImageProcessor"
-        # Each render process takes half a second of imports.
+        # The same on every machine, whatever its number of cores.
         self.environment = {"WORKER_PROCESSES": "1"} | environment
         self.environment |= {"LOG_FORMAT": "json", "LOG_LEVEL": "info", "WEBHOOK_HOSTS": "localhost"}
         if issuer and "/realms/" in issuer:

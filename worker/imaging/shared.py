@@ -7,60 +7,26 @@ the file itself, and so do all if there is none.
 
 import mmap
 import struct
-from collections.abc import Iterator, Sequence
-from math import ceil
+from collections.abc import Iterator
 from typing import BinaryIO
 
 from PIL import Image
 
 from common.domain import processing
 from common.domain.processing import Processing
-from common.domain.steps import Fit, Grayscale, Resize
-from common.formats import Limits, Size
+from common.formats import Limits
 from common.formats.header import Header
 from common.formats.reading import read_header
 from worker.imaging.decoding import damage_is_refused, decode
 from worker.imaging.decoding.picture import Frame, mapped
 from worker.imaging.steps import drawing as steps
 from worker.pool.files import Files, size_of
+from worker.pool.sharing import needed_size
 
-# In pixels. Smaller pictures are decoded faster than they are shared.
-_SMALLEST = 1_000_000
-# A shared picture has at most half of the pixels: to resize more of them takes as long as to decode the file again. And it has at
-# most so many, as they take four bytes each in the folder for temporary files, which may be small.
-_MAX_PIXELS = 8_000_000
-# By how much the shared picture is larger than one that is cut from it: the cut may begin within a pixel.
-_ROOM_TO_CUT = 1.25
 # So many rows stay in the processor's cache while they are copied. All at once would take twice as long.
 _ROWS_AT_ONCE = 16
 # The mode, width and height.
 _HEAD = struct.Struct("<4s2I4x")
-
-
-def shared_processing(size: Size, requested: Sequence[Processing]) -> Processing | None:
-    """Returns what makes the shared picture from an upright picture of that size, or None if sharing isn't worth it."""
-    pixels = size[0] * size[1]
-    max_pixels = min(pixels // 2, _MAX_PIXELS)
-    sizes = [(whole, each) for each in requested if (whole := _whole(size, each)) and whole[0] * whole[1] <= max_pixels]
-    if pixels < _SMALLEST or len(sizes) < 2:
-        return None
-    width, height = max(whole for whole, _ in sizes)
-    resize = Resize(width=width, height=height, fit=Fit.STRETCH)
-    needs_colours = any(each.needs_colours for _, each in sizes)
-    return Processing(steps=(resize,) if needs_colours else (resize, Grayscale()))
-
-
-def _whole(size: Size, requested: Processing) -> Size | None:
-    """Returns how large the whole picture must be to make this rendition from it. None: it needs the original pixels."""
-    resize = requested.leading_resize
-    # The shared picture depends on the other renditions, and what `fill:auto` keeps must not.
-    if resize is None or resize.focus is None:
-        return None
-    target = resize.size_after(size)
-    if resize.fit is Fit.FIT:
-        return target
-    scale = max(side / given for side, given in zip(target, size, strict=True)) * (_ROOM_TO_CUT if resize.fit is Fit.FILL else 1)
-    return ceil(size[0] * scale), ceil(size[1] * scale)
 
 
 def share(files: Files, text: str, limits: Limits) -> None:
@@ -87,7 +53,7 @@ def decode_or_share(shared: BinaryIO | None, data: bytes, requested: Processing,
     if shared and size_of(shared):
         header = read_header(data, limits)
         requested.check_size(header.kind, header.upright_size, header.frames, limits)
-        resize, whole, image = requested.leading_resize, _whole(header.upright_size, requested), _read(shared)
+        resize, whole, image = requested.leading_resize, needed_size(header.upright_size, requested), _read(shared)
         if resize and whole and whole[0] <= image.width and whole[1] <= image.height:
             resized = steps.resize(image, resize, resize.size_after(header.upright_size))
             return header, iter([Frame(image=resized)])

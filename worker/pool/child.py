@@ -1,27 +1,21 @@
-"""What runs in the processes of the pool. It is apart from renderer.py so that they import little and start fast.
-
-A fork server loads the decoders, and forks one render process after another. It never sees anybody's picture, so each of them
-starts without any. It has no threads, which would make forking unsafe.
+"""What runs in a render process. It is apart from renderer.py so that the fork server imports little and starts fast.
 
 The worker sends pickled requests, each with its open files. The responses are lines of JSON, because the worker doesn't trust them.
 """
 
 import ctypes
-import gc
 import json
 import os
 import pickle
 import resource
-import select
 import signal
 import socket
 import sys
 import traceback
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from dataclasses import asdict, dataclass
 from functools import cache
-from importlib import import_module
 from typing import NoReturn
 
 from common.domain.rendition import Failure, FailureCode, Rendered
@@ -38,6 +32,10 @@ RenderFunction = Callable[[Files, str, Limits], Rendered | None]
 MESSAGE_BYTES = 1 << 16
 # Begins an outcome's line if the process had too much memory after the render.
 OUTGROWN = b"+"
+# Begins a process's first line, which has its id.
+STARTED = b"@"
+# Asks an idle process to release the memory that it has freed. It doesn't respond.
+REST = b"-"
 _TRACEBACK_CHARACTERS = 8000
 _PR_SET_PDEATHSIG = 1
 # Source: mallopt(3).
@@ -70,20 +68,22 @@ def _statm(pid: int) -> int:
 def render_in_child(
     descriptors: list[int],
     marks: int,
-    render: RenderFunction,
+    function: str,
     text: str,
     limits: Limits,
     cpu_seconds: float,
     more_bytes: int,
     resident_bytes: int,
 ) -> Outcome:
-    """Renders a picture within limits.
+    """Renders a picture within limits. `function` names a RenderFunction, as `module:name`.
 
     If the render takes more than `cpu_seconds` of CPU time, SIGPROF ends this process, even in the middle of C code. The render may
     take `more_bytes` of memory, in addition to up to `resident_bytes` that earlier ones left here."""
     _limit_memory(more_bytes, resident_bytes)
     signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
     try:
+        module, _, name = function.partition(":")
+        render: RenderFunction = getattr(sys.modules[module], name)
         with ExitStack() as closing:
             return render(Files.received(descriptors, marks, closing), text, limits)
     except PictureRefused as error:
@@ -105,61 +105,40 @@ def _release_memory(resident_bytes: int) -> bool:
     """Releases the memory that this process has freed, if it has more than `resident_bytes`. Returns whether it had."""
     if _GLIBC is None or memory_bytes()[1] <= resident_bytes:
         return False
-    _GLIBC.malloc_trim(0)
+    release_freed_memory()
     return True
 
 
-def serve_forks(module: str, fonts_folder: str | None = None) -> None:
-    """Runs the fork server until the worker ends. `module` has the render function.
-
-    The worker's requests come on standard input, which is a socket. Each brings a socket for a new render process, and ends the one
-    before. The exit code is the last of its responses."""
-    os.closerange(3, 1 << 16)  # uvloop leaves a second copy of the socket open
-    keep_freed_memory()
-    gc.disable()  # nearly all objects that the imports create stay alive
-    _load_decoders()
-    import_module("worker.imaging.svg.libraries").load(fonts_folder)
-    import_module(module)
-    _rehearse()
-    sandbox = Sandbox()
-    gc.freeze()  # otherwise each render process would copy every page that its garbage collector looks at
-    gc.enable()
-    worker, server = socket.socket(fileno=0), os.getpid()
-    while received := socket.recv_fds(worker, 1, 1)[1]:
-        # Nothing is written here. It becomes readable when the render process ends.
-        ended, alive = os.pipe()
-        with socket.socket(fileno=received[0]) as channel:
-            if not (child := os.fork()):
-                worker.close()
-                _serve_renders(server, channel, sandbox)
-            os.close(alive)
-            select.select([worker.fileno(), ended], [], [])
-            os.close(ended)
-            os.kill(child, signal.SIGKILL)
-            with suppress(ConnectionError):
-                _respond(channel, os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+def release_freed_memory() -> None:
+    if _GLIBC is not None:
+        _GLIBC.malloc_trim(0)
 
 
-def _serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoReturn:
-    """Responds twice to each request: when it begins, with whether this process is in the sandbox, and then with its outcome."""
+def serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoReturn:
+    """Sends this process's id. Then responds twice to each request: when it begins, with whether this process is in the sandbox,
+    and then with its outcome."""
     try:
         _die_with(server)
         _quieten_decoders()
         if sys.platform == "linux":
             _statm(os.getpid())
         is_confined = sandbox.enter()
+        respond(channel.fileno(), os.getpid(), STARTED)
         while True:
-            request, descriptors, *_ = socket.recv_fds(channel, MESSAGE_BYTES, MAX_FILES)
-            _respond(channel, is_confined)
-            arguments = pickle.loads(request)  # noqa: S301 # nosec B301  # from the worker
+            message, descriptors, *_ = socket.recv_fds(channel, MESSAGE_BYTES, MAX_FILES)
+            if message == REST:
+                release_freed_memory()
+                continue
+            respond(channel.fileno(), is_confined)
+            arguments = pickle.loads(message.removeprefix(REST))  # noqa: S301 # nosec B301  # from the worker
             outcome = render_in_child(descriptors, *arguments)
-            _respond(channel, outcome, OUTGROWN if _release_memory(resident_bytes=arguments[-1]) else b"")
+            respond(channel.fileno(), outcome, OUTGROWN if _release_memory(resident_bytes=arguments[-1]) else b"")
     finally:
         os._exit(1)
 
 
-def _respond(channel: socket.socket, response: Outcome | int, mark: bytes = b"") -> None:
-    os.write(channel.fileno(), mark + json.dumps(response, default=asdict).encode() + b"\n")
+def respond(channel: int, response: Outcome | int, mark: bytes = b"") -> None:
+    os.write(channel, mark + json.dumps(response, default=asdict).encode() + b"\n")
 
 
 def _die_with(parent: int) -> None:
@@ -179,32 +158,6 @@ def keep_freed_memory() -> None:
         _GLIBC.mallopt(_M_MMAP_THRESHOLD, 64 << 20)
         _GLIBC.mallopt(_M_TRIM_THRESHOLD, 128 << 20)
         _GLIBC.mallopt(_M_PERTURB, 0xFF)  # for what is freed; new memory comes as zeros
-
-
-def _load_decoders() -> None:
-    """Imports all that a render may need, which it can't do in the sandbox. numpy's threads for linear algebra would take more
-    memory than all else, and are never used."""
-    os.environ["OPENBLAS_NUM_THREADS"] = "1"
-    for name in (
-        "numpy",
-        "worker.imaging.rendering",
-        "PIL.WebPImagePlugin",
-        "encodings.ascii",
-        "encodings.latin_1",
-        "encodings.utf_16_be",
-    ):
-        import_module(name)
-    import_module("worker.imaging.decoding.png").load_crate()
-    import_module("worker.imaging.decoding.webp_photo").load_libwebp()
-    import_module("worker.imaging.subject.network").load_weights()
-    import_module("PIL.Image").preinit()
-
-
-def _rehearse() -> None:
-    """On Linux only: some libraries of macOS don't survive a fork once they were used."""
-    if sys.platform == "linux":
-        with suppress(Exception):  # the worker's self-test meets the same error, and explains it
-            import_module("worker.imaging.rehearsal").rehearse()
 
 
 def _quieten_decoders() -> None:

@@ -35,8 +35,5 @@ def render(files: Files, text: str, limits: Limits) -> Rendered:
 
 
 if __name__ == "__main__":
-    # What a child of the pool imports is the module's own name, not __main__.
-    from tests.support.chaos.moody import render as as_children_know_it
-
-    vars(app)["render"] = as_children_know_it
+    vars(app)["RENDER"] = "tests.support.chaos.moody:render"
     main()

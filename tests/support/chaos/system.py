@@ -66,7 +66,7 @@ class Program(Process):
         super().__init__([self.command], self.environment, self.log, program)
 
     def children(self) -> list[int]:
-        """The processes it has started: of a worker, its fork servers."""
+        """The processes it has started: of a worker, its fork server."""
         return children_of(self.pid)
 
     def renderers(self) -> list[int]:
