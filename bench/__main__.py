@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from bench import brokers, by_path, direct_uploads, file_sizes, importing, installed
+from bench import brokers, by_path, direct_uploads, file_sizes, first_requests, importing, installed, many_accounts
 from bench import costs as each
 from bench import crops as cropping
 from bench import engine as engines
@@ -14,6 +14,7 @@ from bench import floods as flooding
 from bench import gateway as gateways
 from bench import links as servers
 from bench import logos as svg_files
+from bench import memory as after_work
 from bench import pillows as both_pillows
 from bench import pipeline as pipelines
 from bench import pool as pools
@@ -83,6 +84,24 @@ def pool(
 ) -> None:
     """How rendering scales from one child process to two, what moving pictures between processes costs, and the memory it takes."""
     pools.run(out, quick=quick)
+
+
+@app.command()
+def accounts(
+    quick: Annotated[bool, typer.Option("--quick", help="few pictures, one turn each: whether it works, not how fast")] = False,
+    out: Out = Path("bench-results"),
+) -> None:
+    """CPU time and memory of the render pool with 50 accounts, beside one account."""
+    many_accounts.run(out, quick=quick)
+
+
+@app.command()
+def memory(
+    quick: Annotated[bool, typer.Option("--quick", help="two uploads each: whether it works, not how much")] = False,
+    out: Out = Path("bench-results"),
+) -> None:
+    """Memory after work of one server, and of a gateway with a worker, beside Celery's."""
+    after_work.run(out, quick=quick)
 
 
 @app.command()
@@ -195,10 +214,14 @@ def links(
     quick: Annotated[bool, typer.Option("--quick", help="few requests: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
-    """The first request for a new size of a picture, and later ones, by link and by path; thumbor and imgproxy beside it."""
+    """New pictures, a page of new thumbnails, and stored pictures, by link and by path; thumbor and imgproxy beside it."""
+    if by_path.Part.FIRST in (only or by_path.Part) and not installed.THUMBOR.is_installed:
+        raise typer.BadParameter("`first` needs thumbor, which scripts/bench peers installs", param_hint="--only")
     for part in only or by_path.Part:
         if part is by_path.Part.LINKS:
             servers.run(out, quick=quick)
+        elif part is by_path.Part.FIRST:
+            first_requests.run(out, quick=quick)
         else:
             by_path.run(out, part, quick=quick)
 

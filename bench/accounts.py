@@ -1,7 +1,9 @@
-"""Many accounts for a benchmark, in a realm of its own on the real Keycloak."""
+"""Many accounts for a benchmark, in a realm of its own on the real Keycloak, and the order in which they come."""
 
+import random
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import TypeVar
 from uuid import uuid4
 
 import httpx
@@ -12,6 +14,15 @@ from tests.support.keycloak_realm import KeycloakRealm
 
 # Longer than a benchmark, so that Keycloak checks no password while CPU time is counted.
 TOKEN_SECONDS = 3600
+ACCOUNTS = 50
+Account = TypeVar("Account")
+
+
+def by_zipf(accounts: list[Account]) -> Iterator[Account]:
+    """Draws accounts without end, the nth one 1/n as often as the first. Each call draws the same ones."""
+    dice, weights = random.Random(1), [1 / rank for rank in range(1, len(accounts) + 1)]  # noqa: S311 - guards nothing
+    while True:
+        yield from dice.choices(accounts, weights)
 
 
 @contextmanager

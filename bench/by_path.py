@@ -1,4 +1,4 @@
-"""What pictures by path cost: a stored one beside a link, a first one beside thumbor, with many keys, and beside a flood.
+"""What pictures by path cost: a stored one beside a link, with many keys, and beside a flood. first_requests.py has new ones.
 
 Each part has a service of its own, with a public source whose origin is a folder. All requests go to loopback.
 """
@@ -23,8 +23,7 @@ from rich.console import Console
 from rich.table import Table
 
 from bench import links, load
-from bench.installed import THUMBOR
-from bench.links import FIRST_WIDTH, QUALITY, SIZE, WIDTH, Server
+from bench.links import QUALITY, SIZE, WIDTH
 from bench.load import Plan
 from bench.results import show, write_results
 from bench.running import Running, running
@@ -49,7 +48,6 @@ class Part(StrEnum):
 def run(out: Path, part: Part, *, quick: bool) -> None:
     title, measure = {
         Part.STORED: ("A stored picture", _stored),
-        Part.FIRST: ("A first request from a folder", _first),
         Part.KEYS: ("Few and many keys", _keys),
         Part.FLOOD: ("Beside a flood of new sizes", _flood),
     }[part]
@@ -92,26 +90,6 @@ def _stored(folder: Path, http: httpx.Client, quick: bool) -> Figures:
         "by path: CPU ms": 1000 / statistics.median(by_path for _, by_path in rates),
         "path to link": statistics.median(by_link / by_path for by_link, by_path in rates),
     }
-
-
-def _first(folder: Path, http: httpx.Client, quick: bool) -> Figures:
-    """Each request is for a file that the server has never seen. `Server.path` takes a width, which names the file too."""
-    if not THUMBOR.is_installed:
-        raise RuntimeError("this needs thumbor: scripts/bench peers")
-    effort, pictures = links.QUICK if quick else links.FULL, folder / "pictures"
-    picture = jpeg(photo(*SIZE))
-    for width in range(WIDTH, FIRST_WIDTH + effort.firsts):
-        (pictures / f"{width}.jpg").write_bytes(picture)
-    with _serving(folder) as system, links.thumbor_server(folder, pictures / f"{WIDTH}.jpg") as thumbor:
-        pids = [system.gateways[0].pid, system.workers[0].pid]
-        ours = Server("ours", system.gateway_url, lambda width: _path(f"{width}.jpg", width), pids)
-        thumbor.path = lambda width: f"/unsafe/{width}x0/{width}.jpg"
-        for server in (ours, thumbor):  # may load programs and make connections
-            http.get(server.url + server.path(WIDTH)).raise_for_status()
-        links.measure_first(http, [ours, thumbor], effort)
-    figures = {f"{server.name}: p50 ms": statistics.median(server.first_ms) for server in (ours, thumbor)}
-    figures |= {f"{server.name}: CPU ms": statistics.mean(server.first_cpu_ms) for server in (ours, thumbor)}
-    return figures | {"ours to thumbor, by time": figures["ours: p50 ms"] / figures["thumbor: p50 ms"]}
 
 
 def _keys(folder: Path, http: httpx.Client, quick: bool) -> Figures:

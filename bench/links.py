@@ -92,7 +92,7 @@ def run(out: Path, *, quick: bool) -> None:
             for server in servers:  # may load programs and make connections
                 http.get(f"{server.url}{server.path(WIDTH)}").raise_for_status()
             before = _stage_seconds(http, system)
-            measure_first(http, servers, effort)
+            _measure_first(http, servers, effort)
             timeline = _timeline(_stage_seconds(http, system), before, servers[0].first_ms)
         for _ in range(effort.turns):
             for server in servers:
@@ -115,7 +115,7 @@ def run(out: Path, *, quick: bool) -> None:
     console.print(f"Written: {write_results(out, 'links', rows, x='measure', y='value', by='server')}")
 
 
-def measure_first(http: httpx.Client, servers: list[Server], effort: Effort) -> None:
+def _measure_first(http: httpx.Client, servers: list[Server], effort: Effort) -> None:
     """One request at a time."""
     for number in range(effort.firsts):
         for server in servers:

@@ -21,18 +21,22 @@ from typing import Any
 
 from rich.console import Console
 from rich.progress import track
-from rich.table import Table
+from rich.table import Column, Table
 
 from bench import installed, processes
-from bench.results import show, write_results
+from bench.results import median_ratio, show, write_results
 from bench.services import server_processes
-from bench.systems import Clients, System, celery, ours
+from bench.systems import DIRECT_UPLOAD, MANY_ACCOUNTS, Clients, System, celery, ours
 from common.config.settings import load
 from tests.support.pictures import jpeg, photo
 
 PROCESSES = ("gateway", "worker", "postgres", "rabbitmq", "redis", "minio", "keycloak")
 IN_FLIGHT = 8
 LOAD = 0.7
+SMALL = "640x480"
+LABELS = {SMALL: "640 × 480", "1920x1280": "1920 × 1280", "12mp": "12 megapixels"}
+# What these add hardly depends on the picture, so they get only the one where it shows most.
+ONLY_SMALL = (DIRECT_UPLOAD, MANY_ACCOUNTS)
 
 
 @dataclass(frozen=True)
@@ -43,7 +47,7 @@ class Effort:
 
 
 # Many short turns, because a virtual machine's speed changes from second to second.
-FULL, QUICK = Effort(11, 1, 1), Effort(1, 1, 1)
+FULL, QUICK = Effort(7, 1, 0.5), Effort(1, 0.5, 0.5)
 
 
 @dataclass(frozen=True)
@@ -53,7 +57,6 @@ class Turn:
     used: dict[str, float]
     seconds: float
     images: int
-    resident_bytes: int
 
 
 @dataclass
@@ -65,13 +68,16 @@ class Measured:
     loaded_seconds: list[float] = field(default_factory=list)
 
     def cpu_ms(self, idle: dict[str, float], *names: str) -> float:
+        return statistics.median(self.cpu_ms_by_turn(idle, *names))
+
+    def cpu_ms_by_turn(self, idle: dict[str, float], *names: str) -> list[float]:
         """An image. `idle`: CPU seconds a second, by service."""
 
         def of(turn: Turn) -> float:
             own = (max(0.0, turn.used[name] - idle.get(name, 0.0) * turn.seconds) for name in names)
             return sum(own) * 1000 / turn.images
 
-        return statistics.median(of(turn) for turn in self.turns)
+        return [of(turn) for turn in self.turns]
 
     @property
     def rate(self) -> float:
@@ -80,7 +86,7 @@ class Measured:
 
 def run(out: Path, *, quick: bool) -> None:
     console, effort = Console(), QUICK if quick else FULL
-    sizes = {"640x480": (640, 480)} if quick else {"640x480": (640, 480), "1920x1280": (1920, 1280), "12mp": (4000, 3000)}
+    sizes = {SMALL: (640, 480)} if quick else {SMALL: (640, 480), "1920x1280": (1920, 1280), "12mp": (4000, 3000)}
     pictures = {name: jpeg(photo(*size)) for name, size in sizes.items()}
     with tempfile.TemporaryDirectory(prefix="bench-") as folder, ExitStack() as stack:
         systems = stack.enter_context(ours(Path(folder), 1))
@@ -93,13 +99,34 @@ def run(out: Path, *, quick: bool) -> None:
     rows = [_row(contender, picture, measured, idle) for (contender, picture), measured in found.items()]
     show(console, out, "pipeline", [_table(picture, [row for row in rows if row["picture"] == picture]) for picture in pictures])
     console.print(f"Written: {write_results(out, 'pipeline', rows, x='picture', y='cpu_ms', by='contender')}")
+    if "celery" in systems:
+        _compare_with_celery(console, out, found, idle)
+
+
+def _compare_with_celery(console: Console, out: Path, found: dict[tuple[str, str], Measured], idle: dict[str, float]) -> None:
+    columns = (Column(title, justify="right") for title in ("this service", "Celery", "to Celery"))
+    table, rows = Table("", *columns, title="Images a CPU second, of all processes and services", title_justify="left"), []
+    for (contender, picture), measured in found.items():
+        if contender in ("ours", MANY_ACCOUNTS):
+            own, theirs = (each.cpu_ms_by_turn(idle, *PROCESSES) for each in (measured, found["celery", picture]))
+            ratio = median_ratio(theirs, own)
+            rates = (f"{1000 / statistics.median(each):.1f}" for each in (own, theirs))
+            table.add_row(LABELS[picture] + contender.removeprefix("ours"), *rates, f"{ratio:.2f}")
+            rows.append({"picture": picture, "contender": contender, "to_celery": ratio})
+    show(console, out, "celery", [table])
+    console.print(f"Written: {write_results(out, 'celery', rows, x='picture', y='to_celery', by='contender')}")
 
 
 def _take_turns(
     console: Console, systems: dict[str, System], pictures: dict[str, bytes], effort: Effort
 ) -> tuple[dict[tuple[str, str], Measured], dict[str, float]]:
     """Returns the measurements, and what the services use when idle, in CPU seconds a second."""
-    found, idle = {(contender, picture): Measured() for picture in pictures for contender in systems}, []
+    cases = [
+        (contender, picture) for picture in pictures for contender in systems if picture == SMALL or contender not in ONLY_SMALL
+    ]
+    found, idle = {case: Measured() for case in cases}, []
+    for contender, picture in cases:  # loads programs, makes connections and fills caches
+        asyncio.run(_measure(systems[contender], pictures[picture], effort, Measured()))
     for _ in track(range(effort.rounds), "CPU time", console=console):
         idle.append(_idle_cpu(effort.idle_seconds))
         for (contender, picture), measured in found.items():
@@ -120,15 +147,14 @@ def _idle_cpu(seconds: float) -> dict[str, float]:
 
 async def _measure(system: System, picture: bytes, effort: Effort, measured: Measured) -> None:
     async with system.clients() as clients:
-        # What is loaded, connected and cached with the first ones does not count.
-        await asyncio.gather(*(_one(clients, picture) for _ in range(IN_FLIGHT)))
+        # The change from the turn before, such as a new render process, doesn't count.
+        await _one(clients, picture)
         before, began = system.cpu_seconds(), time.monotonic()
         images = sum(
             await asyncio.gather(*(_one_after_another(clients, picture, began + effort.turn_seconds) for _ in range(IN_FLIGHT)))
         )
         passed, after = time.monotonic() - began, system.cpu_seconds()
-    resident = processes.rss_bytes(*system.pids())
-    measured.turns.append(Turn({name: after[name] - before[name] for name in PROCESSES}, passed, images, resident))
+    measured.turns.append(Turn({name: after[name] - before[name] for name in PROCESSES}, passed, images))
 
 
 async def _one_after_another(clients: Clients, picture: bytes, until: float) -> int:
@@ -144,7 +170,7 @@ async def _time(system: System, picture: bytes, effort: Effort, measured: Measur
     dice = random.Random(1)  # noqa: S311 - guards nothing
     async with system.clients() as clients:
         await _one(clients, picture)
-        until = time.monotonic() + 2 * effort.turn_seconds
+        until = time.monotonic() + effort.turn_seconds
         while time.monotonic() < until:
             measured.idle_seconds.append(await _one(clients, picture))
         until, sent = time.monotonic() + 2 * effort.turn_seconds, []
@@ -175,7 +201,6 @@ def _row(contender: str, picture: str, measured: Measured, idle: dict[str, float
         "cpu_ms_by_process": {name: measured.cpu_ms(idle, name) for name in PROCESSES},
         "images_per_cpu_second": 1000 / measured.cpu_ms(idle, *PROCESSES),
         "images_per_worker_cpu_second": 1000 / measured.cpu_ms(idle, "worker"),
-        "resident_mb": max(turn.resident_bytes for turn in measured.turns) / 1e6,
         **times,
         "idle_images": len(measured.idle_seconds),
         "loaded_images": len(measured.loaded_seconds),
@@ -189,8 +214,6 @@ def _percentile(seconds: list[float], percent: int) -> float:
 
 LINES = {
     "CPU ms an image: all": "cpu_ms",
-    "images a CPU second": "images_per_cpu_second",
-    "most MB of gateway and worker": "resident_mb",
     "images a second": "images_per_second",
     "upload to completed, idle: p50 ms": "idle_p50_ms",
     "upload to completed, under load: p50 ms": "loaded_p50_ms",
@@ -206,6 +229,4 @@ def _table(picture: str, rows: list[dict[str, Any]]) -> Table:
         table.add_row(f"CPU ms an image: {name}", *(f"{row['cpu_ms_by_process'][name]:.1f}" for row in rows))
     for line, column in LINES.items():
         table.add_row(line, *(f"{row[column]:.1f}" for row in rows))
-    for base in (row for row in rows if row["contender"] in ("ours", "celery")):
-        table.add_row(f"images a CPU second, to {base['contender']}", *(f"{base['cpu_ms'] / row['cpu_ms']:.2f}" for row in rows))
     return table

@@ -1,6 +1,8 @@
 """CPU time and memory of processes, from /proc, including their descendants. Linux only."""
 
 import os
+import re
+import time
 from collections import defaultdict
 from pathlib import Path
 
@@ -8,11 +10,25 @@ TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK") if hasattr(os, "sysconf") else 100
 PAGE_BYTES = os.sysconf("SC_PAGE_SIZE") if hasattr(os, "sysconf") else 4096
 PROC = Path("/proc")
 _LISTENING = "0A"
+# Processes are idle if they use less than this share of a core for so many seconds.
+IDLE_SHARE, IDLE_SECONDS = 0.05, 0.05
+SETTLE_SECONDS = 10
 
 
 def cpu_seconds(*roots: int) -> float:
     """Returns the CPU time of these processes and their descendants, including descendants that have ended."""
-    return sum(_ticks(pid) for pid in tree(*roots)) / TICKS_PER_SECOND
+    return sum(_cpu_seconds(pid) for pid in tree(*roots))
+
+
+def wait_until_idle(*roots: int) -> None:
+    """Waits for the work that these processes and their descendants do behind a response. Raises TimeoutError."""
+    used, deadline = cpu_seconds(*roots), time.monotonic() + SETTLE_SECONDS
+    while time.monotonic() < deadline:
+        time.sleep(IDLE_SECONDS)
+        before, used = used, cpu_seconds(*roots)
+        if abs(used - before) < IDLE_SHARE * IDLE_SECONDS:
+            return
+    raise TimeoutError(f"the processes {roots} are still busy after {SETTLE_SECONDS} seconds")
 
 
 def rss_bytes(*roots: int) -> int:
@@ -24,6 +40,18 @@ def pss_bytes(*roots: int) -> int:
     """Returns their proportional memory. Shared pages are divided among the processes that have them."""
     rollups = ((PROC / str(pid) / "smaps_rollup").read_text(encoding="utf-8") for pid in tree(*roots))
     return 1024 * sum(int(rollup.partition("\nPss:")[2].split()[0]) for rollup in rollups)
+
+
+def pss_alone_bytes(*roots: int) -> int:
+    """Returns their proportional memory as if no other process mapped the same files. Python and its libraries are in the
+    benchmark's own process too, which would otherwise take a share of them."""
+    anonymous, files = 0, defaultdict[tuple[str, ...], int](int)
+    for pid in tree(*roots):
+        anonymous += _kilobytes(_read(pid, "smaps_rollup"), "Pss_Anon")
+        for mapping in re.split(r"\n(?=[0-9a-f]+-)", _read(pid, "smaps")):
+            place = tuple(mapping.split(maxsplit=5)[2:5])  # offset, device, inode
+            files[place] = max(files[place], _kilobytes(mapping, "Rss") - _kilobytes(mapping, "Anonymous"))
+    return 1024 * (anonymous + sum(files.values()))
 
 
 def peak_rss_bytes(pid: int) -> int:
@@ -41,18 +69,22 @@ def socket_bytes(*roots: int) -> int:
 
 def tree(*roots: int) -> set[int]:
     """These processes and all below them."""
-    children = defaultdict(list)
+    below = defaultdict(list)
     for pid in _all():
         fields = _stat(pid)
         if fields is not None:
-            children[int(fields[1])].append(pid)
+            below[int(fields[1])].append(pid)
     found, new = set[int](), list(roots)
     while new:
         pid = new.pop()
         if pid not in found:
             found.add(pid)
-            new += children[pid]
+            new += below[pid]
     return found
+
+
+def children(parent: int) -> set[int]:
+    return {pid for pid in _all() if (fields := _stat(pid)) is not None and int(fields[1]) == parent}
 
 
 def command(pid: int) -> list[str]:
@@ -86,10 +118,26 @@ def _stat(pid: int) -> list[str] | None:
         return None
 
 
-def _ticks(pid: int) -> int:
-    """utime, stime, and both of the children that have ended and were waited for."""
+def _cpu_seconds(pid: int) -> float:
+    """Its own time is exact. That of the children that have ended and were waited for is in ticks."""
+    try:
+        own = time.clock_gettime(~pid << 3 | 2)  # the id that clock_getcpuclockid(3) returns
+    except OSError:
+        return 0
     fields = _stat(pid)
-    return sum(int(field) for field in fields[11:15]) if fields is not None else 0
+    return own + (int(fields[13]) + int(fields[14])) / TICKS_PER_SECOND if fields is not None else 0
+
+
+def _read(pid: int, name: str) -> str:
+    """Returns nothing if the process has ended."""
+    try:
+        return (PROC / str(pid) / name).read_text(encoding="utf-8", errors="replace")
+    except (FileNotFoundError, ProcessLookupError):
+        return ""
+
+
+def _kilobytes(text: str, field: str) -> int:
+    return int(text.partition(f"\n{field}:")[2].split(maxsplit=1)[0]) if text else 0
 
 
 def _resident_pages(pid: int) -> int:

@@ -6,6 +6,7 @@
 import json
 import platform
 import re
+import statistics
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,11 @@ from bench.installed import PLOT, run
 
 # A place in a page: <!-- bench: NAME -->, what `fill` puts there, <!-- end -->.
 PLACE = re.compile(r"(?<=<!-- bench: )([a-z-]+) -->\n.*?<!-- end -->", re.DOTALL)
+
+
+def median_ratio(values: list[float], bases: list[float]) -> float:
+    """Compares each turn with the one beside it, because a machine's speed drifts."""
+    return statistics.median(value / base for value, base in zip(values, bases, strict=True))
 
 
 def show(console: Console, out: Path, name: str, findings: list[Table | str]) -> None:

@@ -89,8 +89,7 @@ def run(out: Path, images: list[int] | None, *, quick: bool) -> None:
 def _measure(folder: Path, count: int, effort: Effort) -> Figures:
     data = folder / "data"
     _fill(folder, count)
-    key = _command(folder, "keys", "add", "bench", "--role", "admin", "--data", str(data))
-    with _serving(data, key) as server:
+    with one_server(folder) as server:
         time.sleep(IDLE_SECONDS)
         found = server.start | {"all processes before any load, MiB PSS": processes.pss_bytes(server.pid) / 2**20}
         uploads, links = _uploads(server, effort.uploads)
@@ -138,8 +137,11 @@ def _command(folder: Path, *arguments: str) -> str:
 
 
 @contextmanager
-def _serving(data: Path, key: str) -> Iterator[Server]:
-    port = free_port()
+def one_server(folder: Path, **settings: object) -> Iterator[Server]:
+    """Runs `serve` on the folder `data` in `folder`. `settings`: by the names that they have in Settings."""
+    data, port = folder / "data", free_port()
+    key = _command(folder, "keys", "add", "bench", "--role", "admin", "--data", str(data))
+    environment = ENVIRONMENT | {name.upper(): str(value) for name, value in settings.items()}
     url = f"http://127.0.0.1:{port}"
 
     def is_ready() -> bool:
@@ -152,7 +154,7 @@ def _serving(data: Path, key: str) -> Iterator[Server]:
 
     with httpx.Client(base_url=url, mounts=DIRECT, headers={"Authorization": f"Bearer {key}"}, timeout=60) as http:
         began = time.perf_counter()
-        process = Process(["serve", "--data", str(data), "--url", url, "--port", str(port)], ENVIRONMENT, data.parent / "log")
+        process = Process(["serve", "--data", str(data), "--url", url, "--port", str(port)], environment, folder / "log")
         try:
             wait_until(is_ready, "the server to be ready", START_SECONDS)
             start = {"start, s": time.perf_counter() - began, "start, CPU s": processes.cpu_seconds(process.pid)}
@@ -162,18 +164,19 @@ def _serving(data: Path, key: str) -> Iterator[Server]:
             process.kill()
 
 
+def upload(server: Server, picture: bytes) -> str:
+    """Returns the result's link, once the image is completed."""
+    image = server.http.post(IMAGES, files={"image": picture}).raise_for_status().json()
+    image = server.http.get(f"{IMAGES}/{image['id']}", headers={"Prefer": "wait=30"}).raise_for_status().json()
+    return str(urlsplit(image["result"]["url"]).path)
+
+
 def _uploads(server: Server, count: int) -> tuple[Figures, list[str]]:
     """Each uploader waits for its image to be completed. Also returns the results' links."""
     picture = jpeg(photo(1920, 1280))
-
-    def upload(_: int) -> str:
-        image = server.http.post(IMAGES, files={"image": picture}).raise_for_status().json()
-        image = server.http.get(f"{IMAGES}/{image['id']}", headers={"Prefer": "wait=30"}).raise_for_status().json()
-        return str(urlsplit(image["result"]["url"]).path)
-
     began, used = time.perf_counter(), processes.cpu_seconds(server.pid)
     with ThreadPoolExecutor(UPLOADERS) as threads:
-        links = list(threads.map(upload, range(count)))
+        links = list(threads.map(lambda _: upload(server, picture), range(count)))
     return _rates("uploads", count, time.perf_counter() - began, processes.cpu_seconds(server.pid) - used), links
 
 

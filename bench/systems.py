@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, replace
-from itertools import cycle
+from itertools import repeat
 from pathlib import Path
 from typing import Protocol
 
@@ -19,7 +19,7 @@ from minio.deleteobjects import DeleteObject
 from redis.asyncio import Redis
 
 from bench import installed, processes
-from bench.accounts import own_accounts
+from bench.accounts import ACCOUNTS, by_zipf, own_accounts
 from bench.running import Running, cpu_seconds_by_process, running, stopped_by_signals
 from bench.services import own_names, server_processes
 from common.adapters.redis.notifier import CHANNEL
@@ -30,7 +30,7 @@ from tests.support.polling import wait_until
 from tests.support.stack import Process, free_port
 
 WAIT_SECONDS = 30
-ACCOUNTS = 50
+DIRECT_UPLOAD, MANY_ACCOUNTS = "ours, direct upload", f"ours, {ACCOUNTS} accounts"
 Headers = dict[str, str]
 
 
@@ -51,12 +51,12 @@ CELERY = Api("/upload", "/images/{}", "celery-task-meta-*", "celery-task-meta-",
 
 
 class Clients:
-    """Any number of them, in one event loop. The accounts take turns."""
+    """Any number of them, in one event loop. Each upload is the next account's."""
 
-    def __init__(self, api: Api, http: httpx.AsyncClient, accounts: list[Headers]) -> None:
+    def __init__(self, api: Api, http: httpx.AsyncClient, accounts: Iterator[Headers]) -> None:
         self._api = api
         self._http = http
-        self._accounts = cycle(accounts)
+        self._accounts = accounts
         self._owners: dict[str, Headers] = {}
         self._finals: dict[str, asyncio.Future[None]] = {}
 
@@ -102,7 +102,7 @@ class Clients:
 
 
 @asynccontextmanager
-async def _clients(api: Api, url: str, accounts: list[Headers], redis_url: str) -> AsyncIterator[Clients]:
+async def _clients(api: Api, url: str, accounts: Iterator[Headers], redis_url: str) -> AsyncIterator[Clients]:
     mounts: dict[str, httpx.AsyncBaseTransport | None] = dict.fromkeys(DIRECT)
     http = httpx.AsyncClient(base_url=url, timeout=2 * WAIT_SECONDS, mounts=mounts)
     async with http, Redis.from_url(redis_url, protocol=2) as redis:
@@ -127,12 +127,12 @@ class System(Protocol):
 
 
 class OurSystem:
-    def __init__(self, system: Running, accounts: list[Headers] | None = None, api: Api = OURS) -> None:
+    def __init__(self, system: Running, accounts: Iterator[Headers] | None = None, api: Api = OURS) -> None:
         self._system, self._accounts, self._api = system, accounts, api
 
     def clients(self) -> AbstractAsyncContextManager[Clients]:
         system = self._system
-        return _clients(self._api, system.gateway_url, self._accounts or [system.as_user()], system.environment["REDIS_URL"])
+        return _clients(self._api, system.gateway_url, self._accounts or repeat(system.as_user()), system.environment["REDIS_URL"])
 
     def cpu_seconds(self) -> dict[str, float]:
         return cpu_seconds_by_process()
@@ -152,9 +152,9 @@ def ours(folder: Path, workers: int) -> Iterator[dict[str, System]]:
         ) as system,
     ):
         yield {
-            "ours": OurSystem(system, accounts[:1]),
-            "ours, direct upload": OurSystem(system, accounts[:1], replace(OURS, upload=UPLOADS)),
-            f"ours, {ACCOUNTS} accounts": OurSystem(system, accounts),
+            "ours": OurSystem(system, repeat(accounts[0])),
+            DIRECT_UPLOAD: OurSystem(system, repeat(accounts[0]), replace(OURS, upload=UPLOADS)),
+            MANY_ACCOUNTS: OurSystem(system, by_zipf(accounts)),
         }
 
 
@@ -198,7 +198,7 @@ class CelerySystem:
             process.kill()
 
     def clients(self) -> AbstractAsyncContextManager[Clients]:
-        return _clients(CELERY, self._url, [{}], self._redis_url)
+        return _clients(CELERY, self._url, repeat({}), self._redis_url)
 
     def cpu_seconds(self) -> dict[str, float]:
         used = {

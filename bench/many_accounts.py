@@ -1,0 +1,87 @@
+"""What many accounts cost the render pool, whose processes each work for one account only.
+
+Each pattern of accounts has a pool of its own, as a worker opens it, and they take turns.
+docs/reference/performance.md has the method.
+"""
+
+import os
+import statistics
+import time
+from collections.abc import Iterator
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, field
+from itertools import cycle, islice, repeat
+from pathlib import Path
+
+import uvloop
+from rich.console import Console
+from rich.table import Column, Table
+
+from bench import processes
+from bench.accounts import ACCOUNTS, by_zipf
+from bench.rendering import STEPS
+from bench.results import median_ratio, show, write_results
+from common.config.settings import load
+from common.ports.renderer import Renderer, Spool
+from tests.support.pictures import jpeg, photo
+from worker.app import open_renderer
+
+TURNS, RENDERS = 7, 100
+QUICK_TURNS, QUICK_RENDERS = 1, 10
+ONE = "one account"
+
+
+@dataclass
+class Pool:
+    """`pids`: the processes that the pool has started. Its other processes descend from them."""
+
+    renderer: Renderer
+    owners: Iterator[str]
+    pids: set[int]
+    cpu_ms: list[float] = field(default_factory=list)
+    pss_mb: float = 0
+
+
+def run(out: Path, *, quick: bool) -> None:
+    console = Console()
+    with console.status("measuring"):
+        pools = uvloop.run(_measure(*((QUICK_TURNS, QUICK_RENDERS) if quick else (TURNS, RENDERS))))
+    columns = (Column(title, justify="right") for title in ("CPU ms a picture", "to one account", "PSS, MB"))
+    table, rows = Table("", *columns, title="The render pool, with pictures of 640 × 480", title_justify="left"), []
+    for name, pool in pools.items():
+        cpu_ms, ratio = statistics.median(pool.cpu_ms), median_ratio(pool.cpu_ms, pools[ONE].cpu_ms)
+        table.add_row(name, f"{cpu_ms:.1f}", f"{ratio:.2f}", f"{pool.pss_mb:.0f}")
+        rows.append({"picture": "640x480", "accounts": name, "cpu_ms": cpu_ms, "to_one_account": ratio, "pss_mb": pool.pss_mb})
+    show(console, out, "accounts", [table])
+    console.print(f"Written: {write_results(out, 'accounts', rows, x='accounts', y='cpu_ms', by='picture')}")
+
+
+async def _measure(turns: int, renders: int) -> dict[str, Pool]:
+    picture, names = jpeg(photo(640, 480)), [f"account-{number}" for number in range(ACCOUNTS)]
+    patterns: dict[str, Iterator[str]] = {
+        ONE: repeat(names[0]),
+        f"{ACCOUNTS} accounts by Zipf's law": by_zipf(names),
+        f"{ACCOUNTS} accounts in turn": cycle(names),
+    }
+    pools = {}
+    async with AsyncExitStack() as stack:
+        for name, owners in patterns.items():
+            before = processes.children(os.getpid())
+            renderer = await stack.enter_async_context(open_renderer(load(worker_processes=1)))
+            pools[name] = Pool(renderer, owners, processes.children(os.getpid()) - before)
+            await _take_turn(pools[name], picture, renders)  # warms it up
+        for _ in range(turns):
+            for pool in pools.values():
+                pool.cpu_ms.append(await _take_turn(pool, picture, renders))
+                pool.pss_mb = max(pool.pss_mb, processes.pss_alone_bytes(*pool.pids) / 1e6)
+    return pools
+
+
+async def _take_turn(pool: Pool, picture: bytes, renders: int) -> float:
+    """Returns the CPU ms of a picture, in this process and in the pool's."""
+    children, own = processes.cpu_seconds(*pool.pids), time.process_time()
+    for owner in islice(pool.owners, renders):
+        await pool.renderer.render(picture, Spool(None), STEPS, owner)
+    own = time.process_time() - own
+    processes.wait_until_idle(*pool.pids)
+    return 1000 * (own + processes.cpu_seconds(*pool.pids) - children) / renders
