@@ -73,7 +73,7 @@ async def _measure(turns: int, renders: int) -> dict[str, Pool]:
         for _ in range(turns):
             for pool in pools.values():
                 pool.cpu_ms.append(await _take_turn(pool, picture, renders))
-                pool.pss_mb = max(pool.pss_mb, processes.pss_alone_bytes(*pool.pids) / 1e6)
+                pool.pss_mb = max(pool.pss_mb, processes.pss_bytes(*pool.pids) / 1e6)
     return pools
 
 

@@ -54,7 +54,7 @@ def _row(contender: str, pids: list[int]) -> dict[str, Any]:
         "contender": contender,
         "processes": len(processes.tree(*pids)),
         "rss_mb": processes.rss_bytes(*pids) / 1e6,
-        "pss_mb": processes.pss_alone_bytes(*pids) / 1e6,
+        "pss_mb": processes.pss_bytes(*pids) / 1e6,
     }
 
 

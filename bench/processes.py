@@ -37,12 +37,6 @@ def rss_bytes(*roots: int) -> int:
 
 
 def pss_bytes(*roots: int) -> int:
-    """Returns their proportional memory. Shared pages are divided among the processes that have them."""
-    rollups = ((PROC / str(pid) / "smaps_rollup").read_text(encoding="utf-8") for pid in tree(*roots))
-    return 1024 * sum(int(rollup.partition("\nPss:")[2].split()[0]) for rollup in rollups)
-
-
-def pss_alone_bytes(*roots: int) -> int:
     """Returns their proportional memory as if no other process mapped the same files. Python and its libraries are in the
     benchmark's own process too, which would otherwise take a share of them."""
     anonymous, files = 0, defaultdict[tuple[str, ...], int](int)

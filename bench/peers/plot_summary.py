@@ -5,12 +5,11 @@ from pathlib import Path
 
 from matplotlib import pyplot
 
-LIBRARIES = ("ours", "opencv", "libvips", "sharp", "pillow", "go-imaging")
 PICTURES = ("640x480", "1920x1280", "12mp")
 MEASURES = {
-    "CPU ms an image: all": "Whole system: CPU ms an image",
-    "images a second": "Whole system: images a second (more is better)",
-    "upload to completed, idle: p50 ms": "Whole system: ms from upload to completed, idle",
+    "CPU ms an image: all": "CPU ms an image",
+    "images a second": "Images a second (more is better)",
+    "upload to completed, idle: p50 ms": "ms from upload to completed, idle",
 }
 OURS, OTHERS = "#1f6fb2", "#a9a9a9"
 page = Path(sys.argv[1]).read_text(encoding="utf-8")
@@ -22,12 +21,9 @@ def cell(benchmark: str, title: str, row: str, column: str) -> float:
     return float(next(line for line in lines if line[0] == row)[head.index(column)])
 
 
-figure = pyplot.figure(figsize=(10, 6), layout="constrained")
-axes = figure.add_subplot(2, 2, 1, title="One JPEG of 12 megapixels: CPU ms")
-times = [cell("engine", "CPU ms", library, "12mp.jpg") for library in LIBRARIES]
-axes.bar_label(axes.bar(LIBRARIES, times, color=[OURS if library == "ours" else OTHERS for library in LIBRARIES]), fmt="%.0f")
-for number, (row, title) in enumerate(MEASURES.items(), 2):
-    axes = figure.add_subplot(2, 2, number, title=title)
+figure = pyplot.figure(figsize=(11, 3.2), layout="constrained")
+for number, (row, title) in enumerate(MEASURES.items(), 1):
+    axes = figure.add_subplot(1, 3, number, title=title)
     for shift, system, colour in ((-0.2, "ours", OURS), (0.2, "celery", OTHERS)):
         heights = [cell("pipeline", picture, row, system) for picture in PICTURES]
         places = [place + shift for place in range(len(PICTURES))]
