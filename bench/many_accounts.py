@@ -77,11 +77,15 @@ async def _measure(turns: int, renders: int) -> dict[str, Pool]:
     return pools
 
 
+def _no_file() -> Path:
+    raise RuntimeError("a result this small should stay in memory")
+
+
 async def _take_turn(pool: Pool, picture: bytes, renders: int) -> float:
     """Returns the CPU ms of a picture, in this process and in the pool's."""
     children, own = processes.cpu_seconds(*pool.pids), time.process_time()
     for owner in islice(pool.owners, renders):
-        await pool.renderer.render(picture, Spool(None), STEPS, owner)
+        await pool.renderer.render(picture, Spool(_no_file), STEPS, owner)
     own = time.process_time() - own
     processes.wait_until_idle(*pool.pids)
     return 1000 * (own + processes.cpu_seconds(*pool.pids) - children) / renders
