@@ -109,12 +109,13 @@ class GatewayProcess:
         stopping = scope["state"]["stopping"] = asyncio.Event()
         with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), measured_lag():
             async with open_ports(settings, shares_keys=True) as ports, applying_bucket_cors(settings, ports.blobs):
-                self._app = create_app(settings, ports, stopping=stopping, awaits_migration=self._awaits_migration)
+                app = self._app = create_app(settings, ports, stopping=stopping, awaits_migration=self._awaits_migration)
                 gc.freeze()  # what exists by now stays anyway, and searching it for garbage delays every request
                 await receive()
                 log.info("gateway started", host=settings.gateway_host, port=settings.gateway_port)
                 await send({"type": "lifespan.startup.complete"})
                 await receive()
+                await app.state.gateway.sources.close()
         log.info("gateway stopped")
         await send({"type": "lifespan.shutdown.complete"})
 

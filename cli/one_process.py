@@ -41,9 +41,13 @@ async def running_service(
         async with asyncio.TaskGroup() as tasks:
             gateway_drained = asyncio.Event()
             tasks.create_task(run_worker(settings, ports, renderer, gateway_drained, with_health=False))
-            gateway = tasks.create_task(
-                serve(create_app(settings, ports, issuer, stop), listener, stop, settings.shutdown_seconds, LimitedProtocol)
-            )
+            app = create_app(settings, ports, issuer, stop)
+
+            async def serve_and_close() -> None:
+                await serve(app, listener, stop, settings.shutdown_seconds, LimitedProtocol)
+                await app.state.gateway.sources.close()
+
+            gateway = tasks.create_task(serve_and_close())
             gateway.add_done_callback(lambda _: gateway_drained.set())
             try:
                 yield

@@ -49,6 +49,12 @@ class ImageStore(Protocol):
         holder's id as `replaces`. It then has a job even without renditions, and gets the key in `JobStore.complete`. If the key is
         free, it is stored without `replaces`."""
 
+    async def add_copy(self, image: Image, size: Job | None, due_in: timedelta) -> bool:
+        """Stores a source's copy as `add` does, if its key is free. Otherwise stores nothing, and returns False.
+
+        `size`: a job of the copy that has no watermark. It is stored as `queued`, and is due after `due_in`.
+        The commit doesn't wait for the disk, so a crash of the database may lose both rows. Concurrent calls may share it."""
+
     async def get(self, image_id: UUID) -> Image | None:
         """Returns an image as readers see it."""
 

@@ -79,6 +79,10 @@ class Cache(Generic[Key, Value]):
                 async with asyncio.timeout(entry.expires_at - time.monotonic()):
                     await entry.invalidated.wait()
 
+    def discard_where(self, matches: Callable[[Key], bool]) -> None:
+        for key in list(filter(matches, self._entries)):
+            self.discard(key)
+
     def discard(self, key: Key) -> None:
         if entry := self._entries.pop(key, None):
             self._size_bytes -= entry.size_bytes

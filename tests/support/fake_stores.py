@@ -241,6 +241,16 @@ class FakeImageStore:
             self._db.rows[stored.id].accepted = next(self._db.accepted)
         return AddedImage(stored, displaced)
 
+    async def add_copy(self, image, size, due_in):
+        if self._db.holder(image.owner, image.key):
+            return False
+        self._db.add_rows([replace(jobs_of(image)[0], has_others=size is not None)], due_in)
+        self._db.rows[image.id].accepted = next(self._db.accepted)
+        if size:
+            self._db.add_rows([replace(size, status=ImageStatus.QUEUED)], due_in)
+            self._db.rows[size.id].queued_at = self._db.clock()
+        return True
+
     async def change(self, image_id: UUID, owner: str | None, change: Change) -> Image | None:
         first = self._db.seen(image_id)
         if first is None or not first.job.is_first or owner not in (None, first.job.owner):

@@ -579,6 +579,8 @@ READ_ONLY = {
 APART = {"jobs.renew", "dispatch.make_all_due", "dispatch.make_waiting_due", "blobs.allow_uploads_from"}
 # If this is lost, the origin is only asked once more.
 APART |= {"keys.mark_checked", "keys.withdraw"}
+# A first request by path is swept in test_gateway_new_copies.py.
+APART |= {"images.add_copy"}
 # If this is lost, the caller gets no link.
 APART |= {"keys.mark_linked"}
 # This changes nothing that a killed process could lose, see test_keep_copy.py.

@@ -230,7 +230,7 @@ async def test_results_that_cannot_be_stored_do_not_pile_up_on_the_disk(world: W
     image = await submitted_several(world)
     files = []
 
-    async def unavailable(_bucket: Bucket, _key: str, result: Path, _content_type: str) -> None:
+    async def unavailable(_bucket: Bucket, _key: str, result: Path, _content_type: str, **_) -> None:
         files.append(len(list(result.parent.iterdir())))
         raise Unavailable("object store", "away")
 

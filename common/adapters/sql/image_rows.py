@@ -6,7 +6,8 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Insert, bindparam, delete, insert, or_, select, update
+from sqlalchemy import ColumnElement, bindparam, delete, or_, select, update
+from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.earlier_releases import NEEDS_NEWER_WORKER, NEWER_TYPES, stored_type
@@ -54,9 +55,9 @@ async def lock_further_rows(connection: AsyncConnection, image_id: UUID) -> None
     await connection.execute(select(_C.id).where(_C.upload_id == image_id).order_by(_C.id).with_for_update())
 
 
-def inserting(db: Database) -> Insert:
+def inserting(db: Database) -> postgresql.Insert | sqlite.Insert:
     turn = new_turn(OF_ACCOUNT, bindparam("turn_cost", type_=_C.cost.type), is_postgres=db.is_postgres)
-    return insert(IMAGES).values(due_at=db.due(), turn=turn)
+    return db.insert(IMAGES).values(due_at=db.due(), turn=turn)
 
 
 async def newer_marks(db: Database, renditions: Iterable[Rendition]) -> list[UUID]:

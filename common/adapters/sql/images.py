@@ -20,6 +20,7 @@ from common.adapters.sql.image_rows import (
 )
 from common.adapters.sql.keys import leave_without_key, lock_holder, this_moment, waiting_upload
 from common.adapters.sql.migrate import current_revision, head_revision
+from common.adapters.sql.new_copies import CopyBatch
 from common.adapters.sql.owners import OwnerLimiter, check_quota
 from common.adapters.sql.published import PublishedBatch
 from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, completed_stand_in, label_columns, new_row, to_job
@@ -41,6 +42,7 @@ class SqlImageStore:
         self._db = database
         self._limiter = limiter
         self._published = published
+        self._copies = CopyBatch(database)
         self._add = self._db.prepared(inserting(self._db))
         self._get = self._db.prepared(select(IMAGES).where(_C.id == bindparam("of_image"), ~_C.deleted))
         self._rows = self._db.prepared(ROWS_OF_IMAGE)
@@ -81,6 +83,9 @@ class SqlImageStore:
             displaced = [await leave_without_key(self._db, connection, holder, stored)] if holder and stored.key else []
             await self._insert(connection, stored, due_in, marks)
         return AddedImage(stored, displaced)
+
+    async def add_copy(self, image: Image, size: Job | None, due_in: timedelta) -> bool:
+        return await self._copies.add(image, size, due_in)
 
     async def _insert(self, connection: AsyncConnection, image: Image, due_in: timedelta, marks: list[UUID]) -> None:
         jobs = jobs_of(image)

@@ -17,7 +17,7 @@ from common.domain.processing import Processing
 from common.domain.rendition import Result
 from common.domain.sentinels import empty_result_key, placeholder_mark
 from common.domain.turns import TURN_SECONDS
-from common.errors import DISK_FULL, BlobNotFound, Full, Unavailable
+from common.errors import DISK_FULL, BlobNotFound, Full, PictureRefused, Unavailable
 from common.observability.telemetry import (
     PROCESS_SECONDS,
     PROCESSED,
@@ -30,7 +30,7 @@ from common.ports.renderer import Renderer, Spool
 from common.usecases.images.announce import announce, announce_images
 from common.usecases.jobs.end_attempt import record_final
 from common.usecases.jobs.fetch_marks import MarkFiles
-from common.usecases.jobs.fetch_upload import fetch_upload
+from common.usecases.jobs.fetch_upload import fetch_upload, reaches_store
 from common.usecases.jobs.hand_over_result import hand_over_result
 
 # Releasing an image's other renditions discards the decoded picture.
@@ -52,6 +52,7 @@ class SourceFiles:
         self._closing = ExitStack()
         self._folder: Path | None = None
         self._source: Path | bytes | None = None
+        self._is_stored = True
         self._attempt_paths: list[Path] = []
         self.shared: BinaryIO | None = None
         """The pixels that the renderer has decoded once for all renditions."""
@@ -72,8 +73,19 @@ class SourceFiles:
         Raises BlobNotFound, Unavailable, and RenderInterrupted if the store returns other bytes than were uploaded."""
         if self._source is None:
             with _stage("fetch"):
-                self._source = await fetch_upload(self._ports, job.upload, partial(self._path, "source"))
+                fetched = await fetch_upload(self._ports, job.upload, partial(self._path, "source"), handover_first=job.by_source)
+            self._source, self._is_stored = fetched.content, not fetched.is_handed
         return self._source
+
+    @property
+    def has_source(self) -> bool:
+        return self._source is not None
+
+    async def confirm_source(self, job: Job) -> None:
+        """Waits until a file from the handover is in the store. Raises BlobNotFound if it won't get there, and Unavailable."""
+        self._is_stored = self._is_stored or await reaches_store(self._ports, job.upload)
+        if not self._is_stored:
+            raise BlobNotFound(job.upload.raw_key)
 
     async def marks(self, job: Job, steps: Processing) -> list[Path | bytes]:
         """Returns the files of a rendition's marks. Raises what `MarkFiles.fetch` does."""
@@ -115,8 +127,13 @@ async def attempt_job(
     with _full_disk_is_an_outage():
         try:
             result = await _render_and_store(ports, renderer, job, files, render_slot)
+        except PictureRefused:
+            await files.confirm_source(job)
+            raise
         finally:
             files.remove_attempt_files()
+    # Until the job ends, it is due, and so some worker will notice a copy without its file.
+    await files.confirm_source(job)
     if job.is_stand_in:
         # Its picture isn't stored. Only the placeholder is worth keeping.
         result = replace(result, key=empty_result_key(job.id), size_bytes=0, sha256=placeholder_mark(is_final=True))

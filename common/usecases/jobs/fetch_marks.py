@@ -78,7 +78,7 @@ class MarkFiles:
 
 async def _fetch_mark(ports: Ports, mark: Upload, new_path: Callable[[], Path]) -> Path | bytes:
     try:
-        return await fetch_upload(ports, mark, new_path)
+        return (await fetch_upload(ports, mark, new_path)).content
     except BlobNotFound:
         raise _gone(mark.id) from None
     except RenderInterrupted as error:

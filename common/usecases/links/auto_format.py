@@ -16,6 +16,7 @@ from common.formats.photos import HEAD_BYTES, is_opaque_and_lossy
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.usecases.images.add_rendition import RenditionPolicy, expected_bytes
+from common.usecases.sources.withdraw_copy import withdraw_copy
 
 SHOWN_EVERYWHERE = (Format.JPEG, Format.PNG, Format.GIF)
 MODERN = (Format.AVIF, Format.WEBP)
@@ -97,11 +98,15 @@ def source_choices(
 
 
 async def is_photo(ports: Ports, upload: Upload) -> bool:
-    """Returns whether JPEG suits the upload, from the first bytes of its file. Raises ImageNotFound."""
+    """Returns whether JPEG suits the upload, from the first bytes of its file. Raises ImageNotFound.
+
+    A copy that has lost its file is withdrawn."""
     try:
         async with ports.blobs.open(Bucket.RAW, upload.raw_key, range(min(HEAD_BYTES, upload.size_bytes))) as blob:
             return is_opaque_and_lossy(b"".join([chunk async for chunk in blob.chunks]))
     except BlobNotFound:
+        if upload.is_copy:
+            await withdraw_copy(ports, upload.id)
         raise ImageNotFound from None
 
 

@@ -38,6 +38,7 @@ from common.usecases.links.verify_link import seconds_left
 from common.usecases.links.wait_for_task import waiting_client
 from common.usecases.rates.requester import Requester, visitors_of
 from common.usecases.rates.spend_budget import on_own_budget, spend_on_size
+from common.usecases.uploads.submit_upload import publish
 
 LONGEST_WAIT_SECONDS = 20.0
 CACHE_BYTES = 64 * 1024 * 1024
@@ -103,10 +104,36 @@ class LinkedPictures:
         """Does what `find` does. A client gets one of `auto_formats` if it names it. Also raises RateLimited."""
         if self._uploads.get(upload.id) is None:
             self._uploads.put(upload.id, upload)
+        return await self._best_of(
+            client, upload.id, self.options_for_source(upload, steps, auto_formats, client.accept), requester
+        )
+
+    def options_for_source(
+        self, upload: Upload, steps: Processing | Choice, auto_formats: frozenset[Format], accept: str
+    ) -> Sequence[Processing | Choice]:
+        """Returns the renditions that may serve a request, the best first."""
         if not auto_formats or isinstance(steps, Choice) or steps.format is Format.SVG:
-            return await self._final_picture(client, (upload.id, steps, requester))
-        options = source_choices(steps, upload, client.accept, self._policy, auto_formats)
-        return await self._best_of(client, upload.id, options if steps.marks else options[:1], requester)
+            return (steps,)
+        options = source_choices(steps, upload, accept, self._policy, auto_formats)
+        return options if steps.marks else options[:1]
+
+    async def new_size(self, upload: Upload, steps: Processing, requester: Requester) -> Job:
+        """Returns the job of a size that isn't stored yet, and spends the budget. Raises InvalidProcessing and RateLimited."""
+        # The priority also chooses the job's account in the scheduler.
+        priority = Priority.HIGH if requester.is_signed else Priority.NORMAL
+        job = further_rendition(upload, steps, self._policy, priority, AskedBy.LINK, by_source=True)
+        await spend_on_size(self._ports, requester, job)
+        return replace(job, charged_to=requester.source.name, use_score=day_of(job.created_at))
+
+    def expect(self, upload: Upload, option: Processing | Choice, requester: Requester, job: Job) -> None:
+        """Caches a size that was stored with its copy, so that its request waits for the worker without a query."""
+        self._cache.put((upload.id, option, requester), Picture(job.rendition), self._ports.notifier.subscribe(upload.id))
+
+    async def retry(self, failed: Rendition) -> None:
+        """Has a failed rendition made again, unless it is gone, or somebody else has done that."""
+        if job := await self._ports.jobs.retry_failed(failed.id):
+            await publish(self._ports, job, self._policy.stale_after)
+        self._cache.discard_where(lambda key: key[0] == failed.image_id)
 
     async def _best_of(
         self, client: Client, image_id: UUID, options: Sequence[Processing | Choice], requester: Requester | None
@@ -230,12 +257,9 @@ class LinkedPictures:
         upload = await self._upload(image_id)
         if requester is None:
             return await self._store(further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK), None)
-        # The priority also chooses the job's account in the scheduler.
-        priority, room = Priority.HIGH if requester.is_signed else Priority.NORMAL, self.room_of(requester.source)
-        job = further_rendition(upload, steps, self._policy, priority, AskedBy.LINK, by_source=True)
-        await spend_on_size(self._ports, requester, job)
+        job, room = await self.new_size(upload, steps, requester), self.room_of(requester.source)
         await room.write_uses()
-        rendition = await self._store(replace(job, charged_to=requester.source.name, use_score=day_of(job.created_at)), requester)
+        rendition = await self._store(job, requester)
         if rendition.id == job.id:
             await room.make_room(job.id, job.expected_bytes)
         return rendition

@@ -23,13 +23,23 @@ T = TypeVar("T")
 
 
 @asynccontextmanager
-async def spending_on_fetch(ports: Ports, requester: Requester) -> AsyncIterator[None]:
-    """Wraps a request to the origin. If the block raises an error, it counts only as a missing path. Raises RateLimited."""
+async def spending_on_fetch(ports: Ports, requester: Requester) -> AsyncIterator[Callable[[], Awaitable[None]]]:
+    """Wraps a request to the origin. If the block raises an error, it counts only as a missing path. Raises RateLimited.
+
+    Yields a function that counts the file as stored before the block ends."""
+    is_paid = False
+
+    async def pay() -> None:
+        nonlocal is_paid
+        if not is_paid:
+            is_paid = True
+            with suppress(RateLimited):
+                await _spend(ports, requester, _STORED, 1)
+
     await _spend(ports, requester, _STORED, 0)
     await _spend(ports, requester, _PATHS, 1)
-    yield
-    with suppress(RateLimited):
-        await _spend(ports, requester, _STORED, 1)
+    yield pay
+    await pay()
 
 
 async def spend_on_size(ports: Ports, requester: Requester, job: Job) -> None:

@@ -1,20 +1,22 @@
 """Fetch a file from a source's origin and store it as an image, the *copy*."""
 
 from collections.abc import AsyncIterator
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import NamedTuple, cast
 
 import structlog
 
-from common.domain.image import Image, OriginCopy, Priority
+from common.domain.image import Image, OriginCopy, Priority, Upload
 from common.domain.source import SourcePath
 from common.errors import ImageNotFound, OriginFailed, TooLarge, UnsupportedMedia, too_large
 from common.observability.telemetry import SOURCE_FETCHES, log
 from common.ports import Ports
 from common.ports.spool import ReceivedFile
 from common.ports.work_limits import WorkLimits
-from common.usecases.uploads.accept_upload import UploadPolicy, accept_upload
+from common.usecases.sources.add_copy import FirstSize, NewCopies
+from common.usecases.uploads.accept_upload import UploadPolicy, accept_upload, check_upload
 from common.usecases.uploads.options import UploadOptions
 from common.usecases.uploads.receive_file import receive_file
 
@@ -24,11 +26,16 @@ class Download(NamedTuple):
     validator: str
 
 
-async def fetch_copy(ports: Ports, limits: WorkLimits, policy: UploadPolicy, source_path: SourcePath) -> Image:
+async def fetch_copy(
+    ports: Ports, limits: WorkLimits, policy: UploadPolicy, copies: NewCopies, source_path: SourcePath, first_size: FirstSize | None
+) -> Upload:
     """Returns the image that has the key afterwards. Raises ImageNotFound, UnsupportedMedia, TooLarge and OriginFailed."""
     try:
-        async with download(ports, limits, policy, source_path, "") as fetched:
-            image = await store_copy(ports, limits, policy, source_path, cast(Download, fetched), is_newer=False)
+        async with AsyncExitStack() as stack:
+            fetched = cast(Download, await stack.enter_async_context(download(ports, limits, policy, source_path, "")))
+            owner, account, options = source_path.source.owner, account_of(source_path), _options(source_path, fetched)
+            new = await check_upload(ports, limits, policy.renditions, owner, fetched.file, options, _request_id(), account)
+            image = await copies.add(new, fetched.file.content, account, first_size, stack.aclose)
     except (ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed) as error:
         SOURCE_FETCHES.labels(source_path.source.name, error_label(source_path, error)).inc()
         raise
@@ -50,7 +57,7 @@ async def download(
                 if opened is not None:
                     if (opened.size_bytes or 0) > max_bytes:
                         raise too_large("image", max_bytes)
-                    spool = stack.enter_context(limits.spool(_account_of(source_path), opened.size_bytes))
+                    spool = stack.enter_context(limits.spool(account_of(source_path), opened.size_bytes))
                     file = await receive_file(spool, opened.chunks, source_path.path, max_bytes)
                     fetched = Download(file, source_path.fingerprint + opened.validator)
             if fetched is None and not validator:
@@ -58,19 +65,27 @@ async def download(
             yield fetched
 
 
-async def store_copy(
-    ports: Ports, limits: WorkLimits, policy: UploadPolicy, source_path: SourcePath, fetched: Download, *, is_newer: bool
+async def store_newer_copy(
+    ports: Ports, limits: WorkLimits, policy: UploadPolicy, source_path: SourcePath, fetched: Download
 ) -> Image:
-    """`is_newer`: the image takes the key from the current copy, once a worker has decoded it."""
-    source, copy = source_path.source, OriginCopy(validator=fetched.validator, checked_at=datetime.now(UTC))
-    options = UploadOptions(renditions={}, priority=Priority.NORMAL, key=source_path.key, copy=copy, replace=is_newer)
-    request_id = structlog.contextvars.get_contextvars()["request_id"]
+    """The image takes the key from the current copy, once a worker has decoded it. It is stored durably, because it also takes the
+    labels that the owner has given that copy by then."""
+    owner, options = source_path.source.owner, replace(_options(source_path, fetched), replace=True)
     return await accept_upload(
-        ports, limits, policy, source.owner, fetched.file, options, None, request_id, sender=_account_of(source_path)
+        ports, limits, policy, owner, fetched.file, options, None, _request_id(), sender=account_of(source_path)
     )
 
 
-def _account_of(source_path: SourcePath) -> str:
+def _options(source_path: SourcePath, fetched: Download) -> UploadOptions:
+    copy = OriginCopy(validator=fetched.validator, checked_at=datetime.now(UTC))
+    return UploadOptions(renditions={}, priority=Priority.NORMAL, key=source_path.key, copy=copy)
+
+
+def _request_id() -> str:
+    return cast(str, structlog.contextvars.get_contextvars()["request_id"])
+
+
+def account_of(source_path: SourcePath) -> str:
     """Anybody can cause a fetch, so links don't share its account."""
     return f"fetches for {source_path.source.owner}"
 

@@ -4,7 +4,7 @@ import asyncio
 import time
 from collections import OrderedDict
 from contextlib import nullcontext, suppress
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 from common.domain.image import Upload
 from common.domain.source import NO_PICTURE, SourcePath
@@ -16,14 +16,18 @@ from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
+from common.usecases.jobs.fetch_upload import reaches_store
 from common.usecases.links.find_picture import LONGEST_WAIT_SECONDS, VISITORS
 from common.usecases.links.wait_for_task import waiting_client
 from common.usecases.rates.requester import Requester
 from common.usecases.rates.spend_budget import on_own_budget, spending_on_fetch
+from common.usecases.sources.add_copy import NewCopies
 from common.usecases.sources.fetch_copy import fetch_copy
+from common.usecases.sources.first_size import RequestedSize
 from common.usecases.sources.recent_failures import CACHE_BYTES, ENTRY_BYTES, RecentFailures
 from common.usecases.sources.resolve_path import PathResolver
-from common.usecases.sources.revalidate_copy import is_shown, revalidate_copy, withdraw_copy
+from common.usecases.sources.revalidate_copy import is_shown, revalidate_copy
+from common.usecases.sources.withdraw_copy import withdraw_copy
 from common.usecases.uploads.accept_upload import UploadPolicy
 
 # How long requests wait for a revalidation. Then they get the copy, and the revalidation goes on.
@@ -32,6 +36,14 @@ REVALIDATION_SECONDS = 3.0
 PAUSE_SECONDS = 10
 # How many versions of paths the gateway remembers, at about 100 bytes each. A forgotten one costs a revalidation.
 MAX_VERSIONS = 100_000
+
+
+@dataclass(frozen=True, slots=True)
+class _Path:
+    """The key of a shared task. The request that starts the task brings the first size."""
+
+    source_path: SourcePath
+    first_size: RequestedSize | None = field(compare=False)
 
 
 class PathImages:
@@ -45,6 +57,7 @@ class PathImages:
         self._uploads: Cache[SourcePath, Upload] = Cache(CACHE_BYTES, CACHED_SECONDS, _entry_bytes)
         self._paused_until: Cache[SourcePath, float] = Cache(CACHE_BYTES, PAUSE_SECONDS, _entry_bytes)
         self._failures = RecentFailures()
+        self._copies = NewCopies(ports, limits, policy.renditions, stopping)
         # The hashes of the paths and versions for which the origin was asked, oldest first.
         self._versions: OrderedDict[int, None] = OrderedDict()
         self._resolver = PathResolver(ports, limits)
@@ -52,19 +65,35 @@ class PathImages:
         self._fetches = Coalescer(self._fetch)
         self._revalidations = Coalescer(self._revalidate)
 
-    async def find(self, client: Client, source_path: SourcePath, requester: Requester, version: str = "") -> Upload:
-        """A `version` that is new to this gateway revalidates the copy, within the budget.
+    async def find(
+        self,
+        client: Client,
+        source_path: SourcePath,
+        requester: Requester,
+        version: str = "",
+        first_size: RequestedSize | None = None,
+    ) -> Upload:
+        """A `version` that is new to this gateway revalidates the copy, within the budget. If this call fetches a new copy, it adds
+        `first_size` to it. Without one, the file is stored before this returns.
 
         Raises ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed, RateLimited and Unavailable."""
-        return await self._resolver.find(source_path, version, lambda file: self._find_at(client, file, requester, version))
+        return await self._resolver.find(
+            source_path, version, lambda file: self._find_at(client, file, requester, version, first_size)
+        )
 
-    async def _find_at(self, client: Client, source_path: SourcePath, requester: Requester, version: str) -> Upload:
+    async def close(self) -> None:
+        await self._copies.close()
+
+    async def _find_at(
+        self, client: Client, source_path: SourcePath, requester: Requester, version: str, first_size: RequestedSize | None
+    ) -> Upload:
         upload = self._uploads.get(source_path)
         if upload and is_shown(source_path, upload) and not self._is_due(source_path, upload, version):
             return upload
         async with waiting_client(client, self._stopping, self._timeout_seconds) as waiting:
             # Signed requests have their own task, so they don't share the refusal of an unsigned one that is over the budget.
-            return await on_own_budget(requester, lambda: waiting.wait_for(self._lookups, (source_path, requester, version)))
+            key = _Path(source_path, first_size), requester, version
+            return await on_own_budget(requester, lambda: waiting.wait_for(self._lookups, key))
 
     def forget(self, source_path: SourcePath) -> None:
         self._uploads.discard(source_path)
@@ -80,8 +109,17 @@ class PathImages:
         """Withdraws a copy that a worker couldn't decode, so that its file is fetched again. Leaves an upload alone."""
         if upload.copy:
             self._failures.remember(self._resolver.found_at(source_path), error)
-            await withdraw_copy(self._ports, upload)
-            self.forget(source_path)
+            await self.drop(source_path, upload)
+
+    async def drop(self, source_path: SourcePath, upload: Upload) -> None:
+        await withdraw_copy(self._ports, upload.id)
+        self.forget(source_path)
+
+    async def came_late(self, upload: Upload) -> bool:
+        """For a copy whose file a worker has missed. Returns whether the store has it by now, and then stores files first."""
+        if is_stored := await reaches_store(self._ports, upload):
+            self._copies.store_first()
+        return is_stored
 
     def _is_due(self, source_path: SourcePath, upload: Upload, version: str) -> bool:
         """Whether this is a copy that needs a revalidation now."""
@@ -99,8 +137,9 @@ class PathImages:
             if len(self._versions) > MAX_VERSIONS:
                 self._versions.popitem(last=False)
 
-    async def _look_up(self, key: tuple[SourcePath, Requester, str]) -> Upload:
-        source_path, requester, version = key
+    async def _look_up(self, key: tuple[_Path, Requester, str]) -> Upload:
+        path, requester, version = key
+        source_path = path.source_path
         upload = await self._query(source_path, requester.account)
         if upload and is_shown(source_path, upload) and self._is_due(source_path, upload, version):
             upload = await self._refresh(source_path, upload, requester, version)
@@ -110,8 +149,8 @@ class PathImages:
             raise ImageNotFound(NO_PICTURE)
         self._failures.check(source_path)
         slot = nullcontext() if requester.is_signed else self._limits.unsigned_fetches.slot(requester.source.name)
-        async with spending_on_fetch(self._ports, requester), slot:
-            upload = await self._fetches.run(source_path)
+        async with spending_on_fetch(self._ports, requester) as pay, slot:
+            upload = await self._fetches.run(_Path(source_path, path.first_size and replace(path.first_size, pay_for_fetch=pay)))
         self._note_version(source_path, version)
         return upload
 
@@ -151,11 +190,13 @@ class PathImages:
         self._uploads.put(source_path, upload, self._ports.notifier.subscribe(upload.id))
         return upload
 
-    async def _fetch(self, source_path: SourcePath) -> Upload:
+    async def _fetch(self, path: _Path) -> Upload:
+        source_path = path.source_path
         try:
             # Another fetch may have ended since the query.
-            upload = self._uploads.get(source_path)
-            upload = upload or self._remember(source_path, await fetch_copy(self._ports, self._limits, self._policy, source_path))
+            if (upload := self._uploads.get(source_path)) is None:
+                fetched = await fetch_copy(self._ports, self._limits, self._policy, self._copies, source_path, path.first_size)
+                upload = self._remember(source_path, fetched)
             return upload if is_shown(source_path, upload) else await self._restore(source_path, upload)
         except (ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed) as error:
             raise self._failures.remember(source_path, error) from None

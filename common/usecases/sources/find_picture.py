@@ -1,13 +1,14 @@
 """Find the picture that a source's URL shows, or else the source's fallback."""
 
 from dataclasses import replace
-from functools import lru_cache
+from functools import lru_cache, partial
+from uuid import UUID
 
 from common.dialects import Original
 from common.dialects.url_parser import ParsedRequest
 from common.domain.image import Upload
 from common.domain.processing import Processing, parse
-from common.domain.rendition import FailureCode
+from common.domain.rendition import Failure, FailureCode, Rendition
 from common.domain.source import NO_PICTURE, SourcePath
 from common.errors import ImageNotFound, Unavailable, UnsupportedMedia
 from common.ports.client import Client
@@ -17,7 +18,11 @@ from common.usecases.links.verify_link import seconds_left
 from common.usecases.rates.requester import Requester
 from common.usecases.sources.find_image import PAUSE_SECONDS, PathImages
 from common.usecases.sources.find_marks import MarkImages
+from common.usecases.sources.first_size import RequestedSize
 from common.usecases.sources.recent_failures import MISSING_SECONDS
+
+# A size that has missed its copy's file is tried again with the stored file, and then with a new fetch.
+MAX_RETRIES = 2
 
 
 class SourcePictures:
@@ -46,40 +51,62 @@ class SourcePictures:
             max_age_seconds = min(max_age_seconds, PAUSE_SECONDS)
         return picture, max_age_seconds, False
 
+    async def close(self) -> None:
+        """Stores the files that wait for that, or withdraws their copies."""
+        await self._images.close()
+
     async def _at_path(self, client: Client, request: ParsedRequest, source_path: SourcePath, version: str = "") -> Picture:
-        """Makes a second attempt if the image is deleted or replaced during the first."""
-        requester = Requester(request.source, request.is_signed, client.address)
-        gone = set()
-        for _ in range(2):
-            upload = await self._images.find(client, source_path, requester, version)
+        """Makes another attempt if the image is deleted or replaced meanwhile, or if a copy has lost its file."""
+        requester, formats = Requester(request.source, request.is_signed, client.address), request.options.auto_formats
+        # Marks are found after the picture, and a copy by query makes room for itself before its sizes do.
+        is_plain = not request.mark_paths and not source_path.target
+        size = RequestedSize(self._pictures, requester, partial(_steps, request, marks=()), formats, client.accept)
+        gone: list[UUID] = []
+        failed: list[Rendition] = []
+        while len(gone) < 2:
+            first_size = size if is_plain and not gone and not failed else None
+            upload = await self._images.find(client, source_path, requester, version, first_size)
             marks = await self._marks.find(client, request) if request.mark_paths else ()
             if source_path.target:
                 await self._pictures.room_of(source_path.source).count_copy(upload)
+            if failed:
+                await self._pictures.retry(failed[-1])
             try:
-                steps = _steps(request, upload, marks)
-                picture = await self._pictures.find_for_source(client, upload, steps, request.options.auto_formats, requester)
+                picture = await self._pictures.find_for_source(client, upload, _steps(request, upload, marks), formats, requester)
             except ImageNotFound:
                 self._images.forget(source_path)
-                gone.add(upload.id)
+                gone.append(upload.id)
                 continue
-            if (failure := picture.rendition.failure) and failure.code is FailureCode.CORRUPT_IMAGE:
-                error = UnsupportedMedia(failure.detail)
-                # The detail of a damaged watermark names it.
-                named = {mark_id for mark_id in parse(picture.rendition.processing).marks if str(mark_id) in failure.detail}
-                for mark_path, mark in zip(request.mark_paths, marks, strict=True):
-                    if mark.id in named:
-                        await self._images.drop_corrupt(mark_path, mark, error)
-                if not named:
-                    await self._images.drop_corrupt(source_path, upload, error)
-                raise error
-            if marks and not failure:
-                await self._marks.keep(request, marks)
-            return picture
-        if len(gone) > 1:
+            if (failure := picture.rendition.failure) is None:
+                if marks:
+                    await self._marks.keep(request, marks)
+                return picture
+            # The detail of a failure names the watermark that has caused it.
+            named = [(path, mark) for path, mark in zip(request.mark_paths, marks, strict=True) if str(mark.id) in failure.detail]
+            is_own = not any(str(mark_id) in failure.detail for mark_id in parse(picture.rendition.processing).marks)
+            if not await self._mend(failure, [(source_path, upload)] if is_own else named, len(failed)):
+                return picture
+            failed.append(picture.rendition)
+        if len(set(gone)) > 1:
             # Caches would keep a 404, although the path has a picture.
             advice = "The picture is changing; try again in a few seconds."
             raise Unavailable("workers", "a path's image was replaced twice", advice)
         raise ImageNotFound(NO_PICTURE)
+
+    async def _mend(self, failure: Failure, causes: list[tuple[SourcePath, Upload]], retries: int) -> bool:
+        """Drops the copies that have made a size fail. Returns whether to try again. Raises UnsupportedMedia."""
+        if failure.code is FailureCode.CORRUPT_IMAGE:
+            error = UnsupportedMedia(failure.detail)
+            for source_path, upload in causes:
+                await self._images.drop_corrupt(source_path, upload, error)
+            raise error
+        copies = [(source_path, upload) for source_path, upload in causes if upload.is_copy]
+        if failure.code is not FailureCode.SOURCE_MISSING or not copies or retries == MAX_RETRIES:
+            return False
+        for source_path, upload in copies:
+            if retries or not await self._images.came_late(upload):
+                await self._images.drop(source_path, upload)
+        return True
 
 
 @lru_cache(maxsize=512)

@@ -6,12 +6,13 @@ from datetime import UTC, datetime
 from common.domain.image import Image, OriginCopy, Upload
 from common.domain.source import SourcePath
 from common.errors import ImageNotFound, OriginFailed, TooLarge, Unavailable, UnsupportedMedia
-from common.observability.telemetry import SOURCE_REVALIDATIONS, log
+from common.observability.telemetry import SOURCE_REVALIDATIONS
 from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.ports.work_limits import WorkLimits
-from common.usecases.images.announce import announce_images
 from common.usecases.images.wait_until_final import wait_until_final
-from common.usecases.sources.fetch_copy import download, error_label, store_copy
+from common.usecases.sources.fetch_copy import account_of, download, error_label, store_newer_copy
+from common.usecases.sources.withdraw_copy import withdraw_copy
 from common.usecases.uploads.accept_upload import UploadPolicy
 
 # While a worker checks new bytes, the gateway doesn't fetch them again for this long.
@@ -37,29 +38,25 @@ async def revalidate_copy(ports: Ports, limits: WorkLimits, policy: UploadPolicy
         async with download(ports, limits, policy, source_path, validator if was_shown else "") as fetched:
             if fetched and fetched.file.sha256 != upload.sha256:
                 # The old copy keeps its validator, so new bytes that can't be decoded are fetched again after `max_age`.
-                new = await store_copy(ports, limits, policy, source_path, fetched, is_newer=True)
+                new = await store_newer_copy(ports, limits, policy, source_path, fetched)
             elif fetched:
                 validator = fetched.validator
+                if not was_shown:  # it may be hidden because its object was lost
+                    async with limits.transfers.slot(account_of(source_path)):
+                        await ports.blobs.put(Bucket.RAW, upload.raw_key, fetched.file.content, upload.content_type)
         result = "changed" if new else "unchanged"
     except (ImageNotFound, OriginFailed, UnsupportedMedia, TooLarge) as error:
         result = error_label(source_path, error)
         if not was_shown or isinstance(error, ImageNotFound | OriginFailed):
             SOURCE_REVALIDATIONS.labels(source.name, result).inc()
             if isinstance(error, ImageNotFound):
-                await withdraw_copy(ports, upload)
+                await withdraw_copy(ports, upload.id)
             raise
     SOURCE_REVALIDATIONS.labels(source.name, result).inc()
     if was_shown or not new:
         await ports.keys.mark_checked(upload.id, OriginCopy(validator=validator, checked_at=datetime.now(UTC)))
     if new:
         await _wait_for_check(ports, new)
-
-
-async def withdraw_copy(ports: Ports, upload: Upload) -> None:
-    """Deletes a copy, or hides it from its path if it has the owner's work on it."""
-    if image := await ports.keys.withdraw(upload.id):
-        log.info("image deleted" if image.deleted else "copy hidden", image_id=str(image.id), status=image.status)
-        await announce_images(ports, [image])
 
 
 async def _wait_for_check(ports: Ports, new: Image) -> None:

@@ -70,22 +70,39 @@ async def accept_upload(
 
     Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `submit_upload` does."""
     rules, sender = policy.renditions, sender or owner
-    marks = await check_marks(ports, owner, options.renditions.values())
-    check = partial(_checked_image, owner, file, options, rules, marks, request_id)
-    is_short = sum(len(each.steps) for each in options.renditions.values()) <= QUICK_PROCESSING_STEPS
-    if is_short and isinstance(file.content, bytes) and (header := inspect_quickly(file.content, rules.limits)):
-        new = check(header)
-    else:
-        new = await limits.in_thread(sender, lambda: check(inspect(file.content, rules.limits)))
+    new = await check_upload(ports, limits, rules, owner, file, options, request_id, sender)
     slot = limits.transfers.slot(sender)
     source = file.key if isinstance(file, StoredFile) else file.content
     image = await submit_upload(ports, new, source, rules.stale_after, key, rules.max_stored_bytes, slot, ticket_id)
     if on_new and image.id == new.id:
         await on_new()
+    count_accepted(image)
+    return image
+
+
+async def check_upload(
+    ports: Ports,
+    limits: WorkLimits,
+    rules: RenditionPolicy,
+    owner: str,
+    file: ReceivedFile | StoredFile,
+    options: UploadOptions,
+    request_id: str,
+    sender: str,
+) -> Image:
+    """Returns the new image, which isn't stored yet. Raises UnsupportedMedia, TooLarge and InvalidProcessing."""
+    marks = await check_marks(ports, owner, options.renditions.values())
+    check = partial(_checked_image, owner, file, options, rules, marks, request_id)
+    is_short = sum(len(each.steps) for each in options.renditions.values()) <= QUICK_PROCESSING_STEPS
+    if is_short and isinstance(file.content, bytes) and (header := inspect_quickly(file.content, rules.limits)):
+        return check(header)
+    return await limits.in_thread(sender, lambda: check(inspect(file.content, rules.limits)))
+
+
+def count_accepted(image: Image) -> None:
     UPLOADS.labels(image.content_type).inc()
     UPLOAD_BYTES.inc(image.size_bytes)
     log.info("upload accepted", image_id=str(image.id), content_type=image.content_type, size_bytes=image.size_bytes)
-    return image
 
 
 def _checked_image(

@@ -51,23 +51,14 @@ async def submit_upload(
     exception: if the connection to the database breaks during the commit, and the database can't be reached afterwards either, the
     image may exist. A client that repeats the upload with the same key gets that image."""
     key = IdempotencyKey(text=idempotency_key, fingerprint=_fingerprint(image)) if idempotency_key else None
-    async with turn or nullcontext():
-        try:
-            with span("store original", size_bytes=image.size_bytes):
-                if isinstance(source, str):
-                    await ports.blobs.copy(Bucket.RAW, source, image.raw_key, image.content_type)
-                else:
-                    await ports.blobs.put(Bucket.RAW, image.raw_key, source, image.content_type)
-        except (ImageProcessorError, asyncio.CancelledError):
-            await asyncio.shield(_remove_object(ports, image))
-            raise
+    await store_original(ports, image, source, turn)
     with span("commit row", image_id=str(image.id)):
         added = await _add(ports, image, key, max_stored_bytes, ticket_id)
     await announce_images(ports, added.displaced)
     accepted = added.image
     if accepted.id != image.id:
         REPLAYED.inc()
-        await asyncio.shield(_remove_object(ports, image))
+        await asyncio.shield(remove_object(ports, image))
         return accepted
     first = jobs_of(accepted)[0]
     if first.state is JobState.COMPLETED:
@@ -75,6 +66,22 @@ async def submit_upload(
     else:
         await publish(ports, first, stale_after, is_new_image=True)
     return accepted
+
+
+async def store_original(
+    ports: Ports, image: Image, source: Path | bytes | str, turn: AbstractAsyncContextManager[None] | None, *, durable: bool = True
+) -> None:
+    """Stores the file of a new image. Leaves no object if it fails."""
+    async with turn or nullcontext():
+        try:
+            with span("store original", size_bytes=image.size_bytes):
+                if isinstance(source, str):
+                    await ports.blobs.copy(Bucket.RAW, source, image.raw_key, image.content_type)
+                else:
+                    await ports.blobs.put(Bucket.RAW, image.raw_key, source, image.content_type, durable=durable)
+        except (ImageProcessorError, asyncio.CancelledError):
+            await asyncio.shield(remove_object(ports, image))
+            raise
 
 
 def _fingerprint(image: Image) -> str:
@@ -98,31 +105,32 @@ async def _add(
         return await ports.images.add(image, FIRST_DISPATCH, key, max_stored_bytes, ticket_id)
     except Unavailable:
         # The database may have committed the row all the same.
-        if stored := await _stored(ports, image):
+        if stored := await resolve_unknown(ports, image):
             # Only the store knows whether it has replaced anything.
             return AddedImage(stored if asks_to_replace(image) or stored.replaces else image, [])
         raise
     except asyncio.CancelledError:
-        await asyncio.shield(_stored(ports, image))
+        await asyncio.shield(resolve_unknown(ports, image))
         raise
     except ImageProcessorError:
-        await _remove_object(ports, image)
+        await remove_object(ports, image)
         raise
 
 
-async def _stored(ports: Ports, image: Image) -> Image | None:
-    """Returns the image if its row is there. If not, it never will be, so this removes the object."""
+async def resolve_unknown(ports: Ports, image: Image) -> Image | None:
+    """For an insert that got no response. Returns the image if its row is there. If not, it never will be, so this
+    removes the object."""
     try:
         if stored := await ports.images.resolve_add(image, LONGEST_STATEMENT):
             return stored
     except Unavailable as error:
         log.warning("unknown whether the upload was stored", image_id=str(image.id), service=error.service, reason=error.reason)
         return None
-    await _remove_object(ports, image)
+    await remove_object(ports, image)
     return None
 
 
-async def _remove_object(ports: Ports, image: Image) -> None:
+async def remove_object(ports: Ports, image: Image) -> None:
     try:
         await ports.blobs.delete(Bucket.RAW, image.raw_key)
     except Unavailable as error:
