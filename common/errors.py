@@ -217,6 +217,13 @@ class ImageNotFound(ImageProcessorError):
         super().__init__(detail)
 
 
+class FileLost(ImageNotFound):
+    """An image whose stored file is missing or cut short."""
+
+    def __init__(self, detail: str = "The image's file is lost or damaged. Restore it from a backup, or delete the image.") -> None:
+        super().__init__(detail)
+
+
 class AddressUnknown(ImageNotFound):
     """A picture's address that no source covers."""
 

@@ -43,7 +43,7 @@ class Gateway:
         )
         self.links = LinkedPictures(ports, self.limits, self.renditions, self.stopping)
         images = PathImages(ports, self.limits, self.uploads, settings.import_seconds, self.stopping)
-        self.sources = SourcePictures(images, self.links, MarkImages(images, ports.keys))
+        self.sources = SourcePictures(images, self.links, MarkImages(images, ports))
         keep_for = timedelta(days=settings.event_days)
         self.events = EventFeed(ports, self.read_events, server_sent_event, keep_for, self.limits.reads, self.stopping)
         for name in settings.named_sources:

@@ -129,7 +129,7 @@ def _copy_objects(snapshot: Snapshot, data: Path, target: Path) -> tuple[int, in
             new = [each for each in batch if not _is_there(each, target)]
             for each, is_copied in zip(new, threads.map(partial(_copy, data, target), new), strict=True):
                 copied += is_copied
-                if not is_copied and each.size_bytes is not None:
+                if not is_copied and each.is_required:
                     progress.problem(f"lost or damaged: {each}")
             progress.advance(len(batch))
     if copied:

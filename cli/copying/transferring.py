@@ -111,7 +111,7 @@ async def _transfer_objects(blobs: BlobStore, data: Path, snapshot: Snapshot, *,
     async def transfer_some(batch: Iterator[StoredObject]) -> None:
         for stored in batch:
             is_there = await _is_there(blobs, stored) or (not has_bucket and await _put(blobs, stored, data))
-            if not is_there and stored.size_bytes is not None:
+            if not is_there and stored.is_required:
                 progress.problem(f"lost or damaged: {stored}")
             progress.advance()
 

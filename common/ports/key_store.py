@@ -16,6 +16,9 @@ class KeyStore(Protocol):
     async def mark_linked(self, image_id: UUID) -> bool:
         """Records that a link to a copy was issued. Returns False if the image is gone."""
 
+    async def has_owners_work(self, image_id: UUID) -> bool:
+        """Returns whether `withdraw` would keep this copy."""
+
     async def withdraw(self, image_id: UUID) -> Image | None:
         """Marks a copy as deleted, due now, and returns it. Returns None if the image is gone, or isn't a copy.
 

@@ -44,10 +44,10 @@ async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, req
     """Change the file name, tags, metadata or focus. What you leave out stays.
 
     With `If-Match`, only if the image still has that ETag."""
-    content_type = (await gateway.image(caller, image_id)).content_type
+    found = await gateway.image(caller, image_id)
     body = await read_json(request, ImageChange)
     change = Change(
-        filename=safe_name(body.filename, content_type) if body.filename else None,
+        filename=safe_name(body.filename, found.content_type) if body.filename else None,
         tags=checked_tags(body.tags or ()) if "tags" in body.model_fields_set else None,
         metadata=body.metadata,
         focus=(_rounded(body.focus[0]), _rounded(body.focus[1])) if body.focus else None,
@@ -55,7 +55,7 @@ async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, req
         versions=versions_matched(request),
     )
     async with gateway.limits.changes.slot(caller.subject):
-        image = await change_image(gateway.ports, caller, image_id, change)
+        image = await change_image(gateway.ports, caller, found, change)
         resource = await image_resource(gateway, image)
     return json_response(resource, {"Cache-Control": "no-store", "ETag": entity_tag(image, has_link=resource.has_presigned_urls)})
 

@@ -8,10 +8,10 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.image import Priority
 from common.domain.principal import Principal
-from common.domain.rendition import AskedBy, Rendition
+from common.domain.rendition import Rendition
 from common.errors import ImageNotFound
 from common.resources import RenditionResource
-from common.usecases.images.add_rendition import add_rendition, further_rendition
+from common.usecases.images.add_rendition import add_named_rendition
 from common.usecases.images.fetch_content import content_of, find_rendition
 from common.usecases.uploads.options import NAME, check_name, checked_priority
 from gateway.auth import Caller, CallerOrReader
@@ -60,9 +60,7 @@ async def make_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, 
     priority = checked_priority(body.priority, caller, settings.high_priority_role)
     steps = resolved(body.processing, settings)
     async with gateway.limits.changes.slot(caller.subject):
-        rendition = await add_rendition(
-            gateway.ports, further_rendition(image, steps, gateway.renditions, priority, AskedBy.NAME), name, gateway.renditions
-        )
+        rendition = await add_named_rendition(gateway.ports, image, name, steps, priority, gateway.renditions)
     status = 200 if rendition.status.is_final else 202
     rendition, applied = await awaited(request, gateway, caller, rendition, partial(_read_again, gateway, caller, rendition))
     return _as_json(gateway, rendition, name, applied, status)

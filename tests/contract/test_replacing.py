@@ -138,6 +138,7 @@ async def test_an_upload_that_waits_for_a_copys_key_counts_as_its_holder(images)
 async def test_withdrawing_deletes_only_a_copy_without_the_owners_work(images, work):
     copy = await add(images, "a", copy=COPY)
     await WORK[work](images, copy)
+    assert await images.has_owners_work(copy.id) == (work != "a source's size")
     assert (await images.withdraw(copy.id)).deleted == (work == "a source's size")
     found = await images.by_key("alice", KEY)
     assert (found and found.copy.validator) == (None if work == "a source's size" else HIDDEN_VALIDATOR)

@@ -53,6 +53,17 @@ def test_second_backup_copies_new_pictures_and_removes_deleted_ones(data, target
     assert [name for name in ("link.key", "images.db", "blobs") if (target / name).stat().st_mode & 0o77] == []
 
 
+def test_lost_copy_fails_a_backup_only_if_it_has_the_owners_work(data, target):
+    data.add(b"upload")
+    copy = data.add_lost_copy(b"copy")
+    ended = back_up(data, target)
+    assert (ended.returncode, "2 files copied" in ended.stdout) == (0, True)
+
+    data.run(lambda _, ports: ports.keys.mark_linked(copy))
+    ended = back_up(data, target)
+    assert (ended.returncode, f"lost or damaged: raw-images/{copy}" in ended.stderr) == (1, True)
+
+
 def test_backup_shows_one_moment_despite_deletions_and_uploads(data, target, monkeypatch):
     deleted = data.add(b"deleted")
     before, copy_database = files_in(data.path / "blobs"), backing_up.copy_database

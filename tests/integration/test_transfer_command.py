@@ -132,6 +132,14 @@ def test_transfer_refuses_a_running_server_and_other_data(data, stack, tmp_path)
     assert sorted(stack.objects().values()) == [b"other", b"rendered other"]
 
 
+def test_lost_copy_does_not_stop_a_transfer(data, stack):
+    data.add(b"one")
+    data.add_lost_copy(b"copy")
+
+    assert stack.transfer(data).returncode == 0
+    assert sorted(stack.objects().values()) == [b"one", b"rendered one"]
+
+
 def test_damaged_picture_stops_a_transfer_unless_it_is_skipped(data, stack):
     image = data.add(b"one")
     (data.path / f"blobs/raw-images/{image}").write_bytes(b"two")

@@ -52,13 +52,25 @@ class DataFolder:
 
         return self.run(work)
 
+    def add_lost_copy(self, content):
+        """Adds a source's copy with a size, as a power loss may leave them: the original is cut, and the size is missing."""
+        image_id = self.add(content)
+        query(
+            self.path,
+            "UPDATE images SET copy_checked_at = created_at, copy_validator = '', by_source = 1 WHERE id = ?",
+            image_id.hex,
+        )
+        (self.path / f"blobs/raw-images/{image_id}").write_bytes(b"")
+        (self.path / f"blobs/processed-images/{image_id}/1").unlink()
+        return image_id
+
     def delete(self, image_id):
         self.run(lambda _, ports: delete_image(ports, ALICE, image_id))
 
 
-def query(folder, statement):
+def query(folder, statement, *parameters):
     with closing(sqlite3.connect(folder / "images.db", isolation_level=None)) as connection:
-        return connection.execute(statement).fetchall()
+        return connection.execute(statement, parameters).fetchall()
 
 
 def files_in(folder):

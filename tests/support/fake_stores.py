@@ -408,6 +408,9 @@ class FakeKeyStore:
         self._db.linked.add(image_id)
         return self._db.seen(image_id) is not None
 
+    async def has_owners_work(self, image_id):
+        return self._db.seen(image_id) is not None and bool(self._db.has_owners_work(image_id))
+
     async def withdraw(self, image_id):
         if (row := self._db.seen(image_id)) is None or row.job.upload.copy is None:
             return None

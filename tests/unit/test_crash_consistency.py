@@ -136,7 +136,7 @@ async def upload_from_the_store(life, ports):
 
 
 async def change(life, ports):
-    await change_image(ports, ALICE, life.image.id, Change(tags=("new",)))
+    await change_image(ports, ALICE, life.image, Change(tags=("new",)))
 
 
 async def add_another(life: Life, ports: Ports) -> None:
@@ -571,6 +571,7 @@ READ_ONLY = {
         "catalog.folders",
         "jobs.next_accounts",
         "keys.by_key",
+        "keys.has_owners_work",
         "renditions.charged_bytes",
     ),
 }

@@ -14,7 +14,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import discard, locked_image, whole_images
 from common.adapters.sql.listing import joint_status_is
-from common.adapters.sql.owners_work import has_owners_work, is_in_use
+from common.adapters.sql.owners_work import HAS_OWNERS_WORK, has_owners_work, is_in_use
 from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.rows import IMAGES, LINKED_COPIES, copy_columns, label_columns, to_job, to_upload
 from common.domain import keys
@@ -61,6 +61,9 @@ class SqlKeyStore:
                 return False
             await connection.execute(self._db.insert(LINKED_COPIES).values(image_id=image_id).on_conflict_do_nothing())
         return True
+
+    async def has_owners_work(self, image_id: UUID) -> bool:
+        return (await self._db.execute(select(_C.id).where(_C.id == image_id, ~_C.deleted, HAS_OWNERS_WORK))).scalar() is not None
 
     async def withdraw(self, image_id: UUID) -> Image | None:
         is_copy = (_C.id == image_id) & _C.copy_checked_at.is_not(None)

@@ -7,6 +7,11 @@ from pathlib import Path
 from typing import NamedTuple
 from uuid import UUID
 
+from sqlalchemy import select
+from sqlalchemy.dialects import sqlite
+
+from common.adapters.sql.owners_work import HAS_OWNERS_WORK
+from common.adapters.sql.rows import IMAGES, LINKED_COPIES
 from common.domain.ticket import INCOMING
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
@@ -19,13 +24,19 @@ _HAS_FILE = "sha256 IS NOT NULL"
 
 
 class StoredObject(NamedTuple):
-    """`size_bytes` is None for the file of a direct upload, which may not have been sent."""
+    """`size_bytes` is None for the file of a direct upload, which may not have been sent.
+    `is_cache`: a source can make it again, so it may be on its way, or lost."""
 
     bucket: Bucket
     key: str
     size_bytes: int | None
     sha256: str
     content_type: str
+    is_cache: bool = False
+
+    @property
+    def is_required(self) -> bool:
+        return self.size_bytes is not None and not self.is_cache
 
     def __str__(self) -> str:
         return f"{self.bucket}/{self.key}"
@@ -77,9 +88,12 @@ class Snapshot:
         return int(self.rows("count(*)", rows).fetchone()[0])
 
     def objects(self) -> Iterator[StoredObject]:
-        for image_id, *facts in self.rows("id, size_bytes, sha256, content_type", f"images NOT INDEXED WHERE {_HAS_ORIGINAL}"):
+        # Releases without this table stored everything durably.
+        is_copy, is_size = (_is_unused_copy(), "by_source") if LINKED_COPIES.name in self.tables() else ("0", "0")
+        originals = f"id, size_bytes, sha256, content_type, {is_copy}"
+        for image_id, *facts in self.rows(originals, f"images NOT INDEXED WHERE {_HAS_ORIGINAL}"):
             yield StoredObject(Bucket.RAW, str(UUID(image_id)), *facts)
-        results = "result_key, result_size_bytes, result_sha256, result_content_type"
+        results = f"result_key, result_size_bytes, result_sha256, result_content_type, {is_size}"
         for row in self.rows(results, f"images WHERE {_HAS_RESULT}"):
             yield StoredObject(Bucket.PROCESSED, *row)
         for ticket_id, sha256 in self.rows("id, sha256", f"tickets WHERE {_HAS_FILE}"):
@@ -102,6 +116,12 @@ class Snapshot:
 
     def rows(self, columns: str, rows: str, *parameters: str) -> sqlite3.Cursor:
         return self._sqlite.execute(f"SELECT {columns} FROM {rows}", parameters)  # noqa: S608 - the schema's names  # nosec B608
+
+
+def _is_unused_copy() -> str:
+    """Returns a condition on a row of `images`."""
+    inner = select(IMAGES.c.id).where(IMAGES.c.copy_checked_at.is_not(None), ~HAS_OWNERS_WORK)
+    return f"id IN ({inner.compile(dialect=sqlite.dialect())})"
 
 
 @contextmanager

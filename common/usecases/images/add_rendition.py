@@ -15,6 +15,7 @@ from common.errors import ImageNotFound
 from common.formats import Format, Limits
 from common.ports import Ports
 from common.usecases.images.announce import announce
+from common.usecases.images.keep_copy import keep_original, keep_size, sync_result
 from common.usecases.jobs.fetch_marks import check_marks
 from common.usecases.uploads.submit_upload import FIRST_DISPATCH, publish
 
@@ -69,6 +70,15 @@ def further_rendition(
     return new_job(upload, rendition, priority, now)
 
 
+async def add_named_rendition(
+    ports: Ports, upload: Upload, name: str, steps: Processing, priority: Priority, policy: RenditionPolicy
+) -> Rendition:
+    """Does what `add_rendition` does, after making a source's copy durable."""
+    requested = further_rendition(upload, steps, policy, priority, AskedBy.NAME)
+    await keep_original(ports, upload)
+    return await add_rendition(ports, requested, name, policy)
+
+
 async def add_rendition(
     ports: Ports, requested: Job, name: str | None, policy: RenditionPolicy, on_eviction: Callable[[], None] | None = None
 ) -> Rendition:
@@ -79,6 +89,8 @@ async def add_rendition(
     Raises ImageNotFound if the upload is gone, TooManyRenditions, QuotaExceeded, and Unavailable if the database is unavailable.
     Raises InvalidProcessing if one of its marks is missing or too large, unless the picture is made already."""
     before = None if name is None else await ports.renditions.rendition(requested.image_id, requested.processing)
+    if before and not await keep_size(ports, before):
+        before = None
     if Watermark.name in requested.processing and (before is None or before.result is None):
         await check_with_marks(ports, requested.upload, parse(requested.processing), policy)
     added = await ports.renditions.add_rendition(requested, name, FIRST_DISPATCH, policy.max_renditions, policy.max_stored_bytes)
@@ -97,4 +109,7 @@ async def add_rendition(
     if name is not None:
         # The job doesn't know the new name, so the image has to be read again.
         await announce(ports, replace(job, has_others=True))
+    # A source's size may have been completed since the caller's query. A worker syncs one that it completes from now on.
+    if not requested.by_source and (before is None or (before.by_source and before.result != job.result)):
+        await sync_result(ports, job)
     return job.rendition

@@ -1,7 +1,5 @@
 """Change an image's file name, tags, metadata or focus, whatever its status."""
 
-from uuid import UUID
-
 from common.domain.change import Change
 from common.domain.image import Image
 from common.domain.principal import Principal
@@ -9,11 +7,16 @@ from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, log
 from common.ports import Ports
 from common.usecases.images.announce import announce_images
+from common.usecases.images.keep_copy import keep_original
 
 
-async def change_image(ports: Ports, principal: Principal, image_id: UUID, change: Change) -> Image:
-    """Returns the changed image. Raises ImageNotFound if the caller can't see it, and what `Change.applied_to` does."""
-    image = await ports.images.change(image_id, None if principal.is_admin else principal.subject, change)
+async def change_image(ports: Ports, principal: Principal, found: Image, change: Change) -> Image:
+    """Returns the changed image. `found`: the image as the caller has read it.
+
+    Raises ImageNotFound if the caller can't see it, and what `keep_original` and `Change.applied_to` do."""
+    if change.tags or change.metadata or change.focus:
+        await keep_original(ports, found)
+    image = await ports.images.change(found.id, None if principal.is_admin else principal.subject, change)
     if image is None:
         raise ImageNotFound
     if change.sets_focus:

@@ -8,11 +8,12 @@ from uuid import UUID
 from common.domain.image import Image
 from common.domain.principal import Principal
 from common.domain.rendition import Rendition
-from common.errors import BlobNotFound, ImageNotFound, ProcessingFailed, ResultNotReady
+from common.errors import BlobNotFound, FileLost, ImageNotFound, ProcessingFailed, ResultNotReady
 from common.formats import Format
 from common.ports import Ports
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
 from common.usecases.images.get_image import get_image
+from common.usecases.images.keep_copy import ensure_original
 
 # Fits into a socket's send buffer. Linux allows twice net.core.wmem_max for that, which is 416 KiB on most machines.
 PART_BYTES = 256 * 1024
@@ -84,6 +85,7 @@ def content_of(rendition: Rendition) -> Content:
 async def find_original(ports: Ports, principal: Principal, image_id: UUID) -> Content:
     """Finds the file as it was uploaded. Raises ImageNotFound."""
     image = await get_image(ports, principal, image_id)
+    await ensure_original(ports, image)
     return Content(
         owner=image.owner,
         filename=image.filename,
@@ -97,9 +99,11 @@ async def find_original(ports: Ports, principal: Principal, image_id: UUID) -> C
 
 @asynccontextmanager
 async def opened(ports: Ports, content: Content, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
-    """Opens the object, or the given part of it. Raises ImageNotFound when the image has just been deleted."""
+    """Opens the object, or the given part of it. Raises ImageNotFound if the image was just deleted, or the object is cut."""
     try:
         async with ports.blobs.open(content.bucket, content.key, part, read_bytes) as blob:
+            if part is None and blob.size_bytes != content.size_bytes:
+                raise FileLost
             yield blob
     except BlobNotFound:
         raise ImageNotFound from None

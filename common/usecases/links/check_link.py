@@ -8,6 +8,7 @@ from common.formats import Format
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from common.usecases.images.add_rendition import RenditionPolicy, check_with_marks, expected_bytes
+from common.usecases.images.keep_copy import keep_original
 
 
 async def check_link(
@@ -25,5 +26,6 @@ async def check_link(
                 await check_with_marks(ports, image, steps, policy)
     if image.copy:
         async with limits.changes.slot(caller.subject):
+            await keep_original(ports, image)
             if not await ports.keys.mark_linked(image.id):
                 raise ImageNotFound

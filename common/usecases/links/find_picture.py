@@ -30,6 +30,7 @@ from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from common.usecases.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from common.usecases.images.keep_copy import keep_original, sync_result
 from common.usecases.jobs.hand_over_result import SMALL_BYTES, take_result
 from common.usecases.links.auto_format import Choice, is_photo, link_choices, source_choices
 from common.usecases.links.make_room import SourceRoom
@@ -189,6 +190,9 @@ class LinkedPictures:
             rendition = await self._ports.renditions.rendition(image_id, steps.canonical)
         known = stale if stale and stale.is_final else awaited
         picture = await self._read(rendition, known, requester) if rendition else None
+        if picture and requester is None and picture.rendition.by_source:
+            async with self._limits.changes.slot(visitors_of(picture.rendition.owner)):
+                await sync_result(self._ports, picture.rendition)
         if picture is None or _takes_over(requester, picture.rendition, is_first_query=stale is None):
             picture = await self._read(await self._add_rendition(image_id, steps, requester), picture or known, requester)
         if picture is None:
@@ -256,7 +260,11 @@ class LinkedPictures:
     async def _add_rendition(self, image_id: UUID, steps: Processing, requester: Requester | None) -> Rendition:
         upload = await self._upload(image_id)
         if requester is None:
-            return await self._store(further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK), None)
+            job = further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK)
+            if upload.is_copy:
+                async with self._limits.changes.slot(visitors_of(upload.owner)):
+                    await keep_original(self._ports, upload)
+            return await self._store(job, None)
         job, room = await self.new_size(upload, steps, requester), self.room_of(requester.source)
         await room.write_uses()
         rendition = await self._store(job, requester)

@@ -1,12 +1,15 @@
 """Find the images that a source's URL lays over its picture. Each is fetched and kept as any copy is."""
 
+from contextlib import suppress
+
 from common.dialects.url_parser import ParsedRequest
 from common.domain.image import Upload
 from common.domain.source import SourcePath
-from common.errors import ImageNotFound, InvalidParameter, OriginRefused, TooLarge, UnsupportedMedia
+from common.errors import FileLost, ImageNotFound, InvalidParameter, OriginRefused, TooLarge, UnsupportedMedia
+from common.ports import Ports
 from common.ports.client import Client
-from common.ports.key_store import KeyStore
 from common.runtime.cache import Cache
+from common.usecases.images.keep_copy import keep_original
 from common.usecases.rates.requester import Requester
 from common.usecases.sources.find_image import PathImages
 from common.usecases.sources.recent_failures import CACHE_BYTES, ENTRY_BYTES
@@ -16,8 +19,8 @@ GRACE_SECONDS = 600
 
 
 class MarkImages:
-    def __init__(self, images: PathImages, keys: KeyStore) -> None:
-        self._images, self._keys = images, keys
+    def __init__(self, images: PathImages, ports: Ports) -> None:
+        self._images, self._ports = images, ports
         self._last_found: Cache[SourcePath, Upload] = Cache(CACHE_BYTES, GRACE_SECONDS, lambda _: ENTRY_BYTES)
 
     async def find(self, client: Client, request: ParsedRequest) -> tuple[Upload, ...]:
@@ -30,7 +33,10 @@ class MarkImages:
         """Keeps marks that have been drawn. A 404 then only hides their copies: with a new id, every size would be made again."""
         for source_path, mark in zip(request.mark_paths, marks, strict=True):
             if mark.copy and ((last := self._last_found.get(source_path)) is None or last.id != mark.id):
-                await self._keys.mark_linked(mark.id)
+                # The picture is drawn already. A lost copy is fetched again for the next.
+                with suppress(FileLost):
+                    await keep_original(self._ports, mark)
+                    await self._ports.keys.mark_linked(mark.id)
                 self._last_found.put(source_path, mark)
 
     async def _find_one(self, client: Client, source_path: SourcePath) -> Upload:

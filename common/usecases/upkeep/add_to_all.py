@@ -9,11 +9,10 @@ from uuid import UUID
 from common.domain.image import Priority
 from common.domain.job import Job
 from common.domain.processing import Processing
-from common.domain.rendition import AskedBy
-from common.errors import ImageNotFound, InvalidProcessing, QuotaExceeded, TooManyRenditions
+from common.errors import FileLost, ImageNotFound, InvalidProcessing, QuotaExceeded, TooManyRenditions
 from common.observability.telemetry import about, log
 from common.ports import Ports
-from common.usecases.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from common.usecases.images.add_rendition import RenditionPolicy, add_named_rendition
 
 PAGE = 500
 # How many renditions are added at once.
@@ -36,7 +35,7 @@ async def add_to_all(
     """Adds the rendition to each image, the oldest first, at low priority. Yields the progress after each page of images.
 
     Safe to repeat: an image that has the rendition already is left alone. `owner` and `since` choose images by who uploaded them,
-    and when. Raises Unavailable if the database is down."""
+    and when. Raises Unavailable if the database is down, or the object store for a source's copy."""
     # Ids begin with the milliseconds of their time (RFC 9562, section 5.7).
     after = UUID(int=int(since.timestamp() * 1000) << 80) if since else None
     counts = {"added": 0, "had it": 0, "refused": 0}
@@ -48,13 +47,12 @@ async def add_to_all(
         with about(job):
             try:
                 async with at_once:
-                    requested = further_rendition(job.upload, steps, policy, Priority.LOW, AskedBy.NAME)
-                    await add_rendition(ports, requested, name, policy)
-            except ImageNotFound:
-                return "had it"  # it was deleted just now
-            except (InvalidProcessing, TooManyRenditions, QuotaExceeded) as error:
+                    await add_named_rendition(ports, job.upload, name, steps, Priority.LOW, policy)
+            except (FileLost, InvalidProcessing, TooManyRenditions, QuotaExceeded) as error:
                 log.error("rendition refused", detail=error.detail)
                 return "refused"
+            except ImageNotFound:
+                return "had it"  # it was deleted just now
         return "added"
 
     while rows := await ports.upkeep.scan(after, PAGE):

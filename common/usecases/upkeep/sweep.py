@@ -6,8 +6,8 @@ superfluous after a grace, which is longer than an upload takes from its object 
 so a wrong clock deletes nothing.
 
 This never removes a row. If a final image has lost an object, that is counted and logged, because a wrong mount or an empty disk
-looks the same. For a similar reason, this removes nothing if the database doesn't know a large part of the objects, or a picture
-from before its oldest row: it may be the wrong database, or an old copy.
+looks the same. What a source can make again isn't counted. This removes nothing if the database doesn't know a large part of the
+objects, or a picture from before its oldest row: it may be the wrong database, or an old copy.
 """
 
 import asyncio
@@ -98,7 +98,7 @@ async def sweep(
         found.superfluous.append((bucket, key))
     for image_id in missing:
         job = await ports.images.job(image_id)
-        if job is not None and job.state.has_outcome and not await _is_whole(ports, job):
+        if job is not None and job.state.has_outcome and not await _is_whole(ports, job) and not await _is_cache(ports, job):
             # With the wrong object store, every image seems to have lost its objects.
             if len(found.without_object) < FEW:
                 with about(job):
@@ -144,7 +144,7 @@ async def _survey(ports: Ports) -> tuple[Findings, UUID | None]:
                     del found.superfluous[MAX_FINDINGS:]
                 else:
                     stored.add((bucket, key))
-        found.without_object += [row.id for row in rows.values() if row.state.has_outcome and _needs(row) - stored]
+        found.without_object += [row.id for row in rows.values() if _lacks_object(row, stored)]
         del found.without_object[MAX_FINDINGS:]
         if after is None:
             return found, oldest
@@ -181,6 +181,15 @@ def _needs(job: Job) -> set[tuple[Bucket, str]]:
     """Returns the bucket and key of each object that a final row should have. The upload's file belongs to the upload's row."""
     file = {(Bucket.RAW, job.upload.raw_key)} if job.is_first else set()
     return file | ({(Bucket.PROCESSED, job.result.key)} if job.result else set())
+
+
+def _lacks_object(row: Job, stored: set[tuple[Bucket, str]]) -> bool:
+    """A source's size doesn't count, because it is made again."""
+    return row.state.has_outcome and not row.by_source and not _needs(row) <= stored
+
+
+async def _is_cache(ports: Ports, job: Job) -> bool:
+    return job.upload.is_copy and not await ports.keys.has_owners_work(job.id)
 
 
 def _is_superfluous(row: Job | None, bucket: Bucket, key: str) -> bool:
