@@ -5,6 +5,7 @@ at most are there at a time, and never two of one part of the system, so that no
 faults at the same times. What a run cannot do to itself is tested elsewhere in this folder: full disks, steps of the clock.
 """
 
+import itertools
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -18,6 +19,8 @@ from tests.support.chaos.servers import Server
 PAUSE = (6.0, 16.0)
 PAIRED, PAIR_PAUSE = 0.25, (0.2, 2.0)
 FIRST_AT = 3.0
+# The kills after a first response have a schedule of their own, because even a short run should have each.
+FIRST_KILL_AT, KILL_PAUSE = 8.0, 24.0
 # At the end of a run none begins.
 CALM_SECONDS = 8.0
 
@@ -186,3 +189,12 @@ def make_schedule(seed: int, seconds: float, faults: list[Fault], stretch: float
         fault = deck.pop()
         yield Planned(at=at, seconds=dice.uniform(*fault.seconds), fault=fault, seed=dice.randrange(1 << 32))
         at += stretch * dice.uniform(*(PAIR_PAUSE if dice.random() < PAIRED else PAUSE))
+
+
+def in_turn(seed: int, seconds: float, kills: list[Fault]) -> Iterator[Planned]:
+    """One after the other, with the same pause between them."""
+    dice = random.Random(f"kills {seed}")
+    for at, fault in zip(itertools.count(FIRST_KILL_AT, KILL_PAUSE), itertools.cycle(kills)):
+        if at >= seconds - CALM_SECONDS:
+            return
+        yield Planned(at=at, seconds=dice.uniform(*fault.seconds), fault=fault, seed=dice.randrange(1 << 32))

@@ -21,7 +21,7 @@ OTHER_SESSIONS = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_
 DEAD_LETTERS = "images.dead"
 ROWS = """
     SELECT id, filename, status, failure_code, result_key, result_sha256, result_width, result_height, attempts, deleted,
-           due_at, created_at, updated_at, upload_id, processing, owner, key, wanted_key, tags, focus, metadata_json
+           due_at, created_at, updated_at, upload_id, processing, owner, sha256, key, wanted_key, tags, focus, metadata_json
     FROM images
 """
 
@@ -130,6 +130,7 @@ def _row(record: Mapping[str, Any]) -> Row:
         upload_id=record["upload_id"] and str(record["upload_id"]),
         processing=record["processing"],
         owner=record["owner"],
+        sha256=record["sha256"],
         key=record["key"],
         wanted_key=record["wanted_key"],
         labels=frozenset([*json.loads(record["metadata_json"] or "{}"), *(name for name in ("tags", "focus") if record[name])]),

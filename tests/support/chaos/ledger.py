@@ -111,6 +111,7 @@ class Row:
     updated_at: datetime
     upload_id: str | None = None
     processing: str = ""
+    sha256: str | None = None
     owner: str = ""
     key: str | None = None
     wanted_key: str | None = None

@@ -81,7 +81,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_error((404, 410)[number % 2])
             return
         is_known = self.headers["If-None-Match"] == tag and not is_cut
-        body = b"" if is_known else _content(kind, path, number)
+        body = b"" if is_known else content_of(kind, path, number)
         body = body[: len(body) // 2] if is_half else body
         self.send_response(304 if is_known else 200)
         self.send_header("ETag", tag)
@@ -94,7 +94,7 @@ class _Handler(BaseHTTPRequestHandler):
         pass
 
 
-def _content(kind, path, number):
+def content_of(kind, path, number):
     if kind == NO_PICTURE:
         return b"<html>Something has gone wrong.</html>"
     if kind == DAMAGED:

@@ -5,10 +5,12 @@ they ask for is in force.
 """
 
 import asyncio
+import re
 import socket
 import struct
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from types import TracebackType
 from typing import Any, Literal, Self, TypeVar
 
@@ -37,6 +39,7 @@ class Proxy:
         self._to_hold: bytes | None = None
         self._released = asyncio.Event()
         self._bytes_per_second: float | None = None
+        self._withheld: dict[asyncio.Event, re.Pattern[bytes]] = {}
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -81,6 +84,19 @@ class Proxy:
         """Holds the next piece that contains these bytes until it is healed. Other connections go on."""
         self._released = asyncio.Event()
         self._to_hold = containing
+
+    @contextmanager
+    def withholding(self, pattern: bytes) -> Iterator[None]:
+        """Holds every piece that begins with the pattern, and resets those connections in the end, so the pieces never arrive.
+
+        `heal` doesn't end this, so it can be there together with another fault."""
+        ended = asyncio.Event()
+        self._loop.call_soon_threadsafe(self._withheld.__setitem__, ended, re.compile(pattern))
+        try:
+            yield
+        finally:
+            self._loop.call_soon_threadsafe(self._withheld.pop, ended)
+            self._loop.call_soon_threadsafe(ended.set)
 
     def throttle(self, bytes_per_second: float) -> None:
         self._bytes_per_second = bytes_per_second
@@ -181,6 +197,9 @@ class Proxy:
     async def _pass_on(self, source: asyncio.StreamReader, target: asyncio.StreamWriter, direction: Direction) -> None:
         """Copies bytes until the end of the stream, and passes that on too."""
         while chunk := await source.read(CHUNK_BYTES):
+            if ended := next((event for event, pattern in self._withheld.items() if pattern.match(chunk)), None):
+                await ended.wait()
+                raise ConnectionResetError
             if self._to_hold and self._to_hold in chunk:
                 self._to_hold = None
                 await self._released.wait()

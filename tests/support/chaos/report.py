@@ -11,11 +11,11 @@ from rich.console import Console
 from rich.table import Table
 
 from tests.support.chaos.ledger import Judgement
-from tests.support.chaos.visitors import VERDICTS, ByPath
+from tests.support.chaos.newcomers import NewPictures
+from tests.support.chaos.visitors import ByPath
 
 SHOWN = 20
 OBJECTS = "objects without a row"
-ZEROS = ("lost", "stuck", "wrong", *(f"by path: {verdict}" for verdict in VERDICTS))
 # A page's place for a report.
 BEGIN, END = "<!-- chaos: the table of a run, by scripts/chaos --report -->", "<!-- chaos: end -->"
 
@@ -70,6 +70,7 @@ class Report:
     faults_failed: Sequence[str]
     leftovers: Mapping[str, str]
     by_path: ByPath
+    new_pictures: NewPictures
     logs: Path
     is_complete: bool = True
     serve: str | None = None
@@ -79,14 +80,25 @@ class Report:
         return self.judgement.accepted
 
     @property
+    def of_sources(self) -> dict[str, list[str]]:
+        """What is amiss with the sources' pictures, by the name of its row."""
+        parts = {"by path": self.by_path.found, "new pictures": self.new_pictures.found}
+        return {f"{part}: {verdict}": cases for part, found in parts.items() for verdict, cases in found.items()}
+
+    @property
+    def zeros(self) -> list[str]:
+        """The rows that must be 0."""
+        return ["lost", "stuck", "wrong", *self.of_sources]
+
+    @property
     def exit_code(self) -> int:
         """0 only where nothing at all was lost, stuck or wrong."""
         found = self.judgement
-        return int(bool(found.lost or found.stuck or found.wrong or any(self.by_path.found.values())))
+        return int(bool(found.lost or found.stuck or found.wrong or any(self.of_sources.values())))
 
     def rows(self) -> list[tuple[str, str]]:
         """The table of bench/README.md."""
-        found = self.judgement
+        found, new = self.judgement, self.new_pictures
         refused: Counter[str] = Counter()
         for reason, count in self.refused.items():
             refused[reason if reason.isdigit() else "no response"] += count
@@ -108,7 +120,9 @@ class Report:
             ("requests by path", _counted(sorted(self.by_path.responses.items()))),
             ("changes and failed responses of their origin", _counted(self.by_path.origin.most_common())),
             ("labels that the owner put on copies", str(self.by_path.labels)),
-            *((f"by path: {verdict}", str(len(cases))) for verdict, cases in self.by_path.found.items()),
+            ("requests for new pictures", f"{_counted(sorted(new.responses.items()))}, of {new.files:,} files"),
+            ("kills between a response and its storing", f"{_counted(sorted(new.in_time.items()))} of {new.kills} aimed there"),
+            *((name, str(len(cases))) for name, cases in self.of_sources.items()),
         ]
 
     def details(self) -> list[tuple[str, str]]:
@@ -132,7 +146,7 @@ class Report:
             for verdict, images in (("lost", found.lost), ("stuck", found.stuck), ("wrong", found.wrong))
             for image_id, reasons in images.items()
         ]
-        lines += [f"by path: {verdict}: {case}" for verdict, cases in self.by_path.found.items() for case in cases]
+        lines += [f"{name}: {case}" for name, cases in self.of_sources.items() for case in cases]
         more = [f"… and {len(lines) - SHOWN} more, in {self.logs / 'report.json'}"] if len(lines) > SHOWN else []
         return [*lines[:SHOWN], *more, *(f"fault that could not be done: {text}" for text in self.faults_failed)]
 
@@ -140,7 +154,7 @@ class Report:
         ended = "" if self.is_complete else ", interrupted"
         table = Table(title=f"{self.minutes:g} minutes, seed {self.seed}{ended}", show_header=False)
         for name, text in self.rows() + self.details():
-            table.add_row(name, text, style="bold red" if name in ZEROS and text != "0" else None)
+            table.add_row(name, text, style="bold red" if name in self.zeros and text != "0" else None)
         console.print(table)
         injected = Table("fault", "times")
         for name, count in sorted(self.faults.items()):
@@ -162,7 +176,7 @@ class Report:
             "",
             "| | |",
             "|---|---|",
-            *(f"| {name} | {f'**{text}**' if name in ZEROS else text} |" for name, text in self.rows()),
+            *(f"| {name} | {f'**{text}**' if name in self.zeros else text} |" for name, text in self.rows()),
         ]
         problems = self.problems()
         return "\n".join([*lines, *(["", *(f"- {line}" for line in problems)] if problems else [])]) + "\n"

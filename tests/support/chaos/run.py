@@ -1,6 +1,7 @@
 """`scripts/chaos`: see `--help`."""
 
 import asyncio
+import heapq
 import shutil
 import signal
 import sys
@@ -18,11 +19,12 @@ import typer
 from rich.console import Console
 
 from common.observability.telemetry import configure_logging
-from tests.support.chaos.faults import faults_of_serve, faults_with, make_schedule
+from tests.support.chaos.faults import faults_of_serve, faults_with, in_turn, make_schedule
 from tests.support.chaos.injection import Injection
 from tests.support.chaos.ledger import FINAL, Row, judge
 from tests.support.chaos.leftovers import Leftovers
 from tests.support.chaos.load import Load, make_orders, open_load
+from tests.support.chaos.newcomers import Newcomers
 from tests.support.chaos.one_server import running_serve
 from tests.support.chaos.origin import Origin, running_origin
 from tests.support.chaos.receiver import following, judge_followed, judge_told, receiving, summary, wait_until_delivered
@@ -61,7 +63,7 @@ class Options:
 class Run:
     """One run over a system that is up."""
 
-    def __init__(self, options: Options, system: System, origin: Origin, console: Console) -> None:
+    def __init__(self, options: Options, system: System, origin: Origin, new_files: Path, console: Console) -> None:
         self.options = options
         self.system = system
         self.console = console
@@ -70,6 +72,7 @@ class Run:
         self.stopped = asyncio.Event()
         self.leftovers = Leftovers(system)
         self.visitors = Visitors(system.urls, origin, options.seed, lambda: system.as_user(OWNERS_NAME))
+        self.newcomers = Newcomers(system, new_files, options.seed)
 
     async def report(self, services: dict[str, str]) -> Report:
         """All of it: load and faults, healing, audit."""
@@ -85,13 +88,14 @@ class Run:
             await self._disturbed(load)
             minutes = (time.monotonic() - began) / 60
             await asyncio.to_thread(self._heal)
-            rows, _ = await asyncio.gather(self._final_rows(load), self.visitors.drain())
+            rows, *_ = await asyncio.gather(self._final_rows(load), self.visitors.drain(), self.newcomers.drain())
             ledger.wrong_responses.extend(await judge_followed(followed, receiver))
         # Visitors may have added rows meanwhile. Those that were stuck before have had their time.
         all_rows = await asyncio.to_thread(wait_until_idle, self.system, CLIENTS_SECONDS)
         leftovers = await asyncio.to_thread(self.leftovers.count, all_rows)
         of_source = {image_id: row for image_id, row in all_rows.items() if row.owner == OWNER}
-        by_path = self.visitors.judge(of_source, await asyncio.to_thread(self.leftovers.superfluous, all_rows))
+        without_row = await asyncio.to_thread(self.leftovers.superfluous, all_rows)
+        new_pictures = await asyncio.to_thread(self.newcomers.judge, of_source.values(), without_row)
         ledger.wrong_responses.extend(self.injection.ended_by_themselves)
         ledger.wrong_responses.extend(judge_told(receiver, ledger.accepted.values(), rows))
         self.console.print("Accepted:", ", ".join(f"{count} {way}" for way, count in load.accepted_by_way.items()))
@@ -119,7 +123,8 @@ class Run:
             faults=self.injection.done,
             faults_failed=self.injection.failed,
             leftovers=leftovers,
-            by_path=by_path,
+            by_path=self.visitors.judge(of_source),
+            new_pictures=new_pictures,
             logs=self.system.folder,
             is_complete=not self.stopped.is_set(),
         )
@@ -140,12 +145,15 @@ class Run:
         faults = faults_of_serve(serve) if serve else faults_with(broker, only_broker=self.options.only_broker)
         # No other server takes over while this one starts, so it needs time between faults to accept anything.
         schedule = make_schedule(self.options.seed, self.options.seconds, faults, stretch=2 if serve else 1)
-        injecting = asyncio.create_task(asyncio.to_thread(self.injection.run, schedule))
+        kills = in_turn(self.options.seed, self.options.seconds, [] if self.options.only_broker else self.newcomers.faults())
+        both = heapq.merge(schedule, kills, key=lambda planned: planned.at)
+        injecting = asyncio.create_task(asyncio.to_thread(self.injection.run, both))
 
         async def run_clients() -> None:
             async with asyncio.TaskGroup() as group:
                 group.create_task(load.run(orders))
                 group.create_task(self.visitors.run(self.options.seconds))
+                group.create_task(self.newcomers.run(self.options.seconds))
 
         clients = asyncio.create_task(run_clients())
         stopping = asyncio.create_task(self.stopped.wait())
@@ -240,13 +248,15 @@ class Run:
 def chaos(options: Options, servers: Servers, folder: Path, console: Console) -> Report:
     """Starts the programs, and makes the run. The folder gets the logs of all processes."""
     memory = {"RENDER_MEMORY_BYTES": str(RENDER_MEMORY_BYTES)}
+    new_files = folder.absolute() / "new-files"
+    new_files.mkdir()
     running = running_serve if options.serve else partial(running_system, gateways=GATEWAYS)
     with (
         running_origin() as origin,
-        running(folder, servers, workers=options.workers, **memory, **source_settings(origin)) as system,
+        running(folder, servers, workers=options.workers, **memory, **source_settings(origin, new_files)) as system,
     ):
         used = versions_of_serve(servers) if options.serve else versions(system)
-        report = asyncio.run(Run(options, system, origin, console).report(used))
+        report = asyncio.run(Run(options, system, origin, new_files, console).report(used))
     for server in servers.all:
         shutil.copy(server.log, folder / f"{server.name}.log")
     (folder / "report.json").write_text(report.json())

@@ -8,6 +8,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from pathlib import Path
 
 import httpx
 
@@ -29,6 +30,7 @@ from tests.support.chaos.origin import (
 
 # An account of the realm that sends none of the run's uploads.
 OWNER, OWNERS_NAME = "5f1e0a52-7d0c-4a55-9a0e-3b1f6c2d0002", "other"
+NEW_SOURCE = "new"
 # More than MAX_RENDITIONS, so that sizes are evicted. An upload of the run has three renditions at most.
 WIDTHS, MAX_RENDITIONS = (20, 30, 40, 50, 60), 3
 MAX_AGE_SECONDS = 1
@@ -42,14 +44,15 @@ WRONG, UNAVAILABLE, OUTDATED, DOUBLED, LEFT, LOST = VERDICTS = (
     "shown, then unavailable because the origin failed",
     "not as at the origin in the end",
     "more than one image",
-    "left over in the store",
+    "rows left over",
     "lost labels",
 )
 
 
-def source_settings(origin: Origin) -> dict[str, str]:
-    source = {"origin": origin.url, "public": True, "owner": OWNER, "max_age": MAX_AGE_SECONDS, "new_per_minute": 100_000}
-    return {"SOURCES": json.dumps({"chaos": source}), "MAX_RENDITIONS": str(MAX_RENDITIONS), "IMPORT_SECONDS": "2"}
+def source_settings(origin: Origin, new_files: Path) -> dict[str, str]:
+    both = {"public": True, "owner": OWNER, "new_per_minute": 100_000}
+    sources = {"chaos": both | {"origin": origin.url, "max_age": MAX_AGE_SECONDS}, NEW_SOURCE: both | {"origin": str(new_files)}}
+    return {"SOURCES": json.dumps(sources), "MAX_RENDITIONS": str(MAX_RENDITIONS), "IMPORT_SECONDS": "2"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -177,7 +180,7 @@ class Visitors:
         """Whether the origin gave the path such a response shortly before the moment, or since."""
         return self._origin.lapses.get((path, kind), -math.inf) > moment - AFTERMATH_SECONDS
 
-    def judge(self, rows: Mapping[str, Row], objects_without_row: int) -> ByPath:
+    def judge(self, rows: Mapping[str, Row]) -> ByPath:
         """`rows`: those of the source's owner."""
         live = [row for row in rows.values() if not row.deleted]
         images = defaultdict(list)
@@ -192,7 +195,6 @@ class Visitors:
             *(f"{row.image_id}: a size of no path's image" for row in live if row.upload_id and row.upload_id not in known),
             *(f"{row.image_id}: {why}" for row in live if (why := why_stuck(row, is_promised=False))),
             *(f"{row.image_id}: deleted, and never due" for row in rows.values() if row.deleted and row.is_settled),
-            *["an object without a row, after a sweep"] * objects_without_row,
         ]
         self._found[LOST] = self._labeller.lost(live)
         return ByPath(responses=self._responses, origin=self._origin.done, found=self._found, labels=self._labeller.accepted)

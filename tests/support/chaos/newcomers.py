@@ -1,0 +1,218 @@
+"""Visitors who ask for new files and sizes, kills right after a first response, and the audit of what that leaves.
+
+The service may respond before it has stored a source's picture. Their origin is a folder that never fails or changes a file.
+"""
+
+import asyncio
+import itertools
+import random
+import time
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import asyncpg
+import httpx
+
+from common.ports.blob_store import Bucket
+from tests.support.chaos.deeds import End
+from tests.support.chaos.faults import SHORT, Fault
+from tests.support.chaos.ledger import Row
+from tests.support.chaos.load import TIME_LIMIT_SECONDS
+from tests.support.chaos.origin import PATHS, READABLE, content_of, identify
+from tests.support.chaos.stored import audit_objects, unfinished_files
+from tests.support.chaos.system import Program, System, wait_until_idle
+from tests.support.chaos.visitors import DRAIN_SECONDS, NEW_SOURCE
+
+# Nobody asks for the last one before the end, so it shows that the service still has the original, or fetches it again.
+FIRST_WIDTH, SECOND_WIDTH, LAST_WIDTH = 40, 60, 80
+PAGES_PER_SECOND, FILES_OF_A_PAGE = 0.3, 4
+AT_ONCE = 8
+# Another fault may keep a page from loading. The kill then waits for one of the next pages.
+PAGE_SECONDS, PAGES_SECONDS = 4, 20
+# A gateway that is paused while it reads a file gives a 502.
+POSTPONED = ("429", "502", "503", "no response")
+PNG_END = b"IEND\xaeB`\x82"
+WRONG, MISSING, WITHOUT_OBJECT, HALF, WITHOUT_ROW = VERDICTS = (
+    "a wrong or half picture, or a wrong response",
+    "no picture in the end",
+    "rows without their object",
+    "half files",
+    "objects without a row, after a sweep",
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NewPictures:
+    """`responses`: by status. `in_time`: those of the `kills` that came after a response and before its size's row was completed,
+    by their victim. `found`: what is amiss, for each of VERDICTS."""
+
+    files: int
+    responses: Counter[str]
+    kills: int
+    in_time: Counter[str]
+    found: dict[str, list[str]]
+
+
+class Newcomers:
+    def __init__(self, system: System, origin: Path, seed: int) -> None:
+        self._system, self._origin, self._seed = system, origin, seed
+        self._numbers = itertools.count()
+        self._widths: dict[int, set[int]] = {}
+        self._responses: Counter[str] = Counter()
+        self._kills: list[tuple[str, bool]] = []
+        self._found: dict[str, list[str]] = {verdict: [] for verdict in VERDICTS}
+
+    async def run(self, seconds: float) -> None:
+        """Opens pages of new files, each with a new size of the last page's first file."""
+        dice, began, at, earlier = random.Random(f"newcomers {self._seed}"), time.monotonic(), 0.0, []
+        async with _client() as http, asyncio.TaskGroup() as group:
+            while (at := at + dice.expovariate(PAGES_PER_SECOND)) < seconds:
+                await asyncio.sleep(began + at - time.monotonic())
+                page = self._new_page()
+                for number, width in [*((each, FIRST_WIDTH) for each in page), *((each, SECOND_WIDTH) for each in earlier[:1])]:
+                    group.create_task(self._visit(http, dice.choice(self._system.urls), number, width))
+                earlier = page
+
+    def faults(self) -> list[Fault]:
+        """A gateway stores the original, and a worker the result. Any worker may have the job, so all are killed."""
+        if not self._system.workers:
+            return [self._fault("server", "gateway", tuple(Bucket))]
+        return [self._fault("gateway", "gateway", [Bucket.RAW]), self._fault("workers", "worker", [Bucket.PROCESSED])]
+
+    def _fault(self, victim: str, part: str, buckets: Sequence[Bucket]) -> Fault:
+        def begin(system: System, dice: random.Random) -> End:
+            gateway = dice.choice(system.gateways)
+            programs = system.workers if part == "worker" else [gateway]
+            self._kills.append((victim, self._kill_at_a_response(programs, gateway, buckets, dice)))
+
+            def end() -> None:
+                for program in programs:
+                    program.start_again()
+
+            return end
+
+        return Fault(name=f"{victim} killed right after a first response", part=part, seconds=SHORT, begin=begin)
+
+    def _kill_at_a_response(
+        self, programs: Sequence[Program], gateway: Program, buckets: Sequence[Bucket], dice: random.Random
+    ) -> bool:
+        """Returns whether a picture had been shown and not yet stored. A proxy makes that certain; with a folder, it is a race."""
+
+        def kill() -> None:
+            for program in programs:
+                program.kill()
+
+        store, deadline = self._system.proxies.get("minio"), time.monotonic() + PAGES_SECONDS
+        writes = rf"PUT \S*/({'|'.join(buckets)})/".encode()
+        while time.monotonic() < deadline:
+            with store.withholding(writes) if store else nullcontext():
+                if shown := asyncio.run(self._open_page(gateway.url, kill)):
+                    return self._is_unstored(shown)
+            time.sleep(1)
+            if gateway not in programs:
+                gateway = dice.choice(self._system.gateways)
+        kill()
+        return False
+
+    async def _open_page(self, url: str, at_first_picture: Callable[[], None]) -> list[int]:
+        """Returns the files that were shown."""
+        shown = []
+
+        async def visit(number: int) -> None:
+            if await self._visit(http, url, number, FIRST_WIDTH, at_first_picture) == "200":
+                shown.append(number)
+
+        async with _client(PAGE_SECONDS) as http:
+            visits = [asyncio.create_task(visit(number)) for number in self._new_page()]
+            for ended in asyncio.as_completed(visits):
+                await ended
+                if shown:
+                    break
+            for each in visits:
+                each.cancel()
+            await asyncio.wait(visits)
+        return shown
+
+    def _is_unstored(self, numbers: Iterable[int]) -> bool:
+        """False if another fault has stopped the database."""
+        with suppress(OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
+            rows = self._system.inventory.rows()
+            copies = {rows[row.upload_id].key for row in rows.values() if row.upload_id in rows and row.status == "completed"}
+            return any(f"{NEW_SOURCE}/{number}.png" not in copies for number in numbers)
+        return False
+
+    def _new_page(self) -> list[int]:
+        page = [next(self._numbers) for _ in range(FILES_OF_A_PAGE)]
+        for number in page:
+            (self._origin / f"{number}.png").write_bytes(content_of(READABLE, PATHS, number))
+        return page
+
+    async def _visit(
+        self, http: httpx.AsyncClient, url: str, number: int, width: int, at_picture: Callable[[], None] = lambda: None
+    ) -> str:
+        """Returns the status."""
+        self._widths.setdefault(number, set()).add(width)
+        path = f"{number}.png?w={width}"
+        try:
+            response = await http.get(f"{url}/s/{NEW_SOURCE}/{path}")
+        except httpx.TransportError:
+            self._responses["no response"] += 1
+            return "no response"
+        status = str(response.status_code)
+        self._responses[status] += 1
+        if status == "200":
+            at_picture()
+            if (found := identify(response.content)) != (PATHS, number, width) or not response.content.endswith(PNG_END):
+                self._found[WRONG].append(f"{path} showed {found}, in {len(response.content)} bytes")
+        elif status not in POSTPONED:
+            self._found[WRONG].append(f"{path}: {status}: {response.text[:300]}")
+        return status
+
+    async def drain(self) -> None:
+        """After the last fault, audits the store, and then asks for every picture again. A request would repair the store."""
+        await asyncio.to_thread(self._audit_when_quiet)
+        waiting = [(number, width) for number, widths in self._widths.items() for width in sorted(widths | {LAST_WIDTH})]
+        deadline, urls = time.monotonic() + DRAIN_SECONDS + len(waiting) / AT_ONCE, itertools.cycle(self._system.urls)
+
+        async def revisit() -> None:
+            while waiting:
+                number, width = waiting.pop()
+                status = await self._visit(http, next(urls), number, width)
+                if status in POSTPONED and time.monotonic() < deadline:
+                    await asyncio.sleep(0.5)
+                    waiting.append((number, width))
+                elif status != "200":
+                    self._found[MISSING].append(f"{number}.png?w={width}: {status}")
+
+        async with _client() as http:
+            await asyncio.gather(*(revisit() for _ in range(AT_ONCE)))
+
+    def _audit_when_quiet(self) -> None:
+        """The other source's visitors are still at work, so this leaves out their rows."""
+        rows = wait_until_idle(self._system, DRAIN_SECONDS)
+        self._found[HALF] += unfinished_files(self._system)
+        copies = {row.image_id for row in rows.values() if (row.key or "").startswith(f"{NEW_SOURCE}/")}
+        self._audit(row for row in rows.values() if (row.upload_id or row.image_id) in copies)
+
+    def _audit(self, rows: Iterable[Row]) -> None:
+        for verdict, cases in zip((WITHOUT_OBJECT, HALF), audit_objects(self._system, list(rows)), strict=True):
+            self._found[verdict] += [case for case in cases if case not in self._found[verdict]]
+
+    def judge(self, rows: Iterable[Row], objects_without_row: int) -> NewPictures:
+        """`rows`: those of both sources. Nothing may be under way."""
+        self._audit(rows)
+        self._found[WITHOUT_ROW] = ["an object"] * objects_without_row
+        return NewPictures(
+            files=len(self._widths),
+            responses=self._responses,
+            kills=len(self._kills),
+            in_time=Counter(victim for victim, is_in_time in self._kills if is_in_time),
+            found=self._found,
+        )
+
+
+def _client(seconds: float = TIME_LIMIT_SECONDS) -> httpx.AsyncClient:
+    return httpx.AsyncClient(timeout=seconds, trust_env=False)
