@@ -1,9 +1,11 @@
 """The web page in a real browser. Any error on its console fails the test, such as one about the content security policy."""
 
 import os
+import re
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 
 import pytest
 from playwright.sync_api import Browser, ConsoleMessage, Error, Page, ViewportSize, expect, sync_playwright
@@ -12,6 +14,8 @@ from tests.support.programs import missing
 from tests.support.stack import Stack
 
 WINDOW = ViewportSize(width=1280, height=900)
+# Chromium loads these for each window, which takes twice as long as the window itself.
+UNUSED_FEATURES = "WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,SpareRendererForSitePerProcess"
 
 
 @pytest.fixture(scope="package")
@@ -26,17 +30,19 @@ def started_browser() -> Iterator[Browser]:
     expect.set_options(timeout=30_000)
     program = shutil.which("chromium")
     with sync_playwright() as playwright:
+        # Root can't have the sandbox. Emulating a GPU costs more than drawing without one.
+        options = {"executable_path": program, "channel": None if program else "chrome", "chromium_sandbox": os.getuid() != 0}
+        launch = partial(playwright.chromium.launch, **options)
         try:
-            # Root can't have the sandbox. Emulating a GPU costs more than drawing without one.
-            browser = playwright.chromium.launch(
-                executable_path=program,
-                channel=None if program else "chrome",
-                chromium_sandbox=os.getuid() != 0,
-                args=["--disable-gpu"],
-            )
+            first = launch(args=["--disable-gpu"])
         except Error as error:
             message = f"there is no Chromium or Chrome; install one, as with: sudo apt install chromium ({error.message})"
             missing(message)
+        # Only the last list of features counts, so it has to repeat Playwright's own.
+        command = first.new_browser_cdp_session().send("SystemInfo.getInfo")["commandLine"]
+        first.close()
+        features = ",".join([*re.findall(r"--disable-features=([\w,]+)", command), UNUSED_FEATURES])
+        browser = launch(args=["--disable-gpu", f"--disable-features={features}"])
         yield browser
         browser.close()
 

@@ -18,6 +18,19 @@ from tests.support.stores import AllStores, SqlStores
 
 # As many connections as the largest number of calls that the suites make at once.
 POOL_SIZE = 20
+# Deleting an image writes to later ones. TRUNCATE would take ten times as long, because it makes a new file for each index.
+TABLES = [
+    "images",
+    "image_tags",
+    "image_folders",
+    "idempotency_keys",
+    "chores",
+    "deliveries",
+    "events",
+    "webhooks",
+    "tickets",
+    "api_keys",
+]
 
 
 @pytest.fixture(scope="session")
@@ -54,10 +67,7 @@ async def images(
         shutil.copy(url.removeprefix("sqlite:///"), tmp_path / "images.db")
         url = f"sqlite:///{tmp_path / 'images.db'}"
     else:
-        await execute(
-            url,
-            "TRUNCATE images, image_tags, image_folders, idempotency_keys, chores, events, webhooks, deliveries, tickets, api_keys",
-        )
+        await execute(url, ";".join(f"DELETE FROM {table}" for table in TABLES))  # noqa: S608 - constants
     store = SqlStores(url, POOL_SIZE, 20)
     yield store
     await store.close()

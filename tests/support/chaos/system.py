@@ -8,6 +8,7 @@ import asyncio
 import random
 import signal
 import socket
+import ssl
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
@@ -45,6 +46,8 @@ SHORT = {
     "LOG_LEVEL": "info",
 }
 TOKEN_SECONDS = 120
+# By default, each of httpx's clients loads all certificates. A poll would spend half its time on that.
+NO_CERTIFICATES = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
 
 class Program(Process):
@@ -77,7 +80,7 @@ class Program(Process):
 
     def responds(self) -> bool:
         try:
-            return httpx.get(f"{self.url}/health", timeout=2, trust_env=False).status_code == 200
+            return httpx.get(f"{self.url}/health", timeout=2, trust_env=False, verify=NO_CERTIFICATES).status_code == 200
         except httpx.TransportError:
             return False
 
