@@ -165,7 +165,8 @@ class Job(Rendition):
 
 def new_job(upload: Upload, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True) -> Job:
     """Returns the job for a rendition that isn't stored yet."""
-    values = {name: getattr(upload, name) for name in UPLOAD_FIELDS if rendition.is_first or name not in ONLY_IN_FIRST}
+    is_first = rendition.is_first
+    values = {name: getattr(upload, name) for name in UPLOAD_FIELDS if is_first or name not in ONLY_IN_FIRST}
     return Job(
         **{name: getattr(rendition, name) for name in _RENDITION_FIELDS},
         upload=Upload(**values),

@@ -28,7 +28,7 @@ from gateway.responses.reading import (
 from gateway.responses.schemas import Deleted
 from gateway.responses.waiting import awaited
 from gateway.routes.changes import ImageChange, patch_image
-from gateway.state import InGateway
+from gateway.state import InGateway, gateway_of
 
 IMAGE = f"{IMAGES}/{{id}}"
 PICTURE = {kind.value: {"schema": {"type": "string", "format": "binary"}} for kind in Format}
@@ -66,8 +66,9 @@ def _headers(**examples: str) -> dict[str, Any]:
     }
 
 
-async def read_image(caller: CallerOrReader, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
+async def read_image(caller: CallerOrReader, image_id: ImageId, request: Request) -> Response:
     """The image resource as JSON, or the processed picture if `Accept` prefers `image/*` to JSON."""
+    gateway = await gateway_of(request)  # cheaper than the dependency
     image = await gateway.image(caller, image_id)
     as_picture = wants_content(request.headers, _content_type(image))
     image, applied = await awaited(request, gateway, caller, image, partial(gateway.image, caller, image_id))
@@ -85,8 +86,9 @@ async def read_image(caller: CallerOrReader, gateway: InGateway, image_id: Image
     return resource_response(request, image, resource, applied, has_link=resource.has_presigned_urls)
 
 
-async def read_status(caller: CallerOrReader, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
+async def read_status(caller: CallerOrReader, image_id: ImageId, request: Request) -> Response:
     """The image's progress: `uploaded` → `queued` → `processing` → `completed` or `failed`."""
+    gateway = await gateway_of(request)  # cheaper than the dependency
     image = await gateway.image(caller, image_id)
     require_json(request.headers)
     image, applied = await awaited(request, gateway, caller, image, partial(gateway.image, caller, image_id))

@@ -7,7 +7,7 @@ connection without a response, as it may do with an idle one. After silence, onl
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
 from http import HTTPStatus
 from ssl import SSLContext
 from typing import NamedTuple, cast
@@ -75,7 +75,8 @@ class S3Client:
 
     async def piece(self, response: ClientResponse, max_bytes: int) -> bytes:
         """Returns the next bytes of the body, or none at its end. A body that breaks off raises an error."""
-        async with asyncio.timeout(self._timeout_seconds):
+        # If the whole body has arrived, there is nothing to wait for, and a timer would cost more than the read.
+        async with nullcontext() if response.content.is_eof() else asyncio.timeout(self._timeout_seconds):
             return await response.content.read(max_bytes)
 
     async def content(self, response: ClientResponse, max_bytes: int) -> bytes:

@@ -16,7 +16,7 @@ import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, nullcontext
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -264,7 +264,7 @@ class MinioBlobStore:
     async def _run(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Runs the call when a slot is free, and translates its errors."""
         try:
-            async with asyncio.timeout(self._timeout_seconds):
+            async with asyncio.timeout(self._timeout_seconds) if self._free.locked() else nullcontext():
                 await self._free.acquire()
         except TimeoutError:
             raise Unavailable("object store", f"no connection was free in {self._timeout_seconds} s") from None
