@@ -14,3 +14,8 @@ def uuid7() -> UUID:
     fraction = nanoseconds * 4096 // 1_000_000
     version, variant = 7, 0b10
     return UUID(int=milliseconds << 80 | version << 76 | fraction << 64 | variant << 62 | secrets.randbits(62))
+
+
+def seconds_since(made: UUID) -> float:
+    """Returns the age of an id from `uuid7`."""
+    return time.time() - (made.int >> 80) / 1000

@@ -14,9 +14,9 @@ from common.domain.rendition import ImageStatus
 from common.ports.blob_store import Bucket
 from common.usecases.images.delete_image import delete_image
 from common.usecases.jobs.hand_over_result import take_result
-from common.usecases.links import find_picture
+from common.usecases.links import find_picture, read_result
 from tests.support.polling import eventually
-from tests.unit.test_gateway_sources import CAT, KEY, OLD, made, shop, shown
+from tests.unit.test_gateway_sources import CAT, KEY, OLD, made, shop, shown, signed
 
 URL, MADE = f"{CAT}?w=32", made(OLD, "resize:32")
 
@@ -83,6 +83,17 @@ async def test_taking_a_size_needs_no_query_and_no_read():
         assert await asking == MADE
 
 
+async def test_a_further_size_of_a_new_copy_is_added_without_a_query(monkeypatch):
+    monkeypatch.setattr(find_picture, "NEW_COPY_SECONDS", 3600)
+    async with shop() as world:
+        await shown(world)
+        await stored(world)
+        world.ports.renditions.rendition = world.ports.images.job = None
+        assert await shown(world, signed(f"{CAT}?w=16")) == made(OLD, "resize:16")
+        assert await shown(world, signed(URL)) == MADE
+        assert len(sizes(world)) == 2
+
+
 async def test_a_gateway_that_comes_after_the_notification_takes_the_size_too():
     async with shop() as world, holding_results(world):
         await shown(world)
@@ -131,7 +142,7 @@ async def test_a_handed_size_of_a_deleted_image_is_not_taken():
 @pytest.mark.parametrize("small_bytes", [1000, 0], ids=["in memory", "streamed"])
 @pytest.mark.parametrize("left", [None, b"", MADE[:-1].encode(), bytes(len(MADE))], ids=["missing", "empty", "cut", "zeroed"])
 async def test_a_lost_size_is_made_again_within_the_request(monkeypatch, small_bytes, left):
-    monkeypatch.setattr(find_picture, "SMALL_BYTES", small_bytes)
+    monkeypatch.setattr(read_result, "SMALL_BYTES", small_bytes)
     async with shop() as world:
         with patch.object(world.handover, "put", return_value=False):
             await shown(world)

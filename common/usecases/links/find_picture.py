@@ -8,44 +8,40 @@ so the picture is made anyway.
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import cast
 from uuid import UUID
 
-from common.domain.eviction import day_of
-from common.domain.image import Priority, Upload
+from common.domain.ids import seconds_since
+from common.domain.image import Upload
 from common.domain.job import Job
 from common.domain.link import Link
 from common.domain.processing import Processing, parse
-from common.domain.rendition import AskedBy, FailureCode, ImageStatus, Rendition
-from common.domain.source import Source
-from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded, Unavailable
+from common.domain.rendition import FailureCode, ImageStatus, Rendition
+from common.errors import ImageNotFound, InvalidProcessing
 from common.formats import Format
-from common.observability.telemetry import SOURCE_EVICTIONS, SOURCE_HANDOVERS
 from common.ports import Ports
 from common.ports.client import Client
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
-from common.usecases.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
-from common.usecases.images.keep_copy import keep_original, sync_result
-from common.usecases.jobs.hand_over_result import SMALL_BYTES, take_result
+from common.usecases.images.add_rendition import RenditionPolicy
+from common.usecases.images.keep_copy import sync_result
+from common.usecases.links.add_picture import PictureAdder
 from common.usecases.links.auto_format import Choice, is_photo, link_choices, source_choices
-from common.usecases.links.make_room import SourceRoom
-from common.usecases.links.read_result import check_large, read_small
+from common.usecases.links.read_result import Picture, PictureReader, lost_at_once
 from common.usecases.links.verify_link import seconds_left
 from common.usecases.links.wait_for_task import waiting_client
-from common.usecases.rates.requester import Requester, visitors_of
-from common.usecases.rates.spend_budget import on_own_budget, spend_on_size
+from common.usecases.rates.requester import Requester, account_of, visitors_of
+from common.usecases.rates.spend_budget import on_own_budget
 from common.usecases.uploads.submit_upload import publish
 
 LONGEST_WAIT_SECONDS = 20.0
 CACHE_BYTES = 64 * 1024 * 1024
-# The maximum that a cache entry takes beside the picture's bytes.
-OVERHEAD_BYTES = 8192
 KNOWN_UPLOADS = 1000
+NEW_COPY_SECONDS = 1.0
 # The account that the limits charge for links until the image's owner is known.
 VISITORS = "visitors"
 
@@ -54,36 +50,15 @@ Key = tuple[UUID, Processing | Choice | None, Requester | None]
 """An image's id, the processing of one of its renditions (None: the upload), and the requester (None: a link)."""
 
 
-@dataclass(frozen=True, slots=True)
-class Picture:
-    """A rendition, with its bytes if it is small. Only the key of an upload has `upload`."""
-
-    rendition: Rendition
-    body: bytes | None = None
-    upload: Upload | None = None
-
-    @property
-    def is_final(self) -> bool:
-        return self.rendition.status.is_final
-
-    def size_bytes(self) -> int:
-        return OVERHEAD_BYTES + len(self.body or b"")
-
-
 class LinkedPictures:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
         self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
+        self.adder, self._reader = PictureAdder(ports, limits, policy), PictureReader(ports, limits)
         self._cache: Cache[Key, Picture] = Cache(CACHE_BYTES, CACHED_SECONDS, Picture.size_bytes)
         # What requests to sources have brought along. Only facts about the file are used, which never change.
         self._uploads: Cache[UUID, Upload] = Cache(KNOWN_UPLOADS, CACHED_SECONDS, lambda _: 1)
         self._queries = Coalescer(self._load)
         self._waits = Coalescer(self._wait_until_final, cancel_abandoned=True)
-        self._rooms: dict[Source, SourceRoom] = {}
-
-    def room_of(self, source: Source) -> SourceRoom:
-        if source not in self._rooms:
-            self._rooms[source] = SourceRoom(self._ports, source)
-        return self._rooms[source]
 
     async def find(self, client: Client, link: Link) -> Picture:
         """Returns the link's picture once its rendition is final.
@@ -118,14 +93,6 @@ class LinkedPictures:
         options = source_choices(steps, upload, accept, self._policy, auto_formats)
         return options if steps.marks else options[:1]
 
-    async def new_size(self, upload: Upload, steps: Processing, requester: Requester) -> Job:
-        """Returns the job of a size that isn't stored yet, and spends the budget. Raises InvalidProcessing and RateLimited."""
-        # The priority also chooses the job's account in the scheduler.
-        priority = Priority.HIGH if requester.is_signed else Priority.NORMAL
-        job = further_rendition(upload, steps, self._policy, priority, AskedBy.LINK, by_source=True)
-        await spend_on_size(self._ports, requester, job)
-        return replace(job, charged_to=requester.source.name, use_score=day_of(job.created_at))
-
     def expect(self, upload: Upload, option: Processing | Choice, requester: Requester, job: Job) -> None:
         """Caches a size that was stored with its copy, so that its request waits for the worker without a query."""
         self._cache.put((upload.id, option, requester), Picture(job.rendition), self._ports.notifier.subscribe(upload.id))
@@ -156,12 +123,12 @@ class LinkedPictures:
             picture = cached if cached else await on_own_budget(key[2], query)
             if picture.is_final:
                 return await self._count_use(picture, key[2])
-            async with self._limits.waits.slot(_account(picture.rendition.owner, key[2])):
+            async with self._limits.waits.slot(account_of(picture.rendition.owner, key[2])):
                 return await on_own_budget(key[2], partial(waiting.wait_for, self._waits, key))
 
     async def _count_use(self, picture: Picture, requester: Requester | None) -> Picture:
         if requester and picture.rendition.by_source:
-            await self.room_of(requester.source).count_use(picture.rendition.id)
+            await self.adder.room_of(requester.source).count_use(picture.rendition.id)
         return picture
 
     async def _wait_until_final(self, key: Key) -> Picture:
@@ -182,57 +149,36 @@ class LinkedPictures:
             return await self._query_upload(image_id)
         stale = self._cache.get_stale(key)
         awaited = self._cache.get_recent(key) if requester and stale and not stale.is_final else None
-        if awaited and (handed := await self._take(awaited.rendition)) and self._cache.get_recent(key):
+        if awaited and (handed := await self._reader.take(awaited.rendition)) and self._cache.get_recent(key):
             return handed
         if isinstance(steps, Choice):
             steps = parse(stale.rendition.processing) if stale else await self._choose(image_id, steps, requester)
-        async with self._limits.reads.slot(requester.account if requester else VISITORS):
-            rendition = await self._ports.renditions.rendition(image_id, steps.canonical)
+        rendition = None
+        if stale or not self._is_likely_new(image_id, steps, requester):
+            async with self._limits.reads.slot(requester.account if requester else VISITORS):
+                rendition = await self._ports.renditions.rendition(image_id, steps.canonical)
         known = stale if stale and stale.is_final else awaited
-        picture = await self._read(rendition, known, requester) if rendition else None
+        picture = await self._reader.read(rendition, known, requester) if rendition else None
         if picture and requester is None and picture.rendition.by_source:
             async with self._limits.changes.slot(visitors_of(picture.rendition.owner)):
                 await sync_result(self._ports, picture.rendition)
         if picture is None or _takes_over(requester, picture.rendition, is_first_query=stale is None):
-            picture = await self._read(await self._add_rendition(image_id, steps, requester), picture or known, requester)
+            rendition = await self.adder.add(await self._upload(image_id), steps, requester)
+            picture = await self._reader.read(rendition, picture or known, requester)
         if picture is None:
-            raise _lost_at_once()
+            raise lost_at_once()
         if requester and not awaited and picture.rendition.status is ImageStatus.PROCESSING:
             # The worker may have handed it over before this query subscribed.
-            return await self._take(picture.rendition) or picture
+            return await self._reader.take(picture.rendition) or picture
         return picture
 
-    async def _take(self, rendition: Rendition) -> Picture | None:
-        """Only for requests to a source. A link keeps its bytes for good, so it waits until they are stored."""
-        if not rendition.by_source or (taken := await take_result(self._ports, rendition)) is None:
-            return None
-        SOURCE_HANDOVERS.labels("taken").inc()
-        return Picture(*taken)
+    def _is_likely_new(self, image_id: UUID, steps: Processing, requester: Requester | None) -> bool:
+        """Whether to add a size without looking for it first, because its copy was fetched just now.
 
-    async def _read(self, rendition: Rendition, known: Picture | None, requester: Requester | None) -> Picture | None:
-        """Evicts a source's size whose object is missing or damaged, and returns None. `known`: an earlier state."""
-        result = rendition.result
-        if result is None or (result.size_bytes > SMALL_BYTES and not rendition.by_source):
-            return Picture(rendition)
-        if known and known.body and known.rendition.result == result:
-            return Picture(rendition, known.body)
-        was_awaited = known is not None and known.rendition.id == rendition.id and not known.is_final
-        try:
-            async with self._limits.transfers.slot(_account(rendition.owner, requester)):
-                if result.size_bytes > SMALL_BYTES:
-                    await check_large(self._ports, result)
-                    return Picture(rendition)
-                if was_awaited and requester and rendition.by_source:
-                    SOURCE_HANDOVERS.labels("missed").inc()
-                return Picture(rendition, await read_small(self._ports, result, is_checked=rendition.by_source))
-        except BlobNotFound:
-            if not rendition.by_source:
-                raise ImageNotFound from None
-        async with self._limits.changes.slot(_account(rendition.owner, requester)):
-            await self._ports.renditions.evict_size(rendition.id)
-        if was_awaited and await self._ports.images.job(rendition.image_id):
-            raise _lost_at_once()
-        return None
+        Adding finds a stored one too. But it spends an unsigned request's budget, and refuses a deleted watermark."""
+        upload = self._uploads.get(image_id)
+        is_free = requester is not None and requester.is_signed and not steps.marks
+        return is_free and upload is not None and upload.is_copy and seconds_since(image_id) < NEW_COPY_SECONDS
 
     async def _query_upload(self, image_id: UUID) -> Picture:
         """Reads only the first of the image's rows. Drops names and labels, which can take 100 kilobytes."""
@@ -254,38 +200,8 @@ class LinkedPictures:
         if choice.for_photo is None:
             return choice.usual
         upload = await self._upload(image_id)
-        async with self._limits.transfers.slot(_account(upload.owner, requester)):
+        async with self._limits.transfers.slot(account_of(upload.owner, requester)):
             return choice.for_photo if await is_photo(self._ports, upload) else choice.usual
-
-    async def _add_rendition(self, image_id: UUID, steps: Processing, requester: Requester | None) -> Rendition:
-        upload = await self._upload(image_id)
-        if requester is None:
-            job = further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK)
-            if upload.is_copy:
-                async with self._limits.changes.slot(visitors_of(upload.owner)):
-                    await keep_original(self._ports, upload)
-            return await self._store(job, None)
-        job, room = await self.new_size(upload, steps, requester), self.room_of(requester.source)
-        await room.write_uses()
-        rendition = await self._store(job, requester)
-        if rendition.id == job.id:
-            await room.make_room(job.id, job.expected_bytes)
-        return rendition
-
-    async def _store(self, job: Job, requester: Requester | None) -> Rendition:
-        on_eviction = SOURCE_EVICTIONS.labels(requester.source.name).inc if requester else None
-        try:
-            # This can take seconds while the broker is unavailable, so it must not hold a slot that stored pictures need.
-            async with self._limits.changes.slot(_account(job.owner, requester)):
-                return await add_rendition(self._ports, job, None, self._policy, on_eviction)
-        except QuotaExceeded as error:
-            error.detail = "The image's owner has no room left for another picture."  # visitors needn't know the quota
-            raise
-
-
-def _lost_at_once() -> Unavailable:
-    """To make such a picture again and again wouldn't help."""
-    return Unavailable("object store", "a picture that was stored just now is missing or damaged")
 
 
 def _takes_over(requester: Requester | None, rendition: Rendition, *, is_first_query: bool) -> bool:
@@ -293,7 +209,3 @@ def _takes_over(requester: Requester | None, rendition: Rendition, *, is_first_q
     if requester is None:
         return rendition.by_source
     return rendition.by_source and requester.is_signed and is_first_query and not rendition.status.is_final
-
-
-def _account(owner: str, requester: Requester | None) -> str:
-    return requester.account if requester else visitors_of(owner)

@@ -24,3 +24,8 @@ class Requester:
 def visitors_of(owner: str) -> str:
     """Returns the account that the limits charge for requests to this owner's links and signed URLs."""
     return f"visitors of {owner}"
+
+
+def account_of(owner: str, requester: Requester | None) -> str:
+    """Returns the account that the limits charge for a request to a source, or with None, for a link."""
+    return requester.account if requester else visitors_of(owner)

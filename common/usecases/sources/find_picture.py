@@ -13,7 +13,8 @@ from common.domain.source import NO_PICTURE, SourcePath
 from common.errors import ImageNotFound, Unavailable, UnsupportedMedia
 from common.ports.client import Client
 from common.usecases.links.auto_format import MODERN, Choice
-from common.usecases.links.find_picture import LinkedPictures, Picture
+from common.usecases.links.find_picture import LinkedPictures
+from common.usecases.links.read_result import Picture
 from common.usecases.links.verify_link import seconds_left
 from common.usecases.rates.requester import Requester
 from common.usecases.sources.find_image import PAUSE_SECONDS, PathImages
@@ -68,7 +69,7 @@ class SourcePictures:
             upload = await self._images.find(client, source_path, requester, version, first_size)
             marks = await self._marks.find(client, request) if request.mark_paths else ()
             if source_path.target:
-                await self._pictures.room_of(source_path.source).count_copy(upload)
+                await self._pictures.adder.room_of(source_path.source).count_copy(upload)
             if failed:
                 await self._pictures.retry(failed[-1])
             try:

@@ -36,7 +36,7 @@ class RequestedSize:
                 if isinstance(content, Path):
                     return None
                 steps = steps.for_photo if steps.for_photo and is_opaque_and_lossy(content[:HEAD_BYTES]) else steps.usual
-            return None if steps.marks else await self.pictures.new_size(upload, steps, self.requester)
+            return None if steps.marks else await self.pictures.adder.new_size(upload, steps, self.requester)
         except ImageProcessorError:
             # Other requests may share the fetch. This one gets the same error when it asks for its size.
             return None
@@ -45,7 +45,7 @@ class RequestedSize:
         self.pictures.expect(upload, self._option(upload), self.requester, job)
 
     async def make_room(self, job: Job) -> None:
-        await self.pictures.room_of(self.requester.source).make_room(job.id, job.expected_bytes)
+        await self.pictures.adder.room_of(self.requester.source).make_room(job.id, job.expected_bytes)
 
     def _option(self, upload: Upload) -> Processing | Choice:
         return self.pictures.options_for_source(upload, self.steps_for(upload), self.auto_formats, self.accept)[0]
