@@ -1,14 +1,18 @@
 """The owner's work makes a source's copy and sizes durable. Readers cope with files that are on their way, or lost."""
 
+from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import AsyncMock, patch
 from uuid import UUID
 
 import pytest
 
+from common.adapters.files import FileBlobStore
 from common.domain.link import link_path
+from common.errors import ImageNotFound
 from common.ports.blob_store import Bucket
 from common.usecases.images import keep_copy
+from common.usecases.links.auto_format import is_photo
 from common.usecases.upkeep.sweep import sweep
 from tests.support.gateway import ALICE
 from tests.support.pictures import photo_jpeg
@@ -154,6 +158,18 @@ async def test_a_size_that_completes_just_before_its_name_is_synced():
             assert (await WORK["name"](world.http, image)).is_success
 
         assert world.ports.blobs.unsynced == set()
+
+
+async def test_a_cut_copy_is_dropped_when_a_format_is_chosen_for_it(tmp_path):
+    async with shop() as world:
+        image, original, _ = await new_copy(world)
+        blobs = FileBlobStore(tmp_path)
+        await blobs.put(*original, OLD[:5], "image/jpeg")
+
+        with pytest.raises(ImageNotFound):
+            await is_photo(replace(world.ports, blobs=blobs), await world.ports.images.get(image))
+
+        assert await world.ports.images.get(image) is None
 
 
 async def test_a_cut_upload_is_not_sent():

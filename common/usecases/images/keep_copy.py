@@ -14,8 +14,8 @@ from common.errors import BlobNotFound, FileLost
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.usecases.images.announce import announce_images
 from common.usecases.links.read_result import START_BYTES
+from common.usecases.sources.withdraw_copy import withdraw_copy
 
 # The handover may lose an original that a gateway is still storing. These are the pauses between attempts to find it.
 PAUSES_SECONDS = (0.0, 0.05, 0.25, 0.75)
@@ -47,9 +47,8 @@ async def ensure_original(ports: Ports, upload: Upload) -> None:
             return
     if await ports.keys.has_owners_work(upload.id):
         raise FileLost
-    if image := await ports.keys.withdraw(upload.id):
-        log.warning("copy dropped: its file is lost", image_id=str(image.id))
-        await announce_images(ports, [image])
+    log.warning("a copy has lost its file", image_id=str(upload.id))
+    await withdraw_copy(ports, upload.id)
     raise FileLost("This copy of a source's file is lost. Request the picture by its path, and use the new image that has its key.")
 
 

@@ -1,5 +1,6 @@
 """Decides which rendition a link with `format:auto` shows to a client."""
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import lru_cache, partial
 
@@ -101,13 +102,13 @@ async def is_photo(ports: Ports, upload: Upload) -> bool:
     """Returns whether JPEG suits the upload, from the first bytes of its file. Raises ImageNotFound.
 
     A copy that has lost its file is withdrawn."""
-    try:
-        async with ports.blobs.open(Bucket.RAW, upload.raw_key, range(min(HEAD_BYTES, upload.size_bytes))) as blob:
-            return is_opaque_and_lossy(b"".join([chunk async for chunk in blob.chunks]))
-    except BlobNotFound:
-        if upload.is_copy:
-            await withdraw_copy(ports, upload.id)
-        raise ImageNotFound from None
+    with suppress(BlobNotFound):
+        head = await ports.blobs.head(Bucket.RAW, upload.raw_key, HEAD_BYTES)
+        if not upload.is_copy or head.size_bytes == upload.size_bytes:
+            return is_opaque_and_lossy(head.content)
+    if upload.is_copy:
+        await withdraw_copy(ports, upload.id)
+    raise ImageNotFound
 
 
 def _fallbacks(steps: Processing, upload: Upload, accept: str, own: Format) -> tuple[Format, Format]:
