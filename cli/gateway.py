@@ -18,6 +18,7 @@ from common.config.settings import Settings
 from common.errors import NotMigrated, Unavailable
 from common.observability.telemetry import configure_logging, log
 from common.observability.tracing import exporting
+from common.runtime.freed_memory import releasing_freed_memory
 from common.runtime.serving import allow_open_files, copies_of, listen, measured_lag, server_config
 from common.wiring import open_ports
 
@@ -107,7 +108,7 @@ class GatewayProcess:
         LimitedProtocol.max_memory_bytes = settings.max_connections_bytes
         sys.setswitchinterval(SWITCH_SECONDS)
         stopping = scope["state"]["stopping"] = asyncio.Event()
-        with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), measured_lag():
+        with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), measured_lag(), releasing_freed_memory():
             async with open_ports(settings, shares_keys=True) as ports, applying_bucket_cors(settings, ports.blobs):
                 app = self._app = create_app(settings, ports, stopping=stopping, awaits_migration=self._awaits_migration)
                 gc.freeze()  # what exists by now stays anyway, and searching it for garbage delays every request

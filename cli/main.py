@@ -4,6 +4,7 @@ Each command imports what it needs when it runs, so that it doesn't pay for the 
 """
 
 import asyncio
+import gc
 import sys
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
@@ -85,6 +86,7 @@ def worker() -> None:
 
     async def program(stop: asyncio.Event) -> None:
         async with open_ports(settings, for_worker=True) as ports, open_renderer(settings) as renderer:
+            gc.freeze()  # the adapters' libraries were imported after `run` did this
             await run_worker(settings, ports, renderer, stop)
 
     run("worker", settings, program)

@@ -1,6 +1,7 @@
 """`image-processor serve`: the embedded adapters in production, behind a proxy that does TLS."""
 
 import asyncio
+import gc
 import os
 import sys
 from collections.abc import Sequence
@@ -108,6 +109,7 @@ def _check_store(settings: Settings) -> None:
 async def _serve(settings: Settings, stop: asyncio.Event) -> None:
     sys.setswitchinterval(SWITCH_SECONDS)
     async with running_service(settings, stop, _migrate):
+        gc.freeze()  # the adapters' libraries were imported after `run` did this
         log.info("server started", url=settings.base_url, host=settings.gateway_host, port=settings.gateway_port)
         await stop.wait()
     log.info("server stopped")

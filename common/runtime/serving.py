@@ -12,6 +12,7 @@ import uvicorn
 
 from common.errors import WrongConfiguration
 from common.observability.telemetry import LOOP_LAG_SECONDS
+from common.runtime.freed_memory import releasing_freed_memory
 
 # uvicorn's own, or "MODULE:CLASS".
 Protocol = type[asyncio.Protocol] | str
@@ -112,7 +113,7 @@ async def serve(
     """Serves until `stop` is set, then finishes running requests, for `drain_seconds` at most."""
     allow_open_files()
     server = _Server(server_config(app, drain_seconds, protocol))
-    with measured_lag():
+    with measured_lag(), releasing_freed_memory():
         serving = asyncio.create_task(server.serve(copies_of(listener)))
         stopping = asyncio.create_task(stop.wait())
         try:

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 LISTING = "import atexit, sys, cli; atexit.register(lambda: print('loaded:', *sys.modules, file=sys.stderr)); cli.start()"
 PROGRAM = sys.executable, "-c", LISTING
 BY_NONE = {"rich", "pygments", "yaml", "pydantic.v1", "opentelemetry.sdk.trace", "opentelemetry.sdk.metrics", "aiokafka"}
-BY_NONE |= {"botocore", "minio.minioadmin", "Crypto", "argon2", "image_processor_client", "numpy"}
+BY_NONE |= {"botocore", "minio.minioadmin", "Crypto", "argon2", "image_processor_client", "numpy", "PIL"}
 
 
 def loaded_after_an_upload(stack):
@@ -34,7 +34,7 @@ def test_gateway_and_worker_load_only_what_they_use(settings, tmp_path):
         migrate(environment)
         gateway, worker = loaded_after_an_upload(Stack(tmp_path, environment, settings.issuer, PROGRAM))
 
-    assert gateway & (BY_NONE | {"alembic", "aiosqlite", "PIL", "worker"}) == set()
+    assert gateway & (BY_NONE | {"alembic", "aiosqlite", "worker"}) == set()
     assert worker & (BY_NONE | {"alembic", "aiosqlite", "fastapi", "httpx", "httpcore", "jose", "cryptography.hazmat"}) == set()
     assert worker & {"limits", "gateway"} == set()
 
