@@ -3,8 +3,9 @@
 import asyncio
 from dataclasses import replace
 from datetime import timedelta
+from unittest.mock import patch
 
-from sqlalchemy import event, select
+from sqlalchemy import select
 
 from common.adapters.sql.rows import EVENTS, IMAGES
 from common.domain.job import JobState
@@ -54,16 +55,13 @@ async def test_of_concurrent_copies_each_free_key_gets_one(images):
 
 
 @on_sql
-async def test_concurrent_copies_share_their_statements_and_each_has_its_event(images):
-    copies, inserts = [copy_at(str(number)) for number in range(5)], []
+async def test_concurrent_copies_share_a_transaction_and_each_has_its_event(images):
+    copies = [copy_at(str(number)) for number in range(5)]
 
-    @event.listens_for(images.database._engine.sync_engine, "before_cursor_execute")
-    def note(connection, cursor, statement, *_):
-        inserts.extend([statement] if statement.startswith("INSERT") else [])
+    with patch.object(images.database, "run", wraps=images.database.run) as transactions:
+        await asyncio.gather(*(images.add_copy(copy, size_of(copy), HOUR) for copy in copies))
 
-    await asyncio.gather(*(images.add_copy(copy, size_of(copy), HOUR) for copy in copies))
-
-    assert len(inserts) == 1
+    assert transactions.call_count == 1
     events = await images.database.execute(select(EVENTS.c.type, EVENTS.c.image_id))
     assert sorted(map(tuple, events)) == sorted(("image.completed", copy.id) for copy in copies)
     rows = (await images.database.execute(select(IMAGES).order_by(IMAGES.c.id))).all()

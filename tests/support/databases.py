@@ -84,9 +84,31 @@ def recorded(store: SqlStores) -> list[tuple[str, tuple[Any, ...]]]:
     for engine in store.database._engines:
         event.listen(engine.sync_engine, "before_cursor_execute", record)
 
-    if not store.database.is_postgres:
-        for lane in (store.database._calls._lookups, store.database._calls._writes):
-            lane.call = partial(_recording_call, lane.call, ran)
+    calls = store.database._calls
+    rows, run = calls.rows, calls.run
+
+    def record_prepared(statement, parameters):
+        for each in parameters if isinstance(parameters, list) else [parameters]:
+            text, arguments = statement.form(each).bound(each)
+            # To explain an insert on PostgreSQL would repeat it.
+            if not (store.database.is_postgres and text.startswith("INSERT")):
+                ran.append((text, tuple(arguments)))
+
+    def recording_rows(statement, parameters, **options):
+        record_prepared(statement, parameters)
+        return rows(statement, parameters, **options)
+
+    def recording_script(script):
+        steps, result = script(), None
+        try:
+            while True:
+                step = steps.send(result)
+                record_prepared(*step)
+                result = yield step
+        except StopIteration as end:
+            return end.value
+
+    calls.rows, calls.run = recording_rows, lambda script, **options: run(partial(recording_script, script), **options)
 
     @event.listens_for(store._engine.sync_engine, "checkout")
     def listen(connection: Any, *_: Any) -> None:
@@ -94,26 +116,11 @@ def recorded(store: SqlStores) -> list[tuple[str, tuple[Any, ...]]]:
             connection.driver_connection.add_query_logger(record_of_driver)
 
     def record_of_driver(logged: asyncpg.connection.LoggedQuery) -> None:
-        # Without what SQLAlchemy prepares, which is recorded above.
-        if logged.query.startswith(("SELECT images", "SELECT coalesce((", "UPDATE images", "WITH oldest", "WITH own")):
+        # A prepared statement within one of SQLAlchemy's transactions.
+        if logged.query.startswith("SELECT images") and (logged.query, tuple(logged.args)) not in ran:
             ran.append((logged.query, tuple(logged.args)))
 
     return ran
-
-
-async def _recording_call(call, ran, script, **options):
-    def recording():
-        steps, rows = script(), None
-        try:
-            while True:
-                statement, parameters = steps.send(rows)
-                text, arguments = statement.form(parameters).bound(parameters)
-                ran.append((text, tuple(arguments)))
-                rows = yield statement, parameters
-        except StopIteration as end:
-            return end.value
-
-    return await call(recording, **options)
 
 
 @contextmanager

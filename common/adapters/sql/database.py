@@ -115,7 +115,8 @@ class Database:
         return to_job(row) if row is not None else None
 
     async def execute(self, statement: Executable, parameters: dict[str, Any] | None = None) -> CursorResult[Any]:
-        async with self.connected() as connection:
+        # A read needn't keep SQLite's writers waiting.
+        async with connected(self._engine, self.time_limit_seconds) if statement.is_select else self.connected() as connection:
             return await connection.execute(statement, parameters)
 
     @asynccontextmanager

@@ -5,7 +5,7 @@ from functools import cached_property
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Boolean, ColumnElement, Executable, Integer, Select, Text, bindparam, func, or_, select, update
+from sqlalchemy import Boolean, ColumnElement, Integer, Select, Text, bindparam, func, or_, select, update
 
 from common.adapters.sql import turns
 from common.adapters.sql.database import Database
@@ -49,10 +49,10 @@ class SqlDispatchStore:
     async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Job]:
         parameters = {"of_deleted": deleted, "at_most": limit, "due_in": self._db.due_in(hold)}
         if after_owner is None:
-            taken = await self._db.execute(self._taking_oldest, parameters)
+            taken = await self._db.rows(self._taking_oldest, parameters)
         else:
-            taken = await self._db.execute(self._taking_of_next_owner, parameters | {"after_owner": after_owner})
-        return sorted((to_job(row) for row in taken.mappings()), key=lambda job: job.id)
+            taken = await self._db.rows(self._taking_of_next_owner, parameters | {"after_owner": after_owner})
+        return sorted((to_job(row) for row in taken), key=lambda job: job.id)
 
     async def make_waiting_due(self, waited: timedelta, due_in: timedelta, limit: int) -> None:
         is_late = (_C.queued_at < self._db.after(-waited)) & (_C.due_at > self._db.after(due_in))
@@ -87,11 +87,11 @@ class SqlDispatchStore:
         return self._db.prepared(marking.values(**queued_columns(self._db), turn=turn_or(None)))
 
     @cached_property
-    def _taking_oldest(self) -> Executable:
+    def _taking_oldest(self) -> PreparedStatement:
         return self._taking_due(select(_C.id).where(self._is_due()).order_by(_C.due_at, _C.id))
 
     @cached_property
-    def _taking_of_next_owner(self) -> Executable:
+    def _taking_of_next_owner(self) -> PreparedStatement:
         order = _C.owner, _C.due_at, _C.id
         later = select(_C.owner).where(self._is_due(), _C.owner > bindparam("after_owner", type_=Text))
         owner = select(later.order_by(*order).limit(1).cte("next_owner")).scalar_subquery()
@@ -101,10 +101,10 @@ class SqlDispatchStore:
     def _is_due(self) -> ColumnElement[bool]:
         return (_C.due_at <= self._db.current_time()) & (_C.deleted == bindparam("of_deleted", type_=Boolean))
 
-    def _taking_due(self, ids: Select[Any]) -> Executable:
+    def _taking_due(self, ids: Select[Any]) -> PreparedStatement:
         # A CTE, because PostgreSQL may execute a subquery more than once, and lock other rows each time.
         due = ids.limit(bindparam("at_most", type_=Integer)).with_for_update(skip_locked=True).cte("due")
-        return (
+        return self._db.prepared(
             update(IMAGES)
             .where(_C.id.in_(select(due.c.id)))
             .values(

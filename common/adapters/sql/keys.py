@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Text, Update, bindparam, func, or_, select, text, update
+from sqlalchemy import ARRAY, ColumnElement, Text, Update, bindparam, func, or_, select, text, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.database import Database
@@ -31,11 +31,11 @@ IS_PLAIN = or_(_C.replaces.is_(None), _C.asked_by != AskedBy.UPLOAD)
 # As in the index `images_replacing`.
 _WANTS_KEY = text("wanted_key IS NOT NULL AND NOT deleted")
 _LOCKING_KEY = select(func.pg_advisory_xact_lock(_KEY_LOCK, func.hashtext(bindparam("of_name", type_=Text))))
-# In one order, to avoid a deadlock.
-_LOCKING_KEYS = text(
-    "SELECT pg_advisory_xact_lock(:kind, number) "
-    "FROM (SELECT DISTINCT hashtext(name) AS number FROM unnest(CAST(:of_names AS text[])) AS name ORDER BY 1) AS sorted"
-).bindparams(kind=_KEY_LOCK)
+_NUMBERS = (
+    select(func.hashtext(func.unnest(bindparam("of_names", type_=ARRAY(Text)))).label("number")).order_by("number").subquery()
+)
+# For PostgreSQL. Each name is an owner, a space and a key. The locks are taken in one order, to avoid a deadlock.
+LOCKING_KEYS = select(func.pg_advisory_xact_lock(_KEY_LOCK, _NUMBERS.c.number).label("lock"))
 _LOCKING_HOLDER = (
     select(IMAGES).where(_C.key == bindparam("of_key"), _C.owner == bindparam("of_owner"), ~_C.deleted).with_for_update()
 )
@@ -166,12 +166,6 @@ async def _give_key(db: Database, connection: AsyncConnection, image_id: UUID, k
     values = {"key": key, "wanted_key": None, "version": _C.version + 1, "updated_at": db.current_time(), **columns}
     row = (await connection.execute(update(IMAGES).where(_C.id == image_id).values(values).returning(IMAGES))).mappings().one()
     return (await whole_images(connection, [to_job(row)]))[0]
-
-
-async def lock_keys(db: Database, connection: AsyncConnection, owners_keys: list[tuple[str, str]]) -> None:
-    """Nobody else takes or frees these keys until the transaction ends."""
-    if db.is_postgres:
-        await connection.execute(_LOCKING_KEYS, {"of_names": [f"{owner} {key}" for owner, key in owners_keys]})
 
 
 async def _lock_key(db: Database, connection: AsyncConnection, owner: str, key: str) -> None:

@@ -3,16 +3,18 @@
 import asyncio
 from dataclasses import dataclass
 from datetime import timedelta
-from functools import cache, cached_property
+from functools import cached_property
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Executable, Text, Update, bindparam, case, delete, update
+from sqlalchemy import bindparam, case, delete, update
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import inserting, new_rows
-from common.adapters.sql.keys import lock_keys, this_moment
+from common.adapters.sql.keys import LOCKING_KEYS, this_moment
+from common.adapters.sql.prepared import PreparedStatement, Steps
 from common.adapters.sql.rows import IMAGES, completed_stand_in
+from common.adapters.sql.transitions import JOB_ID
 from common.domain.image import Image
 from common.domain.job import Job, jobs_of
 from common.domain.rendition import ImageStatus
@@ -37,6 +39,10 @@ class CopyBatch:
         self._db = database
         self._waiting: list[_Waiting] = []
         self._writing: asyncio.Task[None] | None = None
+        completing = update(IMAGES).where(_C.id == JOB_ID, ~_C.deleted).values(status=ImageStatus.COMPLETED, due_at=None)
+        self._completing = database.prepared(completing.returning(_C.id))
+        self._locking = database.prepared(LOCKING_KEYS)
+        self._removing = database.prepared(delete(IMAGES).where(_C.id == JOB_ID))
         database.before_close(self._close)
 
     async def add(self, image: Image, size: Job | None, due_in: timedelta) -> bool:
@@ -70,16 +76,20 @@ class CopyBatch:
     async def _insert(self, batch: list[_Waiting]) -> set[UUID]:
         """Returns the ids of the copies whose keys were free."""
         rows = [row for each in batch for row in self._rows(each)]
-        ids = {f"id_{number}": each.image.id for number, each in enumerate(batch)}
-        result_keys = {f"key_{number}": empty_result_key(each.image.id) for number, each in enumerate(batch)}
-        async with self._db.transaction(durable=False) as connection:
-            await lock_keys(self._db, connection, [(each.image.owner, each.image.key or "") for each in batch])
-            await connection.execute(self._inserting, rows)
+        names = [f"{each.image.owner} {each.image.key or ''}" for each in batch]
+        results = [{"of_image": each.image.id, "result_key": empty_result_key(each.image.id)} for each in batch]
+
+        def script() -> Steps[set[UUID]]:
+            if self._db.is_postgres:  # SQLite has one writer at a time
+                yield self._locking, {"of_names": names}
+            yield self._inserting, rows
             # A statement of its own, because only a change of the status writes the event.
-            added = set((await connection.execute(_completing(len(batch)), ids | result_keys)).scalars())
-            if orphans := [each.size.id for each in batch if each.size and each.image.id not in added]:
-                await connection.execute(delete(IMAGES).where(_C.id.in_(orphans)))
-        return added
+            added = {row["id"] for row in (yield self._completing, results)}
+            if orphans := [{"of_image": each.size.id} for each in batch if each.size and each.image.id not in added]:
+                yield self._removing, orphans
+            return added
+
+        return await self._db.run(script, durable=False)
 
     def _rows(self, waiting: _Waiting) -> list[dict[str, Any]]:
         """All rows have the same parameters, so that one statement takes them."""
@@ -93,15 +103,7 @@ class CopyBatch:
         return [first, dict.fromkeys(result) | new_rows(self._db, [size], waiting.due_in, ())[0] | queued]
 
     @cached_property
-    def _inserting(self) -> Executable:
+    def _inserting(self) -> PreparedStatement:
         is_size = bindparam("is_size", type_=_C.has_more.type)
         times = {"accepted_at": case((~is_size, this_moment(self._db))), "queued_at": case((is_size, self._db.current_time()))}
-        return inserting(self._db).values(times).on_conflict_do_nothing()
-
-
-@cache  # building it takes longer than executing it
-def _completing(count: int) -> Update:
-    ids = [bindparam(f"id_{number}", type_=_C.id.type) for number in range(count)]
-    result_key = case(*((_C.id == each, bindparam(f"key_{number}", type_=Text)) for number, each in enumerate(ids)))
-    completed = {"status": ImageStatus.COMPLETED, "due_at": None, "result_key": result_key}
-    return update(IMAGES).where(_C.id.in_(ids), ~_C.deleted).values(completed).returning(_C.id)
+        return self._db.prepared(inserting(self._db).values(times).on_conflict_do_nothing())

@@ -34,8 +34,7 @@ class PostgresCalls:
             try:
                 statement, parameters = next(steps)
                 while True:
-                    text, arguments = statement.form(parameters).bound(parameters)
-                    statement, parameters = steps.send(await driver.fetch(text, *arguments))
+                    statement, parameters = steps.send(await _fetch(driver, statement, parameters))
             except StopIteration as end:
                 result: T = end.value
             await driver.execute("COMMIT")
@@ -60,3 +59,13 @@ class PostgresCalls:
             raise
         finally:
             pooled.close()
+
+
+async def _fetch(driver: Any, statement: PreparedStatement, parameters: Parameters | list[dict[str, Any]]) -> Sequence[Row]:
+    """Takes one round trip, even for a list."""
+    bound = [statement.form(each).bound(each) for each in (parameters if isinstance(parameters, list) else [parameters])]
+    text, first = bound[0]
+    rows: Sequence[Row] = await (
+        driver.fetch(text, *first) if len(bound) == 1 else driver.fetchmany(text, [each for _, each in bound])
+    )
+    return rows

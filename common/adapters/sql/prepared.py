@@ -10,18 +10,19 @@ from typing import Any, TypeVar
 import asyncpg
 from sqlalchemy import ColumnElement, Dialect, Text, case, literal_column, true
 from sqlalchemy.ext.asyncio import AsyncConnection
-from sqlalchemy.sql.dml import Insert, Update
+from sqlalchemy.sql.dml import Delete, Insert, Update
 from sqlalchemy.sql.selectable import Select
 
 from common.adapters.sql.rows import Row
 
 T = TypeVar("T")
-Statement = Select[Any] | Insert | Update
+Statement = Select[Any] | Insert | Update | Delete
 Parameters = Mapping[str, Any]
 _Columns = Sequence[tuple[str, ColumnElement[Any]]]
-# A transaction as a generator, which yields each statement with its parameters and receives its rows. It may run in another
-# thread and more than once, so it must do nothing else.
-Script = Callable[[], Generator[tuple["PreparedStatement", Parameters], Sequence[Row], T]]
+# A transaction as a generator, which yields each statement with its parameters and receives its rows. A list of parameters
+# executes the statement for each. A script may run in another thread and more than once, so it must do nothing else.
+Steps = Generator[tuple["PreparedStatement", Parameters | list[dict[str, Any]]], Sequence[Row], T]
+Script = Callable[[], Steps[T]]
 
 # A returned column that isn't null if the commit needn't wait for the disk.
 NOT_DURABLE = "not_durable"
@@ -37,14 +38,14 @@ class PreparedStatement:
 
     def __init__(self, statement: Statement, dialect: Dialect, durable_unless: ColumnElement[bool] | None = None) -> None:
         self.statement = statement
-        self._columns = list(statement.exported_columns.items())
+        self._columns = [(str(name), column) for name, column in statement.exported_columns.items()]
         self.returns_rows = bool(self._columns)
         self._dialect = dialect
         self._durable_unless = durable_unless
-        self._forms: dict[tuple[object, ...], Form] = {}
+        self._forms: dict[tuple[bool, frozenset[str]], Form] = {}
 
     def form(self, parameters: Parameters, *, durable: bool = True) -> "Form":
-        key = (durable, *parameters)
+        key = durable, frozenset(parameters)
         if (form := self._forms.get(key)) is None:
             statement = self._marked(self._durable_unless if durable else true())
             form = self._forms[key] = Form(statement, self._dialect, parameters, self._columns)

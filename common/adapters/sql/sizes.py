@@ -1,6 +1,6 @@
 """Adds a source's further size to an image in the usual case, with few statements and without waiting for the disk."""
 
-from collections.abc import Collection, Generator, Sequence
+from collections.abc import Collection
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -11,8 +11,8 @@ from sqlalchemy import Integer, Text, bindparam, func, insert, or_, select, upda
 from common.adapters.earlier_releases import NEEDS_NEWER_WORKER, real_processing
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import new_rows
-from common.adapters.sql.prepared import Parameters, PreparedStatement
-from common.adapters.sql.rows import IMAGES, Row
+from common.adapters.sql.prepared import PreparedStatement, Steps
+from common.adapters.sql.rows import IMAGES
 from common.adapters.sql.transitions import JOB_ID
 from common.adapters.sql.turns import OF_ACCOUNT, new_turn
 from common.domain.image import NO_PROCESSING
@@ -40,7 +40,7 @@ class SizeAdder:
         inserting = self._inserting = self._inserting or self._inserting_if_new([name for name in row if name in _C])
         image = {"of_image": new.image_id}
 
-        def script() -> Generator[tuple[PreparedStatement, Parameters], Sequence[Row], Job | None]:
+        def script() -> Steps[Job | None]:
             # A statement of its own, so that the next one sees what the lock's previous holder has added.
             if not (locked := (yield self._locking, image)):
                 return None

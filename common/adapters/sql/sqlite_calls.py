@@ -7,7 +7,7 @@ before it begins is skipped. One that has begun is finished, because only the th
 import asyncio
 import sqlite3
 from collections import deque
-from collections.abc import Generator, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any, TypeVar
@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from sqlalchemy import exc
 
 from common.adapters.sql.engine import connect_sqlite
-from common.adapters.sql.prepared import NOT_DURABLE, Parameters, PreparedStatement, Script
+from common.adapters.sql.prepared import NOT_DURABLE, Parameters, PreparedStatement, Script, Steps
 from common.adapters.sql.rows import Row
 
 T = TypeVar("T")
@@ -30,7 +30,7 @@ class SqliteCalls:
         self._writes = _Lane(_Writer(path, time_limit_seconds), write_lock)
 
     async def rows(self, statement: PreparedStatement, parameters: Parameters, *, durable: bool) -> Sequence[Row]:
-        def script() -> Generator[tuple[PreparedStatement, Parameters], Sequence[Row], Sequence[Row]]:
+        def script() -> Steps[Sequence[Row]]:
             return (yield statement, parameters)
 
         return await (self._lookups if statement.statement.is_select else self._writes).call(script, durable=durable)
@@ -87,8 +87,11 @@ class _Reader:
         try:
             statement, parameters = next(steps)
             while True:
-                form, changes = statement.form(parameters), self.connection.total_changes
-                rows = [form.row(each) for each in self.connection.execute(*form.bound(parameters)).fetchall()]
+                changes = self.connection.total_changes
+                rows: list[Row] = []
+                for each in parameters if isinstance(parameters, list) else [parameters]:
+                    form = statement.form(each)
+                    rows += map(form.row, self.connection.execute(*form.bound(each)).fetchall())
                 if call.durable and self.connection.total_changes != changes:
                     needs_disk |= not (rows and rows[0].get(NOT_DURABLE))
                 statement, parameters = steps.send(rows)
