@@ -31,6 +31,7 @@ from common.config.settings import Settings, load
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.principal import Principal
+from common.usecases.jobs import attempt_job
 from common.usecases.jobs.claim_job import JobSlots
 from common.usecases.jobs.process_job import ProcessPolicy, process_job
 from common.wiring import open_ports
@@ -64,11 +65,18 @@ class System:
         self._wires = wires
         self._uploaded: list[str] = []
 
+    @property
+    def gateway(self):
+        return self._http._transport.app.state.gateway
+
     async def upload(self) -> str:
         response = await self._http.post("/api/v1/upload", files={"image": ("cat.jpg", PICTURE)})
         assert response.status_code == 202, response.text
         self._uploaded.append(response.json()["id"])
         return self._uploaded[-1]
+
+    async def show(self, name):
+        assert (await self._http.get(f"/s/shop/{name}?w=100&auto=format")).status_code == 200
 
     async def status(self, image_id: str) -> str:
         response = await self._http.get(f"/api/v1/images/{image_id}/status")
@@ -103,12 +111,13 @@ class System:
         return {name: one.connections for name, one in self._wires.items()}
 
     async def delete_all(self) -> None:
-        for image_id in self._uploaded:
+        copies = (await self._http.get("/api/v1/images?key_prefix=shop/")).json()["items"]
+        for image_id in {*self._uploaded, *(copy["id"] for copy in copies)}:
             assert (await self._http.delete(f"/api/v1/images/{image_id}")).status_code == 200
 
 
 @pytest.fixture
-async def system(postgres_url: str, redis_url: str, rabbitmq_url: str, minio_endpoint: str) -> AsyncIterator[System]:
+async def system(postgres_url: str, redis_url: str, rabbitmq_url: str, minio_endpoint: str, tmp_path) -> AsyncIterator[System]:
     """Behind the wires, on names of its own. What it stores is gone afterwards."""
     own_number = own_database(redis_url)
     async with AsyncExitStack() as stack:
@@ -135,6 +144,7 @@ async def system(postgres_url: str, redis_url: str, rabbitmq_url: str, minio_end
             rabbitmq_url=through["rabbitmq"],
             minio_endpoint=through["minio"],
             rate_limit="off",
+            sources={"shop": {"origin": str(tmp_path), "public": True, "owner": "alice"}},
             postgres_pool_size=POOL,
             worker_processes=RENDERS_AT_ONCE,
         )
@@ -202,6 +212,34 @@ async def test_the_uploads_of_a_burst_need_no_statement_of_their_own_to_become_q
     await system.until_acked(1)
 
     assert system.calls("postgres") == {"statement": 3}
+
+
+async def test_a_first_request_by_path_is_one_lookup_and_one_transaction_of_the_gateway(system, tmp_path, monkeypatch):
+    # given that nothing expires, and that the original is stored before the picture is rendered
+    monkeypatch.setattr("common.usecases.links.make_room.MEASURE_SECONDS", 3600)
+    monkeypatch.setattr("common.usecases.links.find_picture.LONGEST_WAIT_SECONDS", RENDER_WAIT_SECONDS)
+    monkeypatch.setattr("common.adapters.redis.handover.HANDOVER_SECONDS", 3600)
+    system.gateway.links._cache._max_age_seconds = 3600
+    monkeypatch.setattr("common.usecases.links.make_room.WRITE_SECONDS", 3600)
+    copies, hand_over = system.gateway.sources._images._copies, attempt_job.hand_over_result
+
+    async def hand_over_later(*arguments):
+        await asyncio.gather(*copies._storing)
+        await hand_over(*arguments)
+
+    monkeypatch.setattr(attempt_job, "hand_over_result", hand_over_later)
+    for name in ("cat.jpg", "dog.jpg"):
+        (tmp_path / name).write_bytes(PICTURE)
+        system.forget_calls()
+
+        # when
+        await system.show(name)
+        await system.until_acked(1)
+
+    # then the worker claims the size and any others, completes it, and gives the copy its placeholder in two statements
+    assert system.calls("postgres") == {"statement": 1 + 6 + 5}
+    assert system.calls("minio") == {"PUT": 2, "GET": 1}
+    assert system.calls("rabbitmq") == {"publish": 1, "ack": 1}
 
 
 async def test_a_final_status_is_read_from_the_cache_alone(system: System, monkeypatch) -> None:
