@@ -1,7 +1,7 @@
 """Find the picture that a source's URL shows, or else the source's fallback."""
 
 from dataclasses import replace
-from functools import lru_cache, partial
+from functools import lru_cache
 from uuid import UUID
 
 from common.dialects import Original
@@ -61,7 +61,7 @@ class SourcePictures:
         requester, formats = Requester(request.source, request.is_signed, client.address), request.options.auto_formats
         # Marks are found after the picture, and a copy by query makes room for itself before its sizes do.
         is_plain = not request.mark_paths and not source_path.target
-        size = RequestedSize(self._pictures, requester, partial(_steps, request, marks=()), formats, client.accept)
+        size = RequestedSize(self._pictures, requester, lambda upload: _steps(request, upload, ()), formats, client.accept)
         gone: list[UUID] = []
         failed: list[Rendition] = []
         while len(gone) < 2:
