@@ -23,15 +23,17 @@ from tests.support.chaos.ledger import Row
 from tests.support.chaos.load import TIME_LIMIT_SECONDS
 from tests.support.chaos.origin import PATHS, READABLE, content_of, identify
 from tests.support.chaos.stored import audit_objects, unfinished_files
-from tests.support.chaos.system import Program, System, wait_until_idle
+from tests.support.chaos.system import NO_CERTIFICATES, Program, System, wait_until_idle
 from tests.support.chaos.visitors import DRAIN_SECONDS, NEW_SOURCE
 
 # Nobody asks for the last one before the end, so it shows that the service still has the original, or fetches it again.
 FIRST_WIDTH, SECOND_WIDTH, LAST_WIDTH = 40, 60, 80
+# No other picture has it, so a proxy knows the result by its header.
+KILLING_WIDTH = 47
 PAGES_PER_SECOND, FILES_OF_A_PAGE = 0.3, 4
 AT_ONCE = 8
 # Another fault may keep a page from loading. The kill then waits for one of the next pages.
-PAGE_SECONDS, PAGES_SECONDS = 4, 20
+PAGES_SECONDS = 20
 # A gateway that is paused while it reads a file gives a 502.
 POSTPONED = ("429", "502", "503", "no response")
 PNG_END = b"IEND\xaeB`\x82"
@@ -106,35 +108,24 @@ class Newcomers:
                 program.kill()
 
         store, deadline = self._system.proxies.get("minio"), time.monotonic() + PAGES_SECONDS
-        writes = rf"PUT \S*/({'|'.join(buckets)})/".encode()
         while time.monotonic() < deadline:
-            with store.withholding(writes) if store else nullcontext():
-                if shown := asyncio.run(self._open_page(gateway.url, kill)):
+            # A worker whose write is withheld takes no other job, and a crowd makes a race easier to win.
+            page = self._new_page(1 if store else FILES_OF_A_PAGE)
+            marks = {Bucket.RAW: _content(page[0]), Bucket.PROCESSED: b"IHDR" + KILLING_WIDTH.to_bytes(4)}
+            with store.withholding([marks[bucket] for bucket in buckets]) if store else nullcontext():
+                if shown := asyncio.run(self._open_page(gateway.url, page, kill)):
                     return self._is_unstored(shown)
-            time.sleep(1)
+            time.sleep(0.5)
             if gateway not in programs:
                 gateway = dice.choice(self._system.gateways)
         kill()
         return False
 
-    async def _open_page(self, url: str, at_first_picture: Callable[[], None]) -> list[int]:
+    async def _open_page(self, url: str, page: Sequence[int], at_picture: Callable[[], None]) -> list[int]:
         """Returns the files that were shown."""
-        shown = []
-
-        async def visit(number: int) -> None:
-            if await self._visit(http, url, number, FIRST_WIDTH, at_first_picture) == "200":
-                shown.append(number)
-
-        async with _client(PAGE_SECONDS) as http:
-            visits = [asyncio.create_task(visit(number)) for number in self._new_page()]
-            for ended in asyncio.as_completed(visits):
-                await ended
-                if shown:
-                    break
-            for each in visits:
-                each.cancel()
-            await asyncio.wait(visits)
-        return shown
+        async with _client() as http:
+            statuses = await asyncio.gather(*(self._visit(http, url, number, KILLING_WIDTH, at_picture) for number in page))
+        return [number for number, status in zip(page, statuses, strict=True) if status == "200"]
 
     def _is_unstored(self, numbers: Iterable[int]) -> bool:
         """False if another fault has stopped the database."""
@@ -144,10 +135,10 @@ class Newcomers:
             return any(f"{NEW_SOURCE}/{number}.png" not in copies for number in numbers)
         return False
 
-    def _new_page(self) -> list[int]:
-        page = [next(self._numbers) for _ in range(FILES_OF_A_PAGE)]
+    def _new_page(self, files: int = FILES_OF_A_PAGE) -> list[int]:
+        page = [next(self._numbers) for _ in range(files)]
         for number in page:
-            (self._origin / f"{number}.png").write_bytes(content_of(READABLE, PATHS, number))
+            (self._origin / f"{number}.png").write_bytes(_content(number))
         return page
 
     async def _visit(
@@ -214,5 +205,10 @@ class Newcomers:
         )
 
 
-def _client(seconds: float = TIME_LIMIT_SECONDS) -> httpx.AsyncClient:
-    return httpx.AsyncClient(timeout=seconds, trust_env=False)
+def _content(number: int) -> bytes:
+    """Its colour is that of a path which the other origin lacks."""
+    return content_of(READABLE, PATHS, number)
+
+
+def _client() -> httpx.AsyncClient:
+    return httpx.AsyncClient(timeout=TIME_LIMIT_SECONDS, trust_env=False, verify=NO_CERTIFICATES)

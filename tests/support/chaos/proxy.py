@@ -5,11 +5,10 @@ they ask for is in force.
 """
 
 import asyncio
-import re
 import socket
 import struct
 import threading
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from types import TracebackType
 from typing import Any, Literal, Self, TypeVar
@@ -39,7 +38,7 @@ class Proxy:
         self._to_hold: bytes | None = None
         self._released = asyncio.Event()
         self._bytes_per_second: float | None = None
-        self._withheld: dict[asyncio.Event, re.Pattern[bytes]] = {}
+        self._withheld: dict[asyncio.Event, Sequence[bytes]] = {}
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -86,12 +85,12 @@ class Proxy:
         self._to_hold = containing
 
     @contextmanager
-    def withholding(self, pattern: bytes) -> Iterator[None]:
-        """Holds every piece that begins with the pattern, and resets those connections in the end, so the pieces never arrive.
+    def withholding(self, marks: Sequence[bytes]) -> Iterator[None]:
+        """Holds each piece for the server that contains a mark, and resets its connection in the end, so it never arrives.
 
         `heal` doesn't end this, so it can be there together with another fault."""
         ended = asyncio.Event()
-        self._loop.call_soon_threadsafe(self._withheld.__setitem__, ended, re.compile(pattern))
+        self._loop.call_soon_threadsafe(self._withheld.__setitem__, ended, marks)
         try:
             yield
         finally:
@@ -197,7 +196,7 @@ class Proxy:
     async def _pass_on(self, source: asyncio.StreamReader, target: asyncio.StreamWriter, direction: Direction) -> None:
         """Copies bytes until the end of the stream, and passes that on too."""
         while chunk := await source.read(CHUNK_BYTES):
-            if ended := next((event for event, pattern in self._withheld.items() if pattern.match(chunk)), None):
+            if direction == "to_server" and (ended := self._end_of_withholding(chunk)):
                 await ended.wait()
                 raise ConnectionResetError
             if self._to_hold and self._to_hold in chunk:
@@ -216,6 +215,9 @@ class Proxy:
             await self._passing.wait()
         if target.can_write_eof():
             target.write_eof()
+
+    def _end_of_withholding(self, chunk: bytes) -> asyncio.Event | None:
+        return next((ended for ended, marks in self._withheld.items() if any(mark in chunk for mark in marks)), None)
 
     def _passed(self, chunk: bytes) -> bytes:
         return chunk
