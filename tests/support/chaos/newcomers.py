@@ -108,24 +108,30 @@ class Newcomers:
                 program.kill()
 
         store, deadline = self._system.proxies.get("minio"), time.monotonic() + PAGES_SECONDS
+        may_restart = bool(store) and gateway in programs
         while time.monotonic() < deadline:
             # A worker whose write is withheld takes no other job, and a crowd makes a race easier to win.
             page = self._new_page(1 if store else FILES_OF_A_PAGE)
             marks = {Bucket.RAW: _content(page[0]), Bucket.PROCESSED: b"IHDR" + KILLING_WIDTH.to_bytes(4)}
             with store.withholding([marks[bucket] for bucket in buckets]) if store else nullcontext():
-                if shown := asyncio.run(self._open_page(gateway.url, page, kill)):
-                    return self._is_unstored(shown)
+                statuses = asyncio.run(self._open_page(gateway.url, page, kill))
+                if "200" in statuses:
+                    return self._is_unstored(number for number, status in zip(page, statuses, strict=True) if status == "200")
+            if may_restart and "503" in statuses:
+                # After a failed write, a gateway stores before it responds, for minutes.
+                may_restart = False
+                gateway.kill()
+                gateway.start_again()
             time.sleep(0.5)
             if gateway not in programs:
                 gateway = dice.choice(self._system.gateways)
         kill()
         return False
 
-    async def _open_page(self, url: str, page: Sequence[int], at_picture: Callable[[], None]) -> list[int]:
-        """Returns the files that were shown."""
+    async def _open_page(self, url: str, page: Sequence[int], at_picture: Callable[[], None]) -> list[str]:
+        """Returns the statuses."""
         async with _client() as http:
-            statuses = await asyncio.gather(*(self._visit(http, url, number, KILLING_WIDTH, at_picture) for number in page))
-        return [number for number, status in zip(page, statuses, strict=True) if status == "200"]
+            return await asyncio.gather(*(self._visit(http, url, number, KILLING_WIDTH, at_picture) for number in page))
 
     def _is_unstored(self, numbers: Iterable[int]) -> bool:
         """False if another fault has stopped the database."""
