@@ -1,24 +1,20 @@
 """Signs links, and the requests that the MinIO SDK doesn't send."""
 
 import base64
-import hashlib
-import hmac
 import re
-import time
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from functools import lru_cache
 from urllib.parse import SplitResult
 
 from minio.credentials.credentials import Credentials
 from minio.helpers import BaseURL
-from minio.signer import presign_v4
+from minio.signer import presign_v4, sign_v4_s3
+from minio.time import to_amz_date
 
 from common.ports.blob_store import LINK_SECONDS, UploadLink
 
 CHECKSUM = "x-amz-checksum-sha256"
 UNSIGNED_PAYLOAD = "UNSIGNED-PAYLOAD"
-_ALGORITHM = "AWS4-HMAC-SHA256"
 
 
 def checksum_of(sha256: str) -> str:
@@ -34,31 +30,20 @@ def digest_of(checksum: str) -> str | None:
 def signed_headers(
     method: str, url: SplitResult, headers: Mapping[str, str], region: str, credentials: Credentials
 ) -> dict[str, str]:
-    """Signs all headers, with AWS's Signature Version 4. The URL's path and query must be in their canonical encoding.
-
-    The SDK's signer derives the day's key for each request, and takes several times as long. Source:
-    https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html"""
-    now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
-    sent = {**headers, "Host": url.netloc, "X-Amz-Content-Sha256": UNSIGNED_PAYLOAD, "X-Amz-Date": now}
+    now = datetime.now(UTC)
+    sent = {**headers, "Host": url.netloc, "X-Amz-Content-Sha256": UNSIGNED_PAYLOAD, "X-Amz-Date": to_amz_date(now)}
     if credentials.session_token:
         sent["X-Amz-Security-Token"] = credentials.session_token
-    canonical = sorted((name.lower(), " ".join(value.split())) for name, value in sent.items())
-    lines, names = "".join(f"{name}:{value}\n" for name, value in canonical), ";".join(name for name, _ in canonical)
-    query = "&".join(sorted(url.query.split("&"), key=lambda pair: pair.partition("=")))
-    request = "\n".join((method, url.path or "/", query, lines, names, UNSIGNED_PAYLOAD))
-    scope = f"{now[:8]}/{region}/s3/aws4_request"
-    text = "\n".join((_ALGORITHM, now, scope, hashlib.sha256(request.encode()).hexdigest()))
-    signature = hmac.digest(_signing_key(credentials.secret_key, now[:8], region), text.encode(), "sha256").hex()
-    signed = f"Credential={credentials.access_key}/{scope}, SignedHeaders={names}, Signature={signature}"
-    return sent | {"Authorization": f"{_ALGORITHM} {signed}"}
-
-
-@lru_cache(maxsize=64)
-def _signing_key(secret_key: str, day: str, region: str) -> bytes:
-    key = f"AWS4{secret_key}".encode()
-    for part in (day, region, "s3", "aws4_request"):
-        key = hmac.digest(key, part.encode(), "sha256")
-    return key
+    signed = sign_v4_s3(
+        method=method,
+        url=url,
+        region=region,
+        headers=dict(sent),
+        credentials=credentials,
+        content_sha256=UNSIGNED_PAYLOAD,
+        date=now,
+    )
+    return sent | {"Authorization": str(signed["Authorization"])}
 
 
 def presigned_get(
