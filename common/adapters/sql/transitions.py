@@ -4,7 +4,21 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import CTE, BindParameter, ColumnElement, Update, bindparam, case, func, literal, or_, select, true, update
+from sqlalchemy import (
+    CTE,
+    BindParameter,
+    ColumnElement,
+    Update,
+    bindparam,
+    case,
+    func,
+    literal,
+    literal_column,
+    or_,
+    select,
+    true,
+    update,
+)
 
 from common.adapters.sql import turns
 from common.adapters.sql.database import Database
@@ -17,6 +31,9 @@ _C = IMAGES.c
 JOB_ID, FENCE = bindparam("of_image", type_=_C.id.type), bindparam("of_fence", type_=_C.fence.type)
 # A source's size can be made again, so a write that changes only its row needn't be durable.
 IS_SOURCES_SIZE = _C.by_source & (_C.asked_by == AskedBy.LINK)
+# Not parameters: SQLite would compare their values with the partial indexes, and so prepare the statement again for each call.
+_IS_UPLOADED = _C.status == literal_column("'uploaded'")
+_NOT_QUARANTINED = _C.deaths < literal_column(str(CRASHES_BEFORE_QUARANTINE))
 _UPLOAD = bindparam("of_upload", type_=_C.id.type)
 
 
@@ -30,7 +47,7 @@ def is_final() -> ColumnElement[bool]:
 
 
 def may_be_claimed(db: Database) -> ColumnElement[bool]:
-    return or_(_C.status == ImageStatus.UPLOADED, _C.queued_at.is_not(None), _C.due_at <= db.current_time())
+    return or_(_IS_UPLOADED, _C.queued_at.is_not(None), _C.due_at <= db.current_time())
 
 
 def lock_claimable(db: Database, *conditions: ColumnElement[bool]) -> CTE:
@@ -39,9 +56,7 @@ def lock_claimable(db: Database, *conditions: ColumnElement[bool]) -> CTE:
     Waits for whoever else has locked them. A worker is often as fast as the gateway that marks them as queued, and to skip them
     would leave them without a worker and without a message."""
     of_upload = or_(_C.id == _UPLOAD, _C.upload_id == _UPLOAD) & ~_C.deleted
-    rows = select(_C.id, _C.queued_at).where(
-        of_upload, ~is_final(), may_be_claimed(db), _C.deaths < CRASHES_BEFORE_QUARANTINE, *conditions
-    )
+    rows = select(_C.id, _C.queued_at).where(of_upload, ~is_final(), may_be_claimed(db), _NOT_QUARANTINED, *conditions)
     if db.is_postgres:
         # One order of locks avoids deadlocks. SQLite locks the whole database.
         rows = rows.order_by(*UPLOAD_FIRST).with_for_update()
