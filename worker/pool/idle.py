@@ -1,11 +1,12 @@
 """Keeps idle render processes for their owners' next pictures, because a new process costs more than a small picture.
 
 A worker has memory for a full-sized process in each of its slots. The most recently used idle processes occupy the slots in which
-nothing renders. All others share a bound on memory, and the least recently used ones end first.
+nothing renders. All others share a bound on memory, and those whose owners have rendered least of late end first.
 """
 
 import asyncio
 import time
+from collections import Counter
 from dataclasses import dataclass
 
 from common.observability.telemetry import CHILDREN_KEPT
@@ -19,6 +20,10 @@ _DEFAULT_SHARE_OF_MACHINE = 8
 MAX_PROCESSES = 64
 # A process that is idle for this long releases the memory that it keeps for its next picture.
 REST_SECONDS = 1.0
+# Those in the first half of the bound wait longer: they are likely to render again, and would pay page faults for it.
+BUSY_REST_SECONDS = 10.0
+# After so many renders, all earlier ones count half. This also bounds how many owners are remembered.
+HALF_LIFE_RENDERS = 512
 
 
 def default_idle_bytes() -> int:
@@ -32,6 +37,7 @@ class _Idle:
     process: RenderProcess
     since: float
     size_bytes: int | None = None
+    rest_seconds: float = REST_SECONDS
 
 
 class IdleProcesses:
@@ -44,6 +50,8 @@ class IdleProcesses:
         # The most recently used one comes first.
         self._idle: list[_Idle] = []
         self._timer: asyncio.TimerHandle | None = None
+        self._renders = Counter[str]()
+        self._until_halving = HALF_LIFE_RENDERS
 
     def take(self, owner: str | None) -> RenderProcess | None:
         """Returns the owner's most recently used process. If there is none, or no owner, makes room for a new process."""
@@ -58,6 +66,7 @@ class IdleProcesses:
         """Frees a slot, and keeps its process if there is one."""
         self._free_slots += 1
         if process:
+            self._count_render(process.owner)
             self._idle.insert(0, _Idle(process, time.monotonic()))
             CHILDREN_KEPT.inc()
             self._check_later()
@@ -69,9 +78,25 @@ class IdleProcesses:
             self._timer.cancel()
             self._timer = None
 
+    def _count_render(self, owner: str) -> None:
+        self._renders[owner] += 1
+        self._until_halving -= 1
+        if not self._until_halving:
+            self._until_halving = HALF_LIFE_RENDERS
+            self._renders = Counter({name: count // 2 for name, count in self._renders.items() if count > 1})
+
+    def _outside_slots(self) -> list[_Idle]:
+        """The busiest owners' come first, and among equals the most recently used. An owner's nth process counts an nth."""
+        seen, worth = dict[str, int](), dict[_Idle, float]()
+        for each in self._idle:
+            owner = each.process.owner
+            seen[owner] = seen.get(owner, 0) + 1
+            worth[each] = self._renders[owner] / seen[owner]
+        return sorted(self._idle[self._free_slots :], key=worth.__getitem__, reverse=True)
+
     def _keep_within_bound(self) -> None:
         room = self._max_bytes
-        for number, each in enumerate(self._idle[self._free_slots :]):
+        for number, each in enumerate(self._outside_slots()):
             if each.size_bytes is None and each.process.memory:
                 each.size_bytes = each.process.memory.measure()
             # A process that is too large doesn't push out the smaller ones after it.
@@ -79,6 +104,7 @@ class IdleProcesses:
                 self._end(each)
             else:
                 room -= each.size_bytes
+                each.rest_seconds = BUSY_REST_SECONDS if room > self._max_bytes // 2 else REST_SECONDS
 
     def _check_later(self) -> None:
         if self._idle and not self._timer:
@@ -90,7 +116,7 @@ class IdleProcesses:
             each.size_bytes = None  # it may have shrunk or grown
             if now - each.since >= self._max_seconds:
                 self._end(each)
-            elif now - each.since >= REST_SECONDS:
+            elif now - each.since >= each.rest_seconds:
                 each.process.rest()
         self._keep_within_bound()
         self._check_later()
