@@ -45,6 +45,7 @@ HELD = ".held"
 class FileBlobStore:
     def __init__(self, root: Path) -> None:
         self._root = root.absolute()
+        self._has_buckets = False
         self._incoming = f"{self._root}/.incoming"
         self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="files")
         # If the folder can't be used, `check` says so. The program starts all the same.
@@ -148,7 +149,11 @@ class FileBlobStore:
     async def check(self) -> None:
         def try_out() -> None:
             for bucket in Bucket:
-                (self._root / bucket).mkdir(parents=True, exist_ok=True)
+                if self._has_buckets:
+                    (self._root / bucket).stat()  # making it again would hide that the folder isn't mounted
+                else:
+                    (self._root / bucket).mkdir(parents=True, exist_ok=True)
+            self._has_buckets = True
             with self._new_file() as (file, _):
                 file.write(b"writable")
             free = shutil.disk_usage(self._root).free

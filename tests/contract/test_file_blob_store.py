@@ -303,3 +303,15 @@ async def test_keys_of_several_runs_are_merged_in_order(root, monkeypatch, count
         await store.put(Bucket.RAW, key, b"content", "image/png", durable=False)
 
     assert [key async for key in store.keys(Bucket.RAW)] == sorted(keys)
+
+
+async def test_a_check_does_not_take_an_empty_mount_point_for_the_store(tmp_path):
+    store = FileBlobStore(tmp_path / "blobs")
+    await store.check()
+    (tmp_path / "blobs").rename(tmp_path / "unmounted")
+    (tmp_path / "blobs").mkdir()
+
+    with pytest.raises(Unavailable):
+        await store.check()
+    with pytest.raises(Unavailable):
+        await store.read(Bucket.RAW, "a", 1)

@@ -58,7 +58,9 @@ def lose(world, place, how):
     objects = world.ports.blobs.objects
     content = objects.pop(place)
     if how != "missing":
-        objects[place] = content[:5] if how == "cut" else bytes(len(content))
+        objects[place] = (
+            content[:5] if how == "cut" else content[:40].ljust(len(content), b"\0") if how == "end" else bytes(len(content))
+        )
 
 
 @pytest.mark.parametrize("work", WORK)
@@ -109,7 +111,7 @@ async def test_an_original_on_its_way_is_taken_from_the_handover(work):
         assert original not in world.ports.blobs.unsynced
 
 
-@pytest.mark.parametrize("how", ["missing", "cut"])
+@pytest.mark.parametrize("how", ["missing", "cut", "end"])
 @pytest.mark.parametrize("work", ["tags", "issued link", "name", "served link", "original"])
 async def test_a_lost_copy_is_refused_and_fetched_again(work, how):
     async with shop() as world:
@@ -131,8 +133,21 @@ async def test_a_copy_that_loses_its_file_keeps_the_owners_work():
 
         response = await WORK["name"](world.http, image)
 
-        assert (response.status_code, "backup" in response.json()["detail"]) == (404, True)
-        assert [each["tags"] for each in await images(world)] == [["cat"]]
+        assert (response.status_code, "by its path" in response.json()["detail"]) == (404, True)
+        assert await shown(world) == made(OLD, SIZE)
+        assert [(each["id"], each["tags"]) for each in await images(world)] == [(str(image), ["cat"])]
+        assert (await WORK["name"](world.http, image)).is_success
+
+
+async def test_an_uploads_size_is_made_once_its_file_is_back():
+    async with shop() as world:
+        await world.uploaded(content=OLD, processing="none", key="shop/cat.jpg")
+        original = Bucket.RAW, (await images(world))[0]["id"]
+        lose(world, original, "missing")
+        assert (await world.http.get(f"{CAT}?w=32")).status_code == 409
+
+        world.ports.blobs.objects[original] = OLD
+
         assert await shown(world) == made(OLD, SIZE)
 
 

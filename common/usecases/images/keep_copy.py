@@ -34,22 +34,22 @@ async def keep_original(ports: Ports, upload: Upload) -> None:
 async def ensure_original(ports: Ports, upload: Upload) -> None:
     """Returns once a copy's whole original is in the store. Makes no call for an upload.
 
-    Raises Unavailable, and FileLost. A lost copy without the owner's work is deleted, so that its path fetches the file again."""
+    Raises Unavailable, and FileLost. A lost copy is withdrawn, so that its path fetches the file again."""
     if not upload.is_copy:
         return
     for seconds in PAUSES_SECONDS:
         await asyncio.sleep(seconds)
-        if await _is_stored(ports, Bucket.RAW, upload.raw_key, upload.size_bytes):
+        if await _is_whole(ports, upload):
             return
         content = await ports.handover.get(upload.raw_key)
         if content is not None and hashlib.sha256(content).hexdigest() == upload.sha256:
             await ports.blobs.put(Bucket.RAW, upload.raw_key, content, upload.content_type)
             return
-    if await ports.keys.has_owners_work(upload.id):
-        raise FileLost
     log.warning("a copy has lost its file", image_id=str(upload.id))
     await withdraw_copy(ports, upload.id)
-    raise FileLost("This copy of a source's file is lost. Request the picture by its path, and use the new image that has its key.")
+    raise FileLost(
+        "This copy of a source's file is lost. Request the picture by its path, and use the image that then has its key."
+    )
 
 
 async def keep_size(ports: Ports, rendition: Rendition) -> bool:
@@ -67,6 +67,20 @@ async def sync_result(ports: Ports, rendition: Rendition) -> None:
     if rendition.result:
         with suppress(BlobNotFound):  # it was deleted just now
             await ports.blobs.sync(Bucket.PROCESSED, rendition.result.key)
+
+
+async def _is_whole(ports: Ports, copy: Upload) -> bool:
+    """Reads the file only until the owner's work has made it durable. Before, a power loss may have left zeros anywhere."""
+    if not await _is_stored(ports, Bucket.RAW, copy.raw_key, copy.size_bytes):
+        return False
+    if await ports.keys.has_owners_work(copy.id):
+        return True
+    digest = hashlib.sha256()
+    with suppress(BlobNotFound):
+        async with ports.blobs.open(Bucket.RAW, copy.raw_key) as blob:
+            async for chunk in blob.chunks:
+                digest.update(chunk)
+    return digest.hexdigest() == copy.sha256
 
 
 async def _is_stored(ports: Ports, bucket: Bucket, key: str, size_bytes: int) -> bool:

@@ -115,9 +115,12 @@ class PathImages:
         await withdraw_copy(self._ports, upload.id)
         self.forget(source_path)
 
+    async def is_stored(self, upload: Upload) -> bool:
+        return await reaches_store(self._ports, upload)
+
     async def came_late(self, upload: Upload) -> bool:
         """For a copy whose file a worker has missed. Returns whether the store has it by now, and then stores files first."""
-        if is_stored := await reaches_store(self._ports, upload):
+        if is_stored := await self.is_stored(upload):
             self._copies.store_first()
         return is_stored
 

@@ -102,8 +102,11 @@ class SourcePictures:
                 await self._images.drop_corrupt(source_path, upload, error)
             raise error
         copies = [(source_path, upload) for source_path, upload in causes if upload.is_copy]
-        if failure.code is not FailureCode.SOURCE_MISSING or not copies or retries == MAX_RETRIES:
+        if failure.code is not FailureCode.SOURCE_MISSING or retries == MAX_RETRIES:
             return False
+        if not copies:
+            # An upload's file may be back, from a backup or a folder that wasn't mounted.
+            return not retries and any([await self._images.is_stored(upload) for _, upload in causes])
         for source_path, upload in copies:
             if retries or not await self._images.came_late(upload):
                 await self._images.drop(source_path, upload)
