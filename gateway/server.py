@@ -11,7 +11,7 @@ import struct
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 
 import h11
 from h11 import _readers
@@ -23,6 +23,7 @@ from common.domain.ids import uuid7
 from common.errors import BadRequest, HeadersTooLarge, ImageProcessorError, Unavailable
 from common.observability.telemetry import HTTP_REQUESTS, log
 from common.runtime.serving import max_connections
+from gateway.http.joined_writes import JoinedWrites
 from gateway.problems import HEADERS_TOO_LARGE, kind_of, problem_of
 
 # These two are higher than the middleware's limits, because its response explains more.
@@ -169,12 +170,14 @@ class LimitedProtocol(H11Protocol):
 
         Many clients read only after they have sent everything. Closing earlier would reset the connection and lose the response."""
         is_early = is_held = False
+        cycle = self.cycle
 
         async def send_response(message: Message) -> None:
             nonlocal is_early, is_held
             while self.transport.is_closing() and (await receive())["type"] != "http.disconnect":
                 pass  # uvicorn would write to the closed connection until it notices
             if message["type"] == "http.response.start":
+                cycle.transport = cast(asyncio.Transport, JoinedWrites(self.transport))
                 if is_early := self.conn.their_state is h11.SEND_BODY:
                     message = {**message, "headers": [*message["headers"], (b"connection", b"close")]}
             elif is_early and not message.get("more_body"):
