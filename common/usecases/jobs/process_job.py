@@ -202,10 +202,10 @@ async def _renewing_leases(ports: Ports, jobs: Collection[Job], lease: timedelta
     """Renews the leases of these images while the body runs, three times per lease. If one is lost, the body goes on, and the
     fence refuses its result."""
     lost: set[UUID] = set()
+    pause_seconds = lease.total_seconds() / 3
 
     async def renew() -> None:
         while True:
-            await asyncio.sleep(lease.total_seconds() / 3)
             for job in [job for job in jobs if job.id not in lost]:
                 try:
                     if not await ports.jobs.renew(job.id, job.fence, lease):
@@ -214,10 +214,15 @@ async def _renewing_leases(ports: Ports, jobs: Collection[Job], lease: timedelta
                         log.warning("lease lost", attempt=job.attempts)
                 except Unavailable as error:
                     log.warning("lease not renewed", reason=error.reason)
+            await asyncio.sleep(pause_seconds)
 
-    renewing = asyncio.create_task(renew())
+    # Most jobs end before the first renewal, and a timer costs less than a task.
+    renewing: list[asyncio.Task[None]] = []
+    timer = asyncio.get_running_loop().call_later(pause_seconds, lambda: renewing.append(asyncio.create_task(renew())))
     try:
         yield
     finally:
-        renewing.cancel()
-        await asyncio.wait([renewing])
+        timer.cancel()
+        for task in renewing:
+            task.cancel()
+            await asyncio.wait([task])
