@@ -47,13 +47,13 @@ async def store(url: str) -> AsyncIterator[SqlStores]:
 
 
 async def number_of(store: SqlStores, table: str) -> int:
-    async with store._engine.connect() as connection:
+    async with store._from_pool(store._engine) as connection:
         return int((await connection.exec_driver_sql(f"SELECT count(*) FROM {table}")).scalar_one())  # noqa: S608 - ours
 
 
 async def is_in_transaction(store: SqlStores) -> bool:
     """The pool's one connection, as the driver sees it; and it still commits what it is given."""
-    async with store._engine.connect() as connection:
+    async with store._from_pool(store._engine) as connection:
         raw: Any = (await connection.get_raw_connection()).driver_connection
         if isinstance(raw, asyncpg.Connection):
             return raw.is_in_transaction()

@@ -81,7 +81,7 @@ async def age_messages(images: AllStores, age: timedelta = HOUR) -> None:
             row.queued_at = row.queued_at and row.queued_at - age
         return
     assert isinstance(images, SqlStores)
-    async with images._engine.connect() as connection:
+    async with images._from_pool(images._engine) as connection:
         rows = (await connection.execute(IMAGES.select().where(IMAGES.c.queued_at.is_not(None)))).mappings().all()
         for at in {row["queued_at"] for row in rows}:
             await connection.execute(update(IMAGES).where(IMAGES.c.queued_at == at).values(queued_at=at - age))
@@ -99,5 +99,5 @@ async def age_keys(images: AllStores, age: timedelta) -> None:
         images.keys = {name: replace(key, at=used) for name, key in images.keys.items()}
     else:
         assert isinstance(images, SqlStores)
-        async with images._engine.connect() as connection:
+        async with images._from_pool(images._engine) as connection:
             await connection.execute(update(KEYS).values(created_at=used))

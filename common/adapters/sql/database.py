@@ -10,14 +10,14 @@ A write that isn't `durable` doesn't wait for the disk. A power failure may undo
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, TypeVar
 
 from sqlalchemy import ColumnElement, CursorResult, Executable, Interval, Table, Update, bindparam, func, literal
 from sqlalchemy.dialects import postgresql, sqlite
-from sqlalchemy.ext.asyncio import AsyncConnection
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from common.adapters.sql.engine import connected, open_engine, translated
 from common.adapters.sql.postgres_calls import NOT_DURABLE_TRANSACTION, PostgresCalls
@@ -55,13 +55,18 @@ class Database:
     async def close(self) -> None:
         for flush in self._before_close:
             await flush()
-        if isinstance(self._calls, SqliteCalls):
-            await self._calls.close()
+        await self._calls.close()
         for engine in self._engines:
             await engine.dispose()
 
     def connected(self) -> AbstractAsyncContextManager[AsyncConnection]:
-        return connected(self._engine, self.time_limit_seconds) if self.is_postgres else self._sqlite_connected(durable=True)
+        return self._from_pool(self._engine) if self.is_postgres else self._sqlite_connected(durable=True)
+
+    @asynccontextmanager
+    async def _from_pool(self, engine: AsyncEngine) -> AsyncIterator[AsyncConnection]:
+        with self._calls.using_pool() if isinstance(self._calls, PostgresCalls) else nullcontext():
+            async with connected(engine, self.time_limit_seconds) as connection:
+                yield connection
 
     @asynccontextmanager
     async def _sqlite_connected(self, *, durable: bool) -> AsyncIterator[AsyncConnection]:
@@ -77,7 +82,7 @@ class Database:
 
     def scanning(self) -> AbstractAsyncContextManager[AsyncConnection]:
         """Yields a connection for statements that only read, and may read many rows."""
-        return connected(self._scans, self.time_limit_seconds)
+        return self._from_pool(self._scans)
 
     async def scan(self, statement: Executable) -> CursorResult[Any]:
         async with self.scanning() as connection:
@@ -116,7 +121,7 @@ class Database:
 
     async def execute(self, statement: Executable, parameters: dict[str, Any] | None = None) -> CursorResult[Any]:
         # A read needn't keep SQLite's writers waiting.
-        async with connected(self._engine, self.time_limit_seconds) if statement.is_select else self.connected() as connection:
+        async with self._from_pool(self._engine) if statement.is_select else self.connected() as connection:
             return await connection.execute(statement, parameters)
 
     @asynccontextmanager

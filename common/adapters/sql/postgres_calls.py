@@ -1,12 +1,16 @@
-"""Executes prepared statements on connections straight from PostgreSQL's pool."""
+"""Executes prepared statements on connections straight from PostgreSQL's pool.
+
+A checkout and its return cost almost as much CPU time as a statement. So a connection stays checked out for the next call, until
+somebody else needs the pool.
+"""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any, TypeVar
 
 import asyncpg
-from sqlalchemy import exc
+from sqlalchemy import PoolProxiedConnection, exc
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from common.adapters.sql.prepared import Parameters, PreparedStatement, Script
@@ -21,6 +25,23 @@ _BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED"
 class PostgresCalls:
     def __init__(self, engine: AsyncEngine) -> None:
         self._engine = engine
+        self._kept: list[PoolProxiedConnection] = []
+        self._pool_users = 0
+        self._is_closed = False
+
+    @contextmanager
+    def using_pool(self) -> Iterator[None]:
+        """Whoever checks a connection out does so in this block. Meanwhile, none is kept from the pool."""
+        self._return_kept()
+        self._pool_users += 1
+        try:
+            yield
+        finally:
+            self._pool_users -= 1
+
+    async def close(self) -> None:
+        self._is_closed = True
+        self._return_kept()
 
     async def rows(self, statement: PreparedStatement, parameters: Parameters, *, durable: bool) -> Sequence[Row]:
         text, arguments = statement.form(parameters, durable=durable).bound(parameters)
@@ -43,10 +64,7 @@ class PostgresCalls:
         return await self._with_driver(transaction)
 
     async def _with_driver(self, call: Callable[[Any], Awaitable[T]]) -> T:
-        try:
-            pooled = await self._engine.raw_connection()
-        except self._engine.dialect.loaded_dbapi.Error as error:  # wrapped, as `engine.connect` would
-            raise exc.DBAPIError.instance(None, None, error, self._engine.dialect.loaded_dbapi.Error) from error
+        pooled = await self._connection()
         driver: Any = pooled.driver_connection
         try:
             return await call(driver)
@@ -58,7 +76,25 @@ class PostgresCalls:
                         await driver.close()
             raise
         finally:
-            pooled.close()
+            if self._pool_users or self._is_closed:
+                pooled.close()
+            else:
+                self._kept.append(pooled)
+
+    async def _connection(self) -> PoolProxiedConnection:
+        if self._kept:
+            driver: Any = self._kept[-1].driver_connection
+            if not driver.is_closed():
+                return self._kept.pop()
+        try:
+            with self.using_pool():
+                return await self._engine.raw_connection()
+        except self._engine.dialect.loaded_dbapi.Error as error:  # wrapped, as `engine.connect` would
+            raise exc.DBAPIError.instance(None, None, error, self._engine.dialect.loaded_dbapi.Error) from error
+
+    def _return_kept(self) -> None:
+        while self._kept:
+            self._kept.pop().close()
 
 
 async def _fetch(driver: Any, statement: PreparedStatement, parameters: Parameters | list[dict[str, Any]]) -> Sequence[Row]:
