@@ -51,13 +51,18 @@ class Operations(Uploads, Subscriptions):
         key_prefix: str | None = None,
         sha256: str | None = None,
         order: Order | None = None,
+        q: str | None = None,
+        trashed: bool | None = None,
+        earlier: bool | None = None,
     ) -> AsyncGenerator[Image]:
         """Iterates over your images, by default the newest first. An admin gets everybody's, or those of one `owner`.
 
         `tags`: only images that have all of them. `key`: only the one with this key. `name`: a part of the file name.
-        `key_prefix`: what the key begins with. `sha256`: that of the original, in hex. `order`: `newest` or `oldest`."""
+        `key_prefix`: what the key begins with. `sha256`: that of the original, in hex. `order`: `newest` or `oldest`.
+        `q`: words, each of which is a part of the file name, the key, a tag or `metadata["alt"]`.
+        `trashed=True` lists only the trash. `earlier=False` leaves out the earlier versions of replaced images."""
         parameters = given(status=status or None, owner=owner or None, tag=tag_list(tags), key=key, name=name)
-        parameters |= given(key_prefix=key_prefix, sha256=sha256, order=order)
+        parameters |= given(key_prefix=key_prefix, sha256=sha256, order=order, q=q, trashed=trashed, earlier=earlier)
         async with aclosing(self._service.items(IMAGES, {"limit": 100, **parameters})) as images:
             async for image in images:
                 yield image
@@ -82,9 +87,9 @@ class Operations(Uploads, Subscriptions):
         named = (await self.usage()).get("account")
         return named or str(json.loads(urlsafe_b64decode((await self.token()).split(".")[1] + "=="))["sub"])
 
-    async def tags(self) -> AsyncGenerator[TagCount]:
-        """Iterates over the tags of your images, each with its count."""
-        async with aclosing(self._service.items("/api/v1/tags", {})) as tags:
+    async def tags(self, *, earlier: bool | None = None) -> AsyncGenerator[TagCount]:
+        """Iterates over the tags of your images, each with its count. `earlier=False` doesn't count earlier versions."""
+        async with aclosing(self._service.items("/api/v1/tags", given(earlier=earlier))) as tags:
             async for tag in tags:
                 yield tag
 
@@ -96,15 +101,31 @@ class Operations(Uploads, Subscriptions):
         metadata: Mapping[str, Any] | None = None,
         filename: str | None = None,
         focus: Sequence[float] | EllipsisType | None = ...,
+        key: str | None = None,
+        trashed: bool | None = None,
         if_match: str | None = None,
     ) -> Image:
         """Replaces an image's `tags` and `filename`, and merges `metadata` into its own: a value of None removes that field.
 
         `focus`: the point that crops keep, as fractions from the left and the top, such as `(0.3, 0.7)`. None removes it.
+        `key`, `trashed`: see `move`, `trash` and `restore`.
         `if_match`: an ETag from `get_with_etag`. If the image has changed since, this raises Refused (`precondition-failed`)."""
-        changes = given(tags=tags, metadata=metadata, filename=filename) | ({} if focus is ... else {"focus": focus})
+        changes = given(tags=tags, metadata=metadata, filename=filename, key=key, trashed=trashed)
+        changes |= {} if focus is ... else {"focus": focus}
         headers = {} if if_match is None else {"If-Match": if_match}
         return cast(Image, (await self._service.request("PATCH", _address(image_id), json=changes, headers=headers)).json())
+
+    async def move(self, image_id: str, key: str) -> Image:
+        """Gives an image another key. Its id and its links stay. Raises Refused (`key-taken`) if another image has that key."""
+        return await self.update(image_id, key=key)
+
+    async def trash(self, image_id: str) -> Image:
+        """Puts an image into the trash. Its links stop working and its key is free. It is deleted at its `purge_at`."""
+        return await self.update(image_id, trashed=True)
+
+    async def restore(self, image_id: str, key: str | None = None) -> Image:
+        """Takes an image out of the trash, with the key that it had or with `key`. Raises Refused (`key-taken`) as `move` does."""
+        return await self.update(image_id, trashed=False, key=key)
 
     async def get_with_etag(self, image_id: str) -> tuple[Image, str]:
         """Returns an image, and the ETag with which `update` can make sure that nobody has changed it since."""
@@ -149,7 +170,7 @@ class Operations(Uploads, Subscriptions):
         await self._service.request("GET", "/api/v1/processing", params={"processing": processing})
 
     async def delete(self, image_id: str) -> None:
-        """Deletes an image with all its pictures. Does nothing if there is no such image."""
+        """Deletes an image with all its pictures, for good. Does nothing if there is no such image."""
         try:
             await self._service.request("DELETE", _address(image_id))
         except Refused as error:

@@ -67,6 +67,10 @@ class Image(TypedDict):
     replaces: str | None
     focus: list[float] | None
     is_copy: bool
+    trashed: bool
+    trashed_at: str | None
+    trashed_key: str | None
+    purge_at: str | None
     rendition: str | None
     result: Result | None
     renditions: dict[str, Rendition]

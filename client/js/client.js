@@ -116,6 +116,19 @@ export class Client {
     }
   }
 
+  async move(image, key) {
+    if (!key) throw new TypeError('Give the new key, as in move(image, "shoes/red.jpg").')
+    return this.update(image, { key })
+  }
+
+  async trash(image) {
+    return this.update(image, { trashed: true })
+  }
+
+  async restore(image, key) {
+    return this.update(image, { trashed: false, key: key ?? undefined })
+  }
+
   async delete(image) {
     await this.read(pathOf(image), { method: "DELETE" })
   }
@@ -155,8 +168,8 @@ export class Client {
     return this.read(`${API}/usage`)
   }
 
-  tags() {
-    return this.#items(`${API}/tags`)
+  tags(filter) {
+    return this.#items(`${API}/tags`, filter)
   }
 
   async *#items(path, query) {

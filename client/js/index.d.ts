@@ -50,6 +50,12 @@ export interface Image extends TicketImage {
   focus: Point | null
   /** A source has fetched it, and replaces or deletes it as its origin does. */
   is_copy: boolean
+  trashed: boolean
+  trashed_at: string | null
+  /** The key that it gets back when it is restored. */
+  trashed_key: string | null
+  /** When it will be deleted from the trash. */
+  purge_at: string | null
   links: Record<"self" | "status" | "content" | "original", string>
 }
 
@@ -127,6 +133,12 @@ export interface Filter {
   keyPrefix?: string
   sha256?: string
   name?: string
+  /** Words, each of which is a part of the file name, the key, a tag or `metadata.alt`. */
+  q?: string
+  /** `true` lists only the trash. */
+  trashed?: boolean
+  /** `false` leaves out the earlier versions of replaced images. */
+  earlier?: boolean
   status?: Status
   owner?: string
   /** By default, `newest`. */
@@ -143,13 +155,13 @@ export interface Source {
 
 export interface RequestOptions extends Sending {
   method?: string
-  query?: Record<string, string | number | string[] | null | undefined>
+  query?: Record<string, string | number | boolean | string[] | null | undefined>
   headers?: Record<string, string>
   json?: object
 }
 
 /** `tags`, `filename` and `focus` replace. `metadata` is merged, and null removes a member. */
-export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata" | "focus">>
+export type Changes = Partial<Pick<Image, "tags" | "filename" | "metadata" | "focus" | "trashed"> & { key: string }>
 
 /** Every method can throw Refused and Unreachable. */
 export class Client {
@@ -171,6 +183,13 @@ export class Client {
   get(image: Id): Promise<Image>
   /** A function gets the current image, and is called again if somebody else changes that meanwhile. */
   update(image: Id, changes: Changes | ((image: Image) => Changes | Promise<Changes>)): Promise<Image>
+  /** Gives an image another key. Its id and its links stay. Throws Refused (`key-taken`) if another image has that key. */
+  move(image: Id, key: string): Promise<Image>
+  /** Its links stop working and its key is free. It is deleted at its `purge_at`. */
+  trash(image: Id): Promise<Image>
+  /** Takes an image out of the trash, with the key that it had or with `key`. Throws as `move` does. */
+  restore(image: Id, key?: string | null): Promise<Image>
+  /** Deletes for good. */
   delete(image: Id): Promise<void>
   download(image: Id, options?: { rendition?: string; original?: boolean; signal?: AbortSignal }): Promise<Blob>
   /** Returns the rendition when it is final, or as it is after `waitSeconds` (0, at most 30). */
@@ -185,7 +204,7 @@ export class Client {
   sources(): Promise<Source[]>
   /** `account` is the `owner` of the images that you upload. */
   usage(): Promise<{ account: string; role: "user" | "reader" | "admin"; images: number; stored_bytes: number; max_stored_bytes: number | null }>
-  tags(): AsyncGenerator<{ tag: string; count: number }>
+  tags(filter?: Pick<Filter, "earlier">): AsyncGenerator<{ tag: string; count: number }>
   /** Sends any other request with a token, and returns its JSON. */
   read<T = unknown>(path: string, options?: RequestOptions): Promise<T>
   /** Like `read`, but returns the answer unread. */
