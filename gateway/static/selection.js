@@ -2,6 +2,7 @@
 
 import { linkOf, patient } from "./api.js"
 import { answerOf, button, confirmed, copy, find, make, say, sayError } from "./dom.js"
+import { downloadImages } from "./download.js"
 import { filter } from "./filter.js"
 import { forget, imageOf, retag, rowOf } from "./list.js"
 import { limited } from "./pacing.js"
@@ -34,7 +35,7 @@ export function watchSelection() {
   addEventListener("keydown", onKey)
   for (const each of document.querySelectorAll("[data-does=select-all]")) each.onclick = selectAll
   find("select-none").onclick = selectNone
-  for (const [id, action] of Object.entries({ "tag-selected": tagAll, "copy-selected": copyLinks, "delete-selected": deleteAll })) {
+  for (const [id, action] of Object.entries({ "tag-selected": tagAll, "copy-selected": copyLinks, "download-selected": downloadImages, "delete-selected": deleteAll })) {
     find(id).onclick = () => (isBusy || collecting ? say("One moment: the last step isn't finished.") : action(selected()))
   }
 }
