@@ -5,6 +5,7 @@ import { patient, service } from "./api.js"
 import { say } from "./dom.js"
 import { retag, update } from "./list.js"
 import { altOf } from "./snippets.js"
+import { typedTags } from "./words.js"
 
 const NO_SLASH = "A name can't contain / or \\."
 
@@ -75,7 +76,7 @@ function changed(found) {
 
 export const removeTag = (of, tag) =>
   inTurn(async () => {
-    changed(await retag(of, tag, false))
+    changed(await retag(of, [tag], false))
     show(stored)
   })
 
@@ -103,7 +104,7 @@ async function saveField(id, name) {
     changed(found)
     update(found)
   } else if (name === "tag" && text) {
-    changed(await retag({ id }, text, true))
+    changed(await retag({ id }, typedTags(text), true))
   }
   // Somebody may have typed on.
   if (drafts.get(id)?.[name] === value) delete drafts.get(id)[name]

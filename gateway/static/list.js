@@ -182,10 +182,10 @@ export function forget(id) {
   afterChange()
 }
 
-// Adds or removes one tag, and keeps those that others set meanwhile. Returns the image.
-export async function retag(image, tag, isAdded) {
-  const isIt = (each) => isSameTag(each, tag)
-  const added = (tags) => (tags.some(isIt) ? tags : [...tags, tag])
+// Adds or removes these tags, and keeps those that others set meanwhile. Returns the image.
+export async function retag(image, named, isAdded) {
+  const isIt = (each) => named.some((tag) => isSameTag(each, tag))
+  const added = (tags) => named.reduce((all, tag) => (all.some((each) => isSameTag(each, tag)) ? all : [...all, tag]), tags)
   const changed = await patient.update(image, ({ tags }) => ({ tags: isAdded ? added(tags) : tags.filter((each) => !isIt(each)) }))
   if (isAdded || matches(changed, filter())) update(changed)
   else forget(changed.id)

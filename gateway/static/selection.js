@@ -10,7 +10,7 @@ import { Report } from "./report.js"
 import { Search, comesBefore, matches } from "./search.js"
 import { chosen, list } from "./tiles.js"
 import { whatStays } from "./versions.js"
-import { outOf, plural } from "./words.js"
+import { outOf, plural, typedTags } from "./words.js"
 
 const AT_ONCE = 3
 const TAGS_OFFERED = 12
@@ -152,8 +152,10 @@ async function tagAll(images) {
   const answer = await answerOf(dialog)
   if (!answer) return
   const [tag, isAdded] = [input.value, answer === "add"]
+  // An application may have set a tag with a comma.
+  const named = !isAdded && images.some(({ tags }) => tags.includes(tag)) ? [tag] : typedTags(tag)
   await each(images, isAdded ? "Tagging" : "Untagging", isAdded ? "tagged" : "untagged", async (image) => {
-    const changed = await retag(image, tag, isAdded)
+    const changed = await retag(image, named, isAdded)
     if (chosen.has(image.id)) chosen.set(image.id, changed)
   })
 }

@@ -14,6 +14,9 @@ export const plural = (count, word) => `${number.format(count)} ${word}${count =
 
 export const outOf = (count, total) => `${number.format(count)} of ${number.format(total)}`
 
+// "insects, red" is two tags. Arabic, Chinese and Japanese keyboards have other commas.
+export const typedTags = (text) => text.split(/[,،，、]/).map((tag) => tag.trim()).filter(Boolean)
+
 export const format = (type) => type.replace("image/", "").replace("+xml", "").replace("x-icon", "ico").toUpperCase().replace("WEBP", "WebP")
 
 export const results = (image) =>
