@@ -297,6 +297,9 @@
 ## days after the upload when an image is deleted; default: never
 # retention_days:
 
+## days that an image stays in the trash before it is deleted
+# trash_days: 30
+
 # ---- Worker ----
 
 ## address that the worker's health checks and metrics listen on

@@ -178,9 +178,9 @@ class IdempotencyMismatch(ImageProcessorError):
 class KeyTaken(ImageProcessorError):
     """The owner has another picture under this key."""
 
-    def __init__(self, image_id: object) -> None:
+    def __init__(self, image_id: object, detail: str | None = None) -> None:
         super().__init__(
-            f"The image {image_id} has this key, and other bytes. Send replace=true to replace it, or choose another key."
+            detail or f"The image {image_id} has this key, and other bytes. Send replace=true to replace it, or choose another key."
         )
 
 
@@ -221,6 +221,13 @@ class FileLost(ImageNotFound):
     """An image whose stored file is missing or cut short."""
 
     def __init__(self, detail: str = "The image's file is lost or damaged. Restore it from a backup, or delete the image.") -> None:
+        super().__init__(detail)
+
+
+class ImageTrashed(ImageNotFound):
+    """An image in the trash, for which its owner wants something new."""
+
+    def __init__(self, detail: str = 'This image is in the trash. Restore it first: PATCH it with {"trashed": false}.') -> None:
         super().__init__(detail)
 
 

@@ -9,6 +9,7 @@ from pydantic import BaseModel, ConfigDict, Field, computed_field
 
 from common.domain.image import Image, Priority
 from common.domain.rendition import FailureCode, ImageStatus, Rendition
+from common.domain.retention import Retention
 
 IMAGES = "/api/v1/images"
 WEBHOOKS = "/api/v1/webhooks"
@@ -118,6 +119,10 @@ class ImageResource(ImageState):
     key: str | None
     former_key: str | None = Field(description="the key that it has lost to a replacement")
     replaces: UUID | None = Field(description="the image that had the key when this one was accepted with `replace`")
+    trashed: bool = Field(validation_alias="is_trashed")
+    trashed_at: datetime | None
+    trashed_key: str | None = Field(description="the key that it gets back when it is restored")
+    purge_at: datetime | None = Field(description="when it will be deleted from the trash")
     focus: Focus | None = Field(description="the point that crops keep, as fractions from the left and the top")
     is_copy: bool = Field(description="a source has fetched it, and replaces or deletes it as its origin does")
     rendition: str | None = Field(None, description="the name of the first rendition; null if the upload asked for none")
@@ -134,10 +139,11 @@ class ImageResource(ImageState):
         return Links(self_=own, status=f"{own}/status", content=f"{own}/content", original=f"{own}/original")
 
     @classmethod
-    def of(cls, image: Image, addresses_of: AddressesOf) -> Self:
+    def of(cls, image: Image, addresses_of: AddressesOf, retention: Retention) -> Self:
         renditions = {name: RenditionResource.of(each, name, addresses_of) for name, each in image.named().items()}
         values = {name: getattr(image, name) for name in _FROM_IMAGE}
         values |= {"renditions": renditions, "rendition": next(iter(renditions)) if image.first else None}
+        values["purge_at"] = retention.purge_at(image)
         resource = cls.model_validate(values, from_attributes=True)
         if image.first and image.result and resource.result:
             resource.result.add(addresses_of(image.first), resource.links.content)
@@ -154,4 +160,4 @@ class ImageResource(ImageState):
         return any(result is not None and "://" in result.download_url for result in results)
 
 
-_FROM_IMAGE = ["failure", *(name for name in ImageResource.model_fields if hasattr(Image, name))]
+_FROM_IMAGE = ["failure", "is_trashed", *(name for name in ImageResource.model_fields if hasattr(Image, name))]

@@ -65,7 +65,9 @@ class Gateway:
         """Returns the caller's next events after a position. Raises EventsExpired."""
         settings = self.settings
         keep_for = timedelta(days=settings.event_days)
-        return await read_events(self.ports, caller, position, keep_for, lambda row: settings.link(row.image_id, row.processing))
+        return await read_events(
+            self.ports, caller, position, keep_for, lambda row: settings.link(row.image_id, row.processing), settings.retention
+        )
 
 
 def rendition_policy(settings: Settings) -> RenditionPolicy:

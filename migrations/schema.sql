@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0027, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0028, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/rows.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -149,6 +149,8 @@ CREATE TABLE images (
     former_key text,
     charged_to text,
     use_score integer,
+    trashed_at timestamp with time zone,
+    trashed_key text,
     CONSTRAINT images_counts CHECK (fence >= 0 AND attempts >= 0 AND outages >= 0 AND deaths >= 0 AND version >= 1),
     CONSTRAINT images_deleted_is_due CHECK (due_at IS NOT NULL OR NOT deleted),
     CONSTRAINT images_failure CHECK ((status = 'failed'::text) = (failure_code IS NOT NULL)),
@@ -187,6 +189,8 @@ END) DESC) INCLUDE (upload_id, size_bytes, result_size_bytes) WHERE charged_to I
 
 CREATE INDEX images_due ON images USING btree (due_at, id) WHERE due_at IS NOT NULL;
 
+CREATE INDEX images_former_key ON images USING btree (former_key, owner) WHERE former_key IS NOT NULL AND NOT deleted;
+
 CREATE UNIQUE INDEX images_key ON images USING btree (key, owner) WHERE key IS NOT NULL AND NOT deleted;
 
 CREATE INDEX images_of_sources ON images USING btree (owner) INCLUDE (size_bytes, result_size_bytes, upload_id) WHERE by_source AND asked_by <> 'name'::text AND NOT deleted;
@@ -221,6 +225,8 @@ END) DESC, id) WHERE turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status
 CREATE INDEX images_sizes ON images USING btree (owner, id) INCLUDE (size_bytes, result_size_bytes, deleted, upload_id);
 
 CREATE INDEX images_status ON images USING btree (status, id) WHERE status <> 'completed'::text;
+
+CREATE INDEX images_trashed ON images USING btree (trashed_at) WHERE trashed_at IS NOT NULL AND NOT deleted;
 
 CREATE INDEX images_turn ON images USING btree (turn, id) WHERE turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded'::text OR status = 'queued'::text AND queued_at IS NOT NULL);
 

@@ -124,7 +124,8 @@ def upkeep_policy(settings: Settings) -> UpkeepPolicy:
     return UpkeepPolicy(
         sweep_every=timedelta(seconds=settings.sweep_interval_seconds),
         grace=timedelta(seconds=settings.sweep_grace_seconds),
-        keep_for=timedelta(days=settings.retention_days) if settings.retention_days else None,
+        keep_for=settings.retention.keep_for,
+        trash_for=settings.retention.trash_for,
         keep_events_for=timedelta(days=settings.event_days),
         preset_marks=frozenset(mark_id for preset in settings.named_processings.values() for mark_id in preset.marks),
     )
@@ -132,7 +133,9 @@ def upkeep_policy(settings: Settings) -> UpkeepPolicy:
 
 def delivery_policy(settings: Settings) -> DeliveryPolicy:
     return DeliveryPolicy(
-        poll_seconds=settings.dispatch_interval_seconds, link_of=lambda row: settings.link(row.image_id, row.processing)
+        poll_seconds=settings.dispatch_interval_seconds,
+        link_of=lambda row: settings.link(row.image_id, row.processing),
+        retention=settings.retention,
     )
 
 

@@ -2,12 +2,14 @@
 
 import os
 import re
+from datetime import timedelta
 from pathlib import Path
 from typing import Literal
 
 from pydantic import BaseModel, Field, SecretStr, field_validator
 
 from common.config.spelling import YEAR_SECONDS
+from common.domain.retention import TRASH_DAYS, Retention
 
 DEVELOPMENT_KEY = "minioadmin"
 DEFAULT_REGION = "us-east-1"
@@ -67,6 +69,12 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
     retention_days: float | None = Field(
         None, gt=0, le=36_500, description="days after the upload when an image is deleted; default: never"
     )
+    trash_days: float = Field(TRASH_DAYS, gt=0, le=36_500, description="days that an image stays in the trash before it is deleted")
+
+    @property
+    def retention(self) -> Retention:
+        keep_for = timedelta(days=self.retention_days) if self.retention_days else None
+        return Retention(trash_for=timedelta(days=self.trash_days), keep_for=keep_for)
 
     @field_validator("minio_upload_endpoint")
     @classmethod

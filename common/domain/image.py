@@ -42,7 +42,7 @@ class Upload:
     rendition. `tags`, `metadata` and `key` are as the checks in labels.py return them.
     `focus`: the point that crops keep, as fractions from the left and the top.
     `replaces`: the image that had the key when this one was accepted. Until this one is completed, the key is its `wanted_key`.
-    `former_key`: the key that it has lost to a replacement.
+    `former_key`: the key that it has lost to a replacement. `trashed_key`: the key that it gets back when it leaves the trash.
     For an image that isn't stored yet, see `ImageStore.add`."""
 
     id: UUID
@@ -65,10 +65,16 @@ class Upload:
     replaces: UUID | None = None
     wanted_key: str | None = None
     former_key: str | None = None
+    trashed_at: datetime | None = None
+    trashed_key: str | None = None
 
     @property
     def is_copy(self) -> bool:
         return self.copy is not None
+
+    @property
+    def is_trashed(self) -> bool:
+        return self.trashed_at is not None
 
     @property
     def raw_key(self) -> str:
@@ -78,7 +84,7 @@ class Upload:
 
 UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
 # Only the first job of an image has these fields of its upload.
-ONLY_IN_FIRST = ("names", "tags", "metadata", "key", "focus", "copy", "wanted_key", "former_key")
+ONLY_IN_FIRST = ("names", "tags", "metadata", "key", "focus", "copy", "wanted_key", "former_key", "trashed_at", "trashed_key")
 
 
 def stand_in(upload: Upload, now: datetime) -> Rendition:

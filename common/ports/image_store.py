@@ -18,6 +18,14 @@ class AddedImage:
     displaced: list[Image]
 
 
+@dataclass(frozen=True, slots=True)
+class ChangedImage:
+    """`affected`: the copy that lost its key to the image, if any, and the earlier versions that moved with it."""
+
+    image: Image
+    affected: list[Image]
+
+
 class ImageStore(Protocol):
     """Adds, reads, changes and deletes images. Each method is one transaction, except `resolve_add`."""
 
@@ -61,10 +69,12 @@ class ImageStore(Protocol):
     async def job(self, job_id: UUID) -> Job | None:
         """Returns one job, without reading the image's others. An image's id finds its first job."""
 
-    async def change(self, image_id: UUID, owner: str | None, change: Change) -> Image | None:
+    async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
         """Applies the change to the image as it is now, and returns the image. Concurrent changes happen one after another.
 
-        Returns None if there is no such image of this owner (None: of any). Raises what `Change.applied_to` does."""
+        The old key is free, and the new one taken, at the same moment. A source's copy gives way as it does to an upload. Earlier
+        versions get the new key as their `former_key`. Trashing an image frees its idempotency keys.
+        Returns None if there is no such image of this owner (None: of any). Raises KeyTaken, and what `Change.applied_to` does."""
 
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
         """Finds out whether an `add` that ended without a response has stored the image, and returns the image if so.

@@ -28,6 +28,12 @@ class Upkeep(Protocol):
     async def scan(self, after: UUID | None, limit: int) -> Sequence[Job]:
         """Returns up to `limit` jobs in the order of their ids, the oldest first, including those that are marked as deleted."""
 
+    async def trashed_before(self, before: datetime, limit: int) -> Sequence[UUID]:
+        """Returns up to `limit` images that have been in the trash since before that time, the earliest first."""
+
+    async def purge(self, image_id: UUID, before: datetime) -> list[Job]:
+        """Does what `ImageStore.mark_deleted` does, due now, if the image is still one of those. So a concurrent restore wins."""
+
     async def forget_expired_keys(self, limit: int) -> int:
         """Deletes up to `limit` expired idempotency keys, and returns how many."""
 

@@ -59,12 +59,12 @@ def addresses(gateway: Gateway, rendition: Rendition) -> Addresses:
 async def image_resource(gateway: Gateway, image: Image) -> ImageResource:
     """Signing a link can take most of a millisecond. If the image has many renditions, this lets other requests run in between."""
     if len(image.names) <= FEW_RENDITIONS:
-        return ImageResource.of(image, partial(addresses, gateway))
+        return ImageResource.of(image, partial(addresses, gateway), gateway.settings.retention)
     signed = {}
     for rendition in (*image.renditions[:1], *image.named().values()):
         signed[rendition.id] = addresses(gateway, rendition)
         await asyncio.sleep(0)
-    return ImageResource.of(image, lambda rendition: signed[rendition.id])
+    return ImageResource.of(image, lambda rendition: signed[rendition.id], gateway.settings.retention)
 
 
 def entity_tag(image: Image, *, has_link: bool) -> str:

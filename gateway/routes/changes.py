@@ -1,4 +1,4 @@
-"""The route that changes an image's file name, tags, metadata and focus."""
+"""The route that changes an image's file name, labels and key, and that trashes and restores it."""
 
 from contextlib import suppress
 from decimal import Decimal
@@ -10,7 +10,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidatorFun
 from common.domain.arguments import plain
 from common.domain.change import Change
 from common.domain.filenames import safe_name
-from common.domain.labels import checked_tags
+from common.domain.labels import checked_key, checked_tags
 from common.errors import InvalidParameter
 from common.resources import Focus
 from common.usecases.images.change_image import change_image
@@ -30,6 +30,8 @@ class ImageChange(BaseModel):
     focus: Focus | None = Field(
         None, description="the point that crops keep, as fractions from the left and the top; null removes it"
     )
+    key: str | None = Field(None, description="moves the image; null removes its key. In the trash, the key that it gets back")
+    trashed: bool = Field(default_factory=bool, strict=True, description="true puts it into the trash, and false restores it")
 
     @field_validator("focus", mode="wrap")
     @classmethod
@@ -41,7 +43,7 @@ class ImageChange(BaseModel):
 
 
 async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
-    """Change the file name, tags, metadata or focus. What you leave out stays.
+    """Change the file name, tags, metadata, focus or key, or trash or restore the image. What you leave out stays.
 
     With `If-Match`, only if the image still has that ETag."""
     found = await gateway.image(caller, image_id)
@@ -52,6 +54,9 @@ async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, req
         metadata=body.metadata,
         focus=(_rounded(body.focus[0]), _rounded(body.focus[1])) if body.focus else None,
         sets_focus="focus" in body.model_fields_set,
+        key=checked_key(body.key),
+        sets_key="key" in body.model_fields_set,
+        trashed=body.trashed if "trashed" in body.model_fields_set else None,
         versions=versions_matched(request),
     )
     async with gateway.limits.changes.slot(caller.subject):

@@ -277,7 +277,7 @@ def _plain(sql: str) -> str:
 _RENAMED = {"fence": "attempts", "due_at": "dispatch_after"}
 _RENDITIONS = ("frames", "upload_id", "has_more", "asked_by", "names", "result_color", "result_thumbhash")
 _SOURCES = {"copy_validator", "copy_checked_at", "replaces", "wanted_key", "former_key", "accepted_at", "focus", "by_source"}
-_SOURCES |= {"charged_to", "use_score"}
+_SOURCES |= {"charged_to", "use_score", "trashed_at", "trashed_key"}
 _LATER = {"attempts", "queued_at", "deaths", "tags", "metadata_json", "key", "is_legacy", "turn", "cost", *_RENDITIONS, *_SOURCES}
 _FIRST_COLUMNS = [column(_RENAMED.get(each.name, each.name), each.type) for each in IMAGES.c if each.name not in _LATER]
 _FIRST_IMAGES = table("images", *_FIRST_COLUMNS)

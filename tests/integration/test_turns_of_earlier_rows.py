@@ -29,6 +29,8 @@ LATER = (
     "by_source",
     "charged_to",
     "use_score",
+    "trashed_at",
+    "trashed_key",
 )
 EARLIER_IMAGES = table("images", *(column(each.name, each.type) for each in IMAGES.c if each.name not in LATER))
 

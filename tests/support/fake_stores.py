@@ -8,11 +8,11 @@ from itertools import count
 from typing import Any
 from uuid import UUID
 
-from common.domain import keys
+from common.domain import keys, moving
 from common.domain.change import Change
 from common.domain.eviction import MAX_DAYS_AHEAD, day_of, least_used
 from common.domain.ids import uuid7
-from common.domain.image import IdempotencyKey, Image, Priority, Usage
+from common.domain.image import ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
 from common.domain.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
 from common.domain.labels import compared_name, compared_tag
 from common.domain.placeholder import shows_whole_picture
@@ -22,7 +22,7 @@ from common.domain.ticket import LATE_UPLOADS, TicketUsage
 from common.domain.turns import turn_costs
 from common.errors import IdempotencyMismatch, QuotaExceeded, TooManyRenditions
 from common.ports.catalog import PAGE_ROWS
-from common.ports.image_store import AddedImage
+from common.ports.image_store import AddedImage, ChangedImage
 from common.ports.job_store import NEXT_TURNS, EndedJob
 from common.ports.rendition_store import DELETION_GRACE, AddedRendition, Freed
 from common.ports.upkeep import Backlog
@@ -251,18 +251,39 @@ class FakeImageStore:
             self._db.rows[size.id].queued_at = self._db.clock()
         return True
 
-    async def change(self, image_id: UUID, owner: str | None, change: Change) -> Image | None:
+    async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
         first = self._db.seen(image_id)
         if first is None or not first.job.is_first or owner not in (None, first.job.owner):
             return None
-        if changed := change.applied_to(self._db.whole(first.job)):
-            for row in self._db.rows_of(image_id):
-                row.job = replace(row.job, filename=changed.filename, upload=replace(row.job.upload, filename=changed.filename))
-            upload = replace(first.job.upload, tags=changed.tags, metadata=changed.metadata, focus=changed.focus)
-            self._db.put_version(
-                first, replace(first.job, upload=upload, version=first.job.version + 1, updated_at=self._db.clock())
-            )
-        return self._db.whole(first.job)
+        image = self._db.whole(first.job)
+        if (changed := change.applied_to(image, self._db.clock())) is None:
+            return ChangedImage(image, [])
+        is_move, affected = moving.own_key(changed) != moving.own_key(image), []
+        if changed.key and changed.key != image.key:
+            holder = self._db.holder(image.owner, changed.key)
+            if holder and holder.copy:
+                holder = self._db.waiting_upload(image.owner, changed.key) or holder
+            changed = moving.arrived(changed, holder, is_move=is_move)
+            affected += [self._db.leave_without_key(holder, changed)] if holder else []
+        if is_move:
+            first.accepted = next(self._db.accepted)
+            affected += self._move_versions(image, moving.own_key(changed))
+        if changed.is_trashed and not image.is_trashed:
+            self._db.keys = {name: key for name, key in self._db.keys.items() if key.image_id != image_id}
+        for row in self._db.rows_of(image_id):
+            row.job = replace(row.job, filename=changed.filename, upload=replace(row.job.upload, filename=changed.filename))
+        upload = replace(first.job.upload, **{name: getattr(changed, name) for name in ONLY_IN_FIRST})
+        return ChangedImage(self._db.set_upload(first, upload), affected)
+
+    def _move_versions(self, image, key):
+        if key is None or (old_key := moving.own_key(image)) is None:
+            return []
+        owned = [job.upload for job in self._db.firsts(image.owner) if job.id != image.id]
+        replaced = [each for each in owned if each.former_key == old_key]
+        versions = moving.earlier_versions(image, replaced, [each for each in owned if moving.own_key(each) == old_key])
+        return [
+            self._db.set_upload(self._db.rows[each.id], replace(each, former_key=key)) for each in replaced if each.id in versions
+        ]
 
     async def get(self, image_id: UUID) -> Image | None:
         row = self._db.seen(image_id)
@@ -304,7 +325,7 @@ class FakeRenditionStore:
         self, new: Job, name: str | None, due_in: timedelta, max_renditions: int, max_stored_bytes: int | None = None
     ) -> AddedRendition | None:
         upload = self._db.seen(new.image_id)
-        if upload is None:
+        if upload is None or upload.job.upload.is_trashed:
             return None
         names, new = upload.job.given_names, replace(new, filename=upload.job.filename)
         if name is not None and name not in names and len(names) >= max_renditions:
@@ -349,7 +370,7 @@ class FakeRenditionStore:
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
         job = self._job_for(image_id, processing)
-        return job.rendition if job else None
+        return job.rendition if job and not self._db.rows[image_id].job.upload.is_trashed else None
 
     async def evict_size(self, job_id):
         if (row := self._db.seen(job_id)) and row.job.by_source:
@@ -704,6 +725,14 @@ class FakeUpkeep:
     async def scan(self, after: UUID | None, limit: int) -> Sequence[Job]:
         rows = sorted((row.job for row in self._db.rows.values()), key=lambda image: image.id)
         return [image for image in rows if after is None or image.id > after][:limit]
+
+    async def trashed_before(self, before, limit):
+        trashed = sorted((job.upload.trashed_at, job.id) for job in self._db.firsts(None) if job.upload.is_trashed)
+        return [image_id for at, image_id in trashed if at < before][:limit]
+
+    async def purge(self, image_id, before):
+        is_old = image_id in await FakeUpkeep.trashed_before(self, before, None)
+        return self._db.delete(image_id, timedelta(0)) if is_old else []
 
     async def forget_expired_keys(self, limit: int) -> int:
         expired = [name for name, key in self._db.keys.items() if self._db.clock() - key.at >= KEY_LIFE][:limit]

@@ -18,7 +18,9 @@ async def described(world: World, event_type: EventType, image_id: UUID, row_id:
     now = await world.images.now()
     event = Event(id=uuid7(), type=event_type, image_id=image_id, row_id=row_id or image_id, owner="alice", created_at=now)
     told: dict[str, Any] = json.loads(
-        await describe_event(world.ports, event, lambda row: world.settings.link(row.image_id, row.processing))
+        await describe_event(
+            world.ports, event, lambda row: world.settings.link(row.image_id, row.processing), world.settings.retention
+        )
     )
     data: dict[str, Any] = told.pop("data")
     assert told == {"id": str(event.id), "type": event_type, "timestamp": now.isoformat().replace("+00:00", "Z")}

@@ -6,13 +6,12 @@ from uuid import UUID
 from sqlalchemy import Executable, bindparam, delete, select, text, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.changes import change_image
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import (
     ROWS_OF_IMAGE,
     first_row,
     inserting,
-    lock_further_rows,
-    locked_image,
     mark_rows_deleted,
     new_rows,
     newer_marks,
@@ -23,14 +22,14 @@ from common.adapters.sql.migrate import current_revision, head_revision
 from common.adapters.sql.new_copies import CopyBatch
 from common.adapters.sql.owners import OwnerLimiter, check_quota
 from common.adapters.sql.published import PublishedBatch
-from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, completed_stand_in, label_columns, new_row, to_job
+from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, completed_stand_in, new_row, to_job
 from common.adapters.sql.tickets import use_ticket
 from common.domain import keys
 from common.domain.change import Change
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import Job, image_of, jobs_of
 from common.errors import IdempotencyMismatch, NotMigrated, Unavailable
-from common.ports.image_store import AddedImage
+from common.ports.image_store import AddedImage, ChangedImage
 
 _C = IMAGES.c
 # Its other parameters set the columns of their names.
@@ -95,18 +94,8 @@ class SqlImageStore:
             # A statement of its own, because only a change of the status writes the event.
             await connection.execute(_SETTING, {"of_image": image.id} | completed_stand_in(image))
 
-    async def change(self, image_id: UUID, owner: str | None, change: Change) -> Image | None:
-        first = first_row(image_id, owner)
-        async with self._db.transaction() as connection:
-            image = await locked_image(connection, first)
-            if image is None or (changed := change.applied_to(image)) is None:
-                return image
-            if changed.filename != image.filename:
-                await lock_further_rows(connection, image_id)
-                await connection.execute(update(IMAGES).where(_C.upload_id == image_id).values(filename=changed.filename))
-            values = {"filename": changed.filename, "version": _C.version + 1, "updated_at": self._db.current_time()}
-            await connection.execute(update(IMAGES).where(first).values(**values, **label_columns(changed)))
-            return await locked_image(connection, first)
+    async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
+        return await change_image(self._db, first_row(image_id, owner), change)
 
     async def _first_with(self, connection: AsyncConnection, key: IdempotencyKey, image: Image) -> Image | None:
         """Returns the image that the key was used for. Returns None if the key was free; from now on, it belongs to the new

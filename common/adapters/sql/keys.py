@@ -1,6 +1,6 @@
 """The KeyStore, and the functions that pass a key on when a replacement's last job ends.
 
-A transaction that gives a key to an image takes the key's lock first, then the replacement's first row, then the holder's.
+A transaction that gives a key to an image takes the key's lock first, then that image's first row, then the holder's.
 """
 
 from datetime import datetime

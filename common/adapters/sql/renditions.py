@@ -15,7 +15,7 @@ from common.adapters.sql.image_rows import inserting, new_rows, newer_marks
 from common.adapters.sql.owners import OwnerLimiter, check_quota
 from common.adapters.sql.rows import IMAGES, Row, names_column, to_job
 from common.adapters.sql.sizes import HAS_PROCESSING, IS_THE_RENDITION, SizeAdder
-from common.adapters.sql.transitions import retrying
+from common.adapters.sql.transitions import JOB_ID, retrying
 from common.adapters.sql.turns import account_name, new_turn
 from common.domain.eviction import day_of, least_used
 from common.domain.image import Priority
@@ -26,6 +26,8 @@ from common.ports.rendition_store import AddedRendition, Freed
 
 _C = IMAGES.c
 _ID = bindparam("of_image", type_=_C.id.type)
+_FIRST = IMAGES.alias("first").c
+_IS_TRASHED = select(_FIRST.id).where(_FIRST.id == JOB_ID, _FIRST.trashed_at.is_not(None)).exists()
 # Its other parameters set the columns of their names.
 _CHANGING = update(IMAGES).where(_C.id == _ID).values(version=_C.version + 1)
 
@@ -35,10 +37,11 @@ class SqlRenditionStore:
         self._db = database
         self._limiter = limiter
         self._add = self._db.prepared(inserting(self._db))
-        self._locking = select(IMAGES).where(_C.id == _ID, ~_C.deleted).with_for_update()
+        self._locking = select(IMAGES).where(_C.id == _ID, ~_C.deleted, _C.trashed_at.is_(None)).with_for_update()
         self._counting_further = select(func.count()).where(_C.upload_id == _ID)
         rendition = select(IMAGES).where(IS_THE_RENDITION).limit(1)
-        self._rendition, self._locking_rendition = self._db.prepared(rendition), self._db.prepared(rendition.with_for_update())
+        self._rendition = self._db.prepared(rendition.where(~_IS_TRASHED))
+        self._locking_rendition = self._db.prepared(rendition.with_for_update())
         self._scores = select(_C.id, _C.use_score).where(_C.upload_id == _ID, eviction.IS_SIZE)
         self._sizes = SizeAdder(database)
         self._marking_used = self._db.prepared(eviction.marking_used())

@@ -25,6 +25,8 @@ Row = RowMapping | Mapping[str, Any]
 # The condition of the index `images_status`, which leaves out the status that most rows have. SQLite uses that index only for
 # queries with the same condition.
 NOT_COMPLETED = text("status <> 'completed'")
+# Likewise for the index `images_trashed`.
+IN_TRASH = text("trashed_at IS NOT NULL AND NOT deleted")
 
 
 class UtcDateTime(TypeDecorator[datetime]):
@@ -116,6 +118,8 @@ class ImageRow(SQLModel, table=True):
     by_source: bool
     charged_to: str | None = Field(sa_type=Text)
     use_score: int | None
+    trashed_at: datetime | None = Field(sa_type=UtcDateTime)
+    trashed_key: str | None = Field(sa_type=Text)
 
 
 class TagRow(SQLModel, table=True):

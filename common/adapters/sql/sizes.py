@@ -29,12 +29,12 @@ class SizeAdder:
     def __init__(self, database: Database) -> None:
         self._db = database
         first = select(_C.filename, _C.processing, _C.has_more).where(_C.id == JOB_ID, _C.upload_id.is_(None), ~_C.deleted)
-        self._locking = database.prepared(first.with_for_update())
+        self._locking = database.prepared(first.where(_C.trashed_at.is_(None)).with_for_update())
         self._marking = database.prepared(update(IMAGES).where(_C.id == JOB_ID).values(has_more=True, version=_C.version + 1))
         self._inserting: PreparedStatement | None = None
 
     async def add(self, new: Job, due_in: timedelta, max_renditions: int, marks: Collection[UUID]) -> Job | None:
-        """Returns the stored job. Returns None and changes nothing if the image is gone, is full, or has that rendition."""
+        """Returns the stored job. Returns None and changes nothing if the image is gone, trashed or full, or has that rendition."""
         row = new_rows(self._db, [new], due_in, marks)[0]
         values = {f"new_{name}" if name in _C else name: value for name, value in row.items()}
         inserting = self._inserting = self._inserting or self._inserting_if_new([name for name in row if name in _C])

@@ -8,7 +8,19 @@ from uuid import UUID
 from sqlalchemy import ColumnElement, delete, func, or_, select, tuple_, type_coerce
 
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import CHORES, DELIVERIES, IMAGES, KEY_LIFE, KEYS, NOT_COMPLETED, WEBHOOKS, UtcDateTime, to_job
+from common.adapters.sql.image_rows import mark_rows_deleted
+from common.adapters.sql.rows import (
+    CHORES,
+    DELIVERIES,
+    IMAGES,
+    IN_TRASH,
+    KEY_LIFE,
+    KEYS,
+    NOT_COMPLETED,
+    WEBHOOKS,
+    UtcDateTime,
+    to_job,
+)
 from common.domain.job import Job
 from common.domain.rendition import ImageStatus
 from common.ports.upkeep import Backlog
@@ -26,6 +38,14 @@ class SqlUpkeep:
         if after is not None:
             rows = rows.where(_C.id > after)
         return [to_job(row) for row in (await self._db.scan(rows)).mappings()]
+
+    async def trashed_before(self, before: datetime, limit: int) -> Sequence[UUID]:
+        oldest = select(_C.id).where(IN_TRASH, _C.trashed_at < before).order_by(_C.trashed_at).limit(limit)
+        return (await self._db.execute(oldest)).scalars().all()
+
+    async def purge(self, image_id: UUID, before: datetime) -> list[Job]:
+        async with self._db.transaction() as connection:
+            return await mark_rows_deleted(self._db, connection, (_C.id == image_id) & (_C.trashed_at < before), timedelta(0))
 
     async def forget_expired_keys(self, limit: int) -> int:
         # Locked, because an upload may be taking one of them at this moment.

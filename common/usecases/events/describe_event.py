@@ -9,6 +9,7 @@ from pydantic import BaseModel
 
 from common.domain.event import Event, EventType
 from common.domain.rendition import Rendition
+from common.domain.retention import Retention
 from common.ports import Ports
 from common.resources import Addresses, ImageResource, RenditionResource
 
@@ -23,15 +24,15 @@ class EventResource(BaseModel):
     data: dict[str, Any]
 
 
-async def describe_event(ports: Ports, event: Event, link_of: Callable[[Rendition], str]) -> str:
+async def describe_event(ports: Ports, event: Event, link_of: Callable[[Rendition], str], retention: Retention) -> str:
     """Returns the event as JSON. What it says about the image is as it is now, so nothing is left of a deleted one but its id.
 
     `link_of`: returns the link by which anybody can see a rendition's result."""
-    data = await _data(ports, event, lambda rendition: Addresses(None, link_of(rendition)))
+    data = await _data(ports, event, lambda rendition: Addresses(None, link_of(rendition)), retention)
     return EventResource(id=event.id, type=event.type, timestamp=event.created_at, data=data).model_dump_json()
 
 
-async def _data(ports: Ports, event: Event, addresses_of: Callable[[Rendition], Addresses]) -> dict[str, Any]:
+async def _data(ports: Ports, event: Event, addresses_of: Callable[[Rendition], Addresses], retention: Retention) -> dict[str, Any]:
     if event.type is EventType.TEST:
         return {}
     if event.type in (EventType.RENDITION_COMPLETED, EventType.RENDITION_FAILED):
@@ -39,7 +40,7 @@ async def _data(ports: Ports, event: Event, addresses_of: Callable[[Rendition], 
     image = None if event.type is EventType.IMAGE_DELETED else await ports.images.get(event.image_id)
     if image is None:
         return {"id": str(event.image_id)}
-    resource = ImageResource.of(image, addresses_of)
+    resource = ImageResource.of(image, addresses_of, retention)
     return resource.model_dump(mode="json", by_alias=True, exclude={**_TEMPORARY, "renditions": {"__all__": _TEMPORARY}})
 
 

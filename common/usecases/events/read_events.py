@@ -8,6 +8,7 @@ from uuid import UUID
 from common.domain.event import EventType
 from common.domain.principal import Principal
 from common.domain.rendition import Rendition
+from common.domain.retention import Retention
 from common.ports import Ports
 from common.usecases.events.describe_event import describe_event
 
@@ -30,7 +31,12 @@ def visible_owner(principal: Principal) -> str | None:
 
 
 async def read_events(
-    ports: Ports, principal: Principal, position: UUID, keep_for: timedelta, link_of: Callable[[Rendition], str]
+    ports: Ports,
+    principal: Principal,
+    position: UUID,
+    keep_for: timedelta,
+    link_of: Callable[[Rendition], str],
+    retention: Retention,
 ) -> list[DescribedEvent]:
     """Returns the caller's next events after a position, as many as fit into a page; none if there are no new ones.
 
@@ -38,7 +44,7 @@ async def read_events(
     page: list[DescribedEvent] = []
     size = 0
     for event in await ports.events.events_after(position, visible_owner(principal), PAGE_EVENTS, keep_for):
-        page.append(DescribedEvent(id=event.id, type=event.type, text=await describe_event(ports, event, link_of)))
+        page.append(DescribedEvent(id=event.id, type=event.type, text=await describe_event(ports, event, link_of, retention)))
         size += len(page[-1].text)
         if size > PAGE_CHARACTERS:
             break

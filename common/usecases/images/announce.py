@@ -24,7 +24,7 @@ async def announce(ports: Ports, job: Job, *deleted_with: Job) -> None:
 
 
 async def announce_images(ports: Ports, images: Iterable[Image]) -> None:
-    """Does the same for images that have got or lost a key, were deleted over one, or have a new focus or placeholder.
+    """Does the same for images that got or lost a key, were deleted over one, were trashed, or have a new focus or placeholder.
 
     Gateways remember which image a key means, and its focus."""
     for image in images:

@@ -1,4 +1,4 @@
-"""Change an image's file name, tags, metadata or focus, whatever its status."""
+"""Change an image's file name, tags, metadata or focus, move it, trash it or restore it, whatever its status."""
 
 from common.domain.change import Change
 from common.domain.image import Image
@@ -13,15 +13,16 @@ from common.usecases.images.keep_copy import keep_original
 async def change_image(ports: Ports, principal: Principal, found: Image, change: Change) -> Image:
     """Returns the changed image. `found`: the image as the caller has read it.
 
-    Raises ImageNotFound if the caller can't see it, and what `keep_original` and `Change.applied_to` do."""
+    Raises ImageNotFound if the caller can't see it, and what `keep_original` and `ImageStore.change` do."""
     if change.tags or change.metadata or change.focus:
         await keep_original(ports, found)
-    image = await ports.images.change(found.id, None if principal.is_admin else principal.subject, change)
-    if image is None:
+    changed = await ports.images.change(found.id, None if principal.is_admin else principal.subject, change)
+    if changed is None:
         raise ImageNotFound
-    if change.sets_focus:
-        # Gateways remember the focus with the image of a path.
-        await announce_images(ports, [image])
+    image = changed.image
+    if change.sets_focus or change.may_change_key:
+        # Gateways remember the pictures of links, and the image of a path with its focus.
+        await announce_images(ports, [image, *changed.affected])
         return image
     try:
         await ports.cache.put(image)

@@ -7,10 +7,12 @@ from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
 
+from common.domain.retention import TRASH_DAYS
 from common.errors import Unavailable
 from common.observability.telemetry import ROWS_WITHOUT_OBJECT, SWEEPS, log
 from common.ports import Ports
 from common.usecases.images.announce import announce_images
+from common.usecases.upkeep.empty_trash import empty_trash
 from common.usecases.upkeep.expire_images import expire_images
 from common.usecases.upkeep.sweep import sweep
 
@@ -30,6 +32,7 @@ class UpkeepPolicy:
     grace: timedelta
     keep_for: timedelta | None
     keep_events_for: timedelta
+    trash_for: timedelta = timedelta(days=TRASH_DAYS)
     preset_marks: frozenset[UUID] = frozenset()
 
 
@@ -42,6 +45,8 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy, pause: Callable[[float],
             await announce_images(ports, replaced)
         if policy.keep_for is not None and await ports.upkeep.claim_chore("expire", min(EXPIRE_EVERY, policy.keep_for)):
             await expire_images(ports, policy.keep_for, policy.preset_marks)
+        if await ports.upkeep.claim_chore("trash", min(EXPIRE_EVERY, policy.trash_for)):
+            await empty_trash(ports, policy.trash_for)
         if await ports.upkeep.claim_chore("events", EXPIRE_EVERY):
             for forget in (ports.events.forget_events, ports.upkeep.forget_deliveries):
                 while await forget(policy.keep_events_for, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:

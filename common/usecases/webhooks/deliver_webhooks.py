@@ -7,7 +7,7 @@ noted that, another worker sends the event again, with the same `webhook-id`.
 import asyncio
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 from weakref import WeakValueDictionary
@@ -15,6 +15,7 @@ from weakref import WeakValueDictionary
 from standardwebhooks import Webhook as Signer
 
 from common.domain.rendition import Rendition
+from common.domain.retention import Retention
 from common.domain.webhook import DISABLE_AFTER, RESPONSE_TIMEOUT_SECONDS, Delivery, Webhook, pause_after
 from common.errors import AddressRefused, NoResponse, Unavailable
 from common.observability.telemetry import WEBHOOK_DELIVERIES, log
@@ -43,6 +44,7 @@ class DeliveryPolicy:
 
     poll_seconds: float
     link_of: Callable[[Rendition], str]
+    retention: Retention = field(default_factory=Retention)
     hold: timedelta = timedelta(seconds=4 * RESPONSE_TIMEOUT_SECONDS)
 
 
@@ -107,7 +109,7 @@ class Deliveries:
                 delivery = await self._ports.webhooks.take_delivery(webhook_id, self._policy.hold)
                 if delivery is None:
                     return False
-                body = (await describe_event(self._ports, delivery.event, self._policy.link_of)).encode()
+                body = (await describe_event(self._ports, delivery.event, self._policy.link_of, self._policy.retention)).encode()
             if len(body) > LARGE_BYTES:
                 await sleep_or_stop(stop, (len(body) - LARGE_BYTES) / BYTES_PER_SECOND)
         try:

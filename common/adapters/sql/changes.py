@@ -1,0 +1,90 @@
+"""Changes a stored image: its labels, its key, and whether it is in the trash. common/domain/moving.py decides about the keys.
+
+The locks follow the order in keys.py: the keys, the image's first row, the holder's, and then those of earlier versions.
+"""
+
+from typing import Any
+from uuid import UUID
+
+from sqlalchemy import ColumnElement, delete, select, text, type_coerce, update
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from common.adapters.sql.database import Database
+from common.adapters.sql.image_rows import lock_further_rows, locked_image, whole_images
+from common.adapters.sql.keys import LOCKING_KEYS, leave_without_key, lock_holder, this_moment, waiting_upload
+from common.adapters.sql.rows import IMAGES, IN_TRASH, KEYS, UtcDateTime, label_columns, to_job, to_upload
+from common.domain import moving
+from common.domain.change import Change
+from common.domain.image import Image
+from common.ports.image_store import ChangedImage
+
+_C = IMAGES.c
+# As in the index `images_former_key`.
+_WAS_REPLACED = text("former_key IS NOT NULL AND NOT deleted")
+_SAME_NAME = ("filename", "key", "wanted_key", "former_key", "trashed_key", "trashed_at")
+
+
+async def change_image(db: Database, first: ColumnElement[bool], change: Change) -> ChangedImage | None:
+    """See `ImageStore.change`. `first` finds the image's first row."""
+    while True:
+        async with db.transaction() as connection:
+            locked_keys = await _lock_keys(db, connection, first, change) if change.may_change_key else set()
+            if (image := await locked_image(connection, first)) is None:
+                return None
+            # Otherwise the image got another key between the two locks, and the next round locks that one.
+            if not change.may_change_key or {moving.own_key(image), image.wanted_key} - {None} <= locked_keys:
+                return await _apply(db, connection, image, change)
+
+
+async def _lock_keys(db: Database, connection: AsyncConnection, first: ColumnElement[bool], change: Change) -> set[str]:
+    """Locks the keys that the image may free or take, and returns them."""
+    row = (await connection.execute(select(_C.owner, _C.key, _C.trashed_key, _C.wanted_key).where(first))).one_or_none()
+    if row is None:
+        return set()
+    keys = {key for key in (*row[1:], change.key) if key}
+    if db.is_postgres and keys:
+        await connection.execute(LOCKING_KEYS, {"of_names": [f"{row.owner} {key}" for key in keys]})
+    return keys
+
+
+async def _apply(db: Database, connection: AsyncConnection, image: Image, change: Change) -> ChangedImage:
+    now = (await connection.execute(select(type_coerce(db.current_time(), UtcDateTime())))).scalar_one()
+    if (changed := change.applied_to(image, now)) is None:
+        return ChangedImage(image, [])
+    is_move = moving.own_key(changed) != moving.own_key(image)
+    affected: list[Image] = []
+    if changed.key and changed.key != image.key:
+        holder = await lock_holder(db, connection, image.owner, changed.key)
+        if holder and holder.is_copy:
+            holder = await waiting_upload(connection, image.owner, changed.key) or holder
+        changed = moving.arrived(changed, holder, is_move=is_move)
+        affected += [await leave_without_key(db, connection, holder, changed)] if holder else []
+    if is_move:
+        affected += await _move_versions(db, connection, image, moving.own_key(changed))
+    if changed.is_trashed and not image.is_trashed:
+        await connection.execute(delete(KEYS).where(KEYS.c.image_id == image.id))
+    if changed.filename != image.filename:
+        await lock_further_rows(connection, image.id)
+        await connection.execute(update(IMAGES).where(_C.upload_id == image.id).values(filename=changed.filename))
+    values = {name: getattr(changed, name) for name in _SAME_NAME if getattr(changed, name) != getattr(image, name)}
+    # A move wins over a replacement that was accepted before it. A restored image doesn't.
+    values |= label_columns(changed) | ({"accepted_at": this_moment(db)} if is_move else {})
+    return ChangedImage((await _set(db, connection, {image.id}, values))[0], affected)
+
+
+async def _move_versions(db: Database, connection: AsyncConnection, image: Image, key: str | None) -> list[Image]:
+    """Gives the image's earlier versions its new key as their `former_key`, and returns them."""
+    if key is None or (old_key := moving.own_key(image)) is None:
+        return []
+    owned = select(IMAGES).where(_C.owner == image.owner, _C.id != image.id)
+    rows = await connection.execute(owned.where(_WAS_REPLACED, _C.former_key == old_key).order_by(_C.id).with_for_update())
+    if not (replaced := [to_upload(row) for row in rows.mappings()]):
+        return []
+    holding = owned.where(_C.key == old_key, ~_C.deleted).union_all(owned.where(IN_TRASH, _C.trashed_key == old_key))
+    others = [to_upload(row) for row in (await connection.execute(holding)).mappings()]
+    return await _set(db, connection, moving.earlier_versions(image, replaced, others), {"former_key": key})
+
+
+async def _set(db: Database, connection: AsyncConnection, image_ids: set[UUID], values: dict[str, Any]) -> list[Image]:
+    setting = update(IMAGES).where(_C.id.in_(image_ids)).values(**values, version=_C.version + 1, updated_at=db.current_time())
+    return await whole_images(connection, [to_job(row) for row in (await connection.execute(setting.returning(IMAGES))).mappings()])

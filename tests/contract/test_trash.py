@@ -1,0 +1,212 @@
+"""The trash, and moving an image to another key."""
+
+import asyncio
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from common.domain.change import Change
+from common.domain.image import IdempotencyKey
+from common.domain.rendition import AskedBy, ImageStatus
+from common.errors import InvalidParameter, KeyTaken, PreconditionFailed
+from tests.contract.test_replacing import COPY, KEY, TWO, add, deleted, end, holder, new, on_postgres, replacing, size_of
+from tests.support.builders import rendition_of
+from tests.support.image_stores import HOUR
+
+OTHER = "archive/red.jpg"
+TRASH, RESTORE = Change(trashed=True), Change(trashed=False)
+
+
+def to(key, **more):
+    return Change(key=key, sets_key=True, **more)
+
+
+async def change(images, image, wanted):
+    return (await images.change(image.id, "alice", wanted)).image
+
+
+async def replaced(images, content):
+    image = await replacing(images, content)
+    await end(images, image)
+    return image
+
+
+async def former_keys(images, *versions):
+    return [(await images.get(each.id)).former_key for each in versions]
+
+
+async def test_trash_frees_the_key_and_restoring_brings_all_back(images):
+    image = await add(images, "a", *TWO, tags=("red",))
+    usage = await images.usage("alice")
+
+    trashed = await change(images, image, TRASH)
+
+    assert (trashed.key, trashed.trashed_key, trashed.version) == (None, KEY, image.version + 1)
+    assert abs(trashed.trashed_at - datetime.now(UTC)) < HOUR
+    assert await images.get(image.id) == trashed == await change(images, image, TRASH)
+    assert (await images.by_key("alice", KEY), await images.usage("alice")) == (None, usage)
+    restored = await change(images, image, RESTORE)
+    assert (restored.key, restored.trashed_key, restored.trashed_at, restored.tags) == (KEY, None, None, ("red",))
+    assert restored == await change(images, image, RESTORE) == await change(images, image, to(KEY))
+
+
+async def test_a_taken_key_refuses_the_whole_change(images):
+    image = await add(images, "a")
+    trashed = await change(images, image, TRASH)
+    twin = await add(images, "a")
+
+    with pytest.raises(KeyTaken, match=str(twin.id)):
+        await change(images, image, Change(trashed=False, tags=("red",)))
+    assert await images.get(image.id) == trashed
+    assert (await change(images, image, to(OTHER, trashed=False))).key == OTHER
+    with pytest.raises(KeyTaken):
+        await change(images, image, to(KEY))
+
+
+async def test_only_the_owner_changes_the_expected_version(images):
+    image = await add(images, "a")
+
+    assert await images.change(image.id, "bob", TRASH) is None
+    with pytest.raises(PreconditionFailed):
+        await change(images, image, Change(trashed=True, versions=frozenset({99})))
+    assert (await images.change(image.id, None, TRASH)).image.trashed_key == KEY
+
+
+async def test_a_key_in_the_trash_is_only_noted_and_null_removes_it(images):
+    image = await add(images, "a")
+    await change(images, image, to(OTHER, trashed=True))
+    await add(images, "b")
+
+    noted = await change(images, image, to(KEY))
+    assert (noted.key, noted.trashed_key, noted.is_trashed) == (None, KEY, True)
+    restored = await change(images, image, to(None, trashed=False))
+    assert (restored.key, restored.trashed_key, restored.is_trashed) == (None, None, False)
+
+
+async def test_a_copy_stays_where_it_is(images):
+    copy = await add(images, "a", copy=COPY)
+
+    for refused in (TRASH, to(OTHER), to(None)):
+        with pytest.raises(InvalidParameter, match="copy"):
+            await change(images, copy, refused)
+    assert (await change(images, copy, to(KEY, trashed=False))).version == copy.version
+
+
+@pytest.mark.parametrize(("away", "back"), [(TRASH, RESTORE), (to(OTHER), to(KEY))])
+async def test_an_image_displaces_a_copy_and_takes_its_labels(images, away, back):
+    image = await add(images, "a")
+    await change(images, image, away)
+    copy = await add(images, "b", copy=COPY, tags=("red",))
+
+    changed = await images.change(image.id, "alice", back)
+
+    assert (await holder(images), changed.image.tags) == (image.id, ("red",))
+    assert {each.id for each in changed.affected} == await deleted(images) == {copy.id}
+
+
+async def test_a_copy_yields_neither_to_a_failed_image_nor_past_a_waiting_upload(images):
+    failed = await add(images, "a", "resize:10")
+    await end(images, failed, well=False)
+    await change(images, failed, to(OTHER))
+    good = await add(images, "b")
+    await change(images, good, TRASH)
+    await add(images, "c", copy=COPY)
+
+    with pytest.raises(KeyTaken):
+        await change(images, failed, to(KEY))
+    waiting = await add(images, "d")
+    with pytest.raises(KeyTaken, match=str(waiting.id)):
+        await change(images, good, RESTORE)
+
+
+async def test_a_move_takes_its_own_earlier_versions_along(images):
+    first, second = await add(images, "a"), await replaced(images, "b")
+    await change(images, second, TRASH)
+    third, fourth, fifth = await add(images, "c"), await replaced(images, "d"), await replaced(images, "e")
+    await images.mark_deleted(fourth.id, None, HOUR)
+
+    changed = await images.change(fifth.id, "alice", to(OTHER))
+
+    assert await former_keys(images, first, third) == [KEY, OTHER]
+    assert changed.affected == [await images.get(third.id)]
+    await change(images, second, to("b.jpg", trashed=False))
+    assert await former_keys(images, first, third) == ["b.jpg", OTHER]
+    assert (await change(images, first, to(KEY))).former_key is None
+
+
+async def test_a_trashed_replacement_is_finished_but_replaces_nothing(images):
+    old, waiting = await add(images, "a"), await replacing(images, "b")
+    await change(images, waiting, TRASH)
+    await end(images, waiting)
+
+    restored = await change(images, waiting, RESTORE)
+
+    assert (restored.status, restored.key, restored.former_key) == (ImageStatus.COMPLETED, None, KEY)
+    assert await holder(images) == old.id
+
+
+async def test_a_moved_replacement_replaces_nothing(images):
+    old, waiting = await add(images, "a"), await replacing(images, "b")
+    assert (await change(images, waiting, to(KEY))).wanted_key == KEY
+    await change(images, waiting, to(OTHER))
+    await end(images, waiting)
+
+    assert (await holder(images), (await images.get(waiting.id)).key) == (old.id, OTHER)
+
+
+@pytest.mark.parametrize("changes", [[TRASH], [TRASH, RESTORE], [to(OTHER)]])
+async def test_a_replacement_under_way_gets_the_key_that_it_asked_for(images, changes):
+    old, waiting = await add(images, "a"), await replacing(images, "b")
+    for each in changes:
+        await change(images, old, each)
+    await end(images, waiting)
+
+    assert await holder(images) == waiting.id
+
+
+async def test_a_trashed_image_frees_its_idempotency_key(images):
+    key = IdempotencyKey(text="once", fingerprint="f")
+    first = (await images.add(new("a"), HOUR, key)).image
+    await change(images, first, TRASH)
+
+    assert (await images.add(new("a"), HOUR, key)).image.id != first.id
+
+
+async def test_a_trashed_image_has_no_renditions_for_links_and_gets_none(images):
+    image = await add(images, "a", *TWO)
+    named = rendition_of(image, "resize:40", asked_by=AskedBy.NAME)
+    await change(images, image, TRASH)
+
+    assert [await images.rendition(image.id, each) for each in TWO] == [None, None]
+    assert await images.add_rendition(named, "own", HOUR, 10) is None
+    assert await images.add_rendition(size_of(image), None, HOUR, 10) is None
+    assert await images.add_rendition(replace(size_of(image), by_source=False), None, HOUR, 10) is None
+    await change(images, image, RESTORE)
+    assert [(await images.rendition(image.id, each)).processing for each in TWO] == list(TWO)
+
+
+async def test_only_old_trash_is_purged_and_a_restore_wins(images):
+    old, older, restored = made = [await change(images, await add(images, each, *TWO), TRASH) for each in "abc"]
+    await change(images, restored, RESTORE)
+    soon, earlier = datetime.now(UTC) + HOUR, datetime.now(UTC) - HOUR
+
+    assert await images.trashed_before(earlier, 10) == []
+    assert await images.trashed_before(soon, 10) == [old.id, older.id]
+    assert await images.trashed_before(soon, 1) == [old.id]
+    assert await images.purge(old.id, earlier) == []
+    assert [len(await images.purge(each.id, soon)) for each in made] == [2, 2, 0]
+    assert await images.trashed_before(soon, 10) == []
+    assert [await images.get(each.id) is None for each in made] == [True, True, False]
+
+
+@on_postgres
+async def test_crossing_moves_and_uploads_do_not_deadlock(images):
+    first = await add(images, "a")
+    await change(images, first, to(OTHER))
+    second = await add(images, "b")
+    for number in range(5):
+        moves = [change(images, image, to(key)) for image in (first, second) for key in (KEY, OTHER, "third.jpg")]
+        results = await asyncio.gather(*moves, replacing(images, str(number)), return_exceptions=True)
+
+        assert {type(each) for each in results if isinstance(each, Exception)} <= {KeyTaken}
