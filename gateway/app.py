@@ -22,6 +22,7 @@ from gateway.middleware import RequestRecord, middleware
 from gateway.migration import AwaitMigration
 from gateway.problems import DOCUMENTED, install_problems
 from gateway.responses.reading import add_read
+from gateway.routes.archives import archives_router
 from gateway.routes.description import DescribedApi
 from gateway.routes.direct_uploads import announced_files_router, direct_uploads_router
 from gateway.routes.documentation import add_docs
@@ -59,6 +60,7 @@ ROUTERS = (
     processing_router,
     events_router,
     webhooks_router,
+    archives_router,
     sources_router,
 )
 

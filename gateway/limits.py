@@ -16,6 +16,8 @@ from gateway.http.spool import MemoryBudget, Spool
 
 DEADLINE_SECONDS = 30.0
 MAX_DOWNLOADS = 1000
+# The list of files of each takes up to a few megabytes.
+MAX_ARCHIVES, ARCHIVES_OF_AN_ACCOUNT = 16, 4
 MAX_FETCHES = 64
 MAX_STREAMS = 2000
 # For work that takes milliseconds, and little memory while it waits.
@@ -157,6 +159,9 @@ class Limits:
         self.unsigned_fetches = Limit("fetches for unsigned URLs", MAX_FETCHES * 3 // 4, LONG_QUEUE)
         self.memory = MemoryBudget(FILES_IN_MEMORY_BYTES)
         self.downloads = Limit("downloads", MAX_DOWNLOADS, 2 * MAX_DOWNLOADS)
+        # A ZIP passes this before it asks for a download's slot. A request for its address passes only the second.
+        self.archives = Limit("ZIP downloads", MAX_ARCHIVES, 2 * MAX_ARCHIVES, size_each=ARCHIVES_OF_AN_ACCOUNT, queue_each=8)
+        self.new_archives = Limit("requests for a ZIP", MAX_ARCHIVES, 1000, size_each=2, queue_each=100)
         self.waits = Limit("waits", settings.max_concurrent_waits, 0)
         self.streams = Limit("event streams", MAX_STREAMS, 0)
         # Each ticket is an account of these two. Its request passes them before it asks for a slot above.

@@ -12,6 +12,7 @@ from common.domain.image import Image
 from common.domain.principal import Principal
 from common.observability.telemetry import count_source_from_zero
 from common.ports import Ports
+from common.usecases.archives.issue_archive import Selections
 from common.usecases.events.follow_events import EventFeed
 from common.usecases.events.read_events import DescribedEvent, read_events
 from common.usecases.images.add_rendition import RenditionPolicy
@@ -44,6 +45,7 @@ class Gateway:
         self.links = LinkedPictures(ports, self.limits, self.renditions, self.stopping)
         images = PathImages(ports, self.limits, self.uploads, settings.import_seconds, self.stopping)
         self.sources = SourcePictures(images, self.links, MarkImages(images, ports))
+        self.selections = Selections(ports)
         keep_for = timedelta(days=settings.event_days)
         self.events = EventFeed(ports, self.read_events, server_sent_event, keep_for, self.limits.reads, self.stopping)
         for name in settings.named_sources:

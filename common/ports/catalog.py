@@ -42,6 +42,9 @@ class Catalog(Protocol):
     async def tag_counts(self, *, owner: str | None, after: str | None, limit: int) -> Sequence[tuple[str, int]]:
         """Returns up to `limit` tags after that one, sorted by code point, each with the number of images that have it."""
 
+    async def first_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
+        """Returns the first job of each of these images that exists, in any order. Give it a few hundred ids at most."""
+
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
         """Returns up to `limit` failed jobs before that one, newest first."""
 

@@ -1,4 +1,4 @@
-"""The port through which gateways and workers pass each other files that aren't stored yet."""
+"""The port through which gateways and workers pass each other files that aren't stored yet, and the selections of archives."""
 
 from typing import Protocol
 

@@ -40,6 +40,8 @@ OWN = {
     "show_picture_": f"invalid-link link-expired processing-failed unavailable {_ONE_MORE}",
     "show_by_path_": "invalid-link link-expired validation invalid-processing too-large unsupported-media-type rate-limited "
     "processing-failed too-many-renditions origin-failed unavailable",
+    "issue_archive_": "not-found",
+    "read_archive_": "unavailable",
     "read_events_": "events-expired",
     "create_api_v1_webhooks": "quota-exceeded",
 }

@@ -107,3 +107,9 @@ async def test_an_owner_is_matched_exactly(images: AllStores) -> None:
     for other in ("o'brien_%", "O'BRIEN_% ö\\", "alice"):
         await added(images, owner=other)
     assert await walked(images, 2, odd.owner) == as_images([odd])
+
+
+async def test_first_jobs_are_those_of_the_named_images_that_exist(images: AllStores) -> None:
+    wanted, deleted, _ = [await added(images) for _ in range(3)]
+    await images.mark_deleted(deleted.id, None, HOUR)
+    assert [job.id for job in await images.first_jobs([wanted.id, deleted.id, uuid7()])] == [wanted.id]

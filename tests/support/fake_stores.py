@@ -455,6 +455,9 @@ class FakeCatalog:
     async def usage(self, owner: str) -> Usage:
         return self._db.usage_of(owner)
 
+    async def first_jobs(self, image_ids):
+        return [row.job for row in map(self._db.seen, image_ids) if row and row.job.is_first]
+
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
         seen = [row.job for row in self._db.rows.values() if row.job.status is ImageStatus.FAILED and not row.job.deleted]
         found = [image for image in seen if owner in (None, image.owner) and (before is None or image.id < before)]

@@ -43,6 +43,8 @@ OPEN = {
     "/healthcheck",
     "/thumbor/healthcheck",
     "/thumbor/healthcheck/",
+    # a ZIP, by its secret
+    "/api/v1/archives/{secret}",
     # tickets
     "/t/{secret}",
     "/t/{secret}/images/{id}",

@@ -569,6 +569,7 @@ READ_ONLY = {
         "blobs.upload_origin",
         "catalog.tag_counts",
         "catalog.folders",
+        "catalog.first_jobs",
         "jobs.next_accounts",
         "keys.by_key",
         "keys.has_owners_work",

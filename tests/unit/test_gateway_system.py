@@ -19,6 +19,8 @@ OPERATIONS = {
     ("post", "/api/v1/upload"),
     ("post", "/api/v1/images"),
     ("post", "/upload"),
+    ("post", "/api/v1/archives"),
+    ("get", "/api/v1/archives/{secret}"),
     ("post", "/api/v1/tickets"),
     ("post", "/t/{secret}"),
     ("get", "/t/{secret}/images/{id}"),
@@ -152,7 +154,7 @@ async def test_the_description_names_every_operation(world: World) -> None:
     for method, path in OPERATIONS:
         operation = description["paths"][path][method]
         of_images = not path.startswith(("/health", "/metrics"))
-        assert bool(operation.get("security")) == (of_images and not path.startswith(("/i/", "/s/", "/t/")))
+        assert bool(operation.get("security")) == (of_images and not path.startswith(("/i/", "/s/", "/t/", "/api/v1/archives/")))
         if of_images:
             assert "application/problem+json" in operation["responses"]["default"]["content"]
     form = description["paths"]["/api/v1/upload"]["post"]["requestBody"]["content"]["multipart/form-data"]["schema"]

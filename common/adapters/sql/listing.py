@@ -142,6 +142,10 @@ class SqlCatalog:
             counts = counts.where(TAGS.c.tag > after)
         return [(row.tag, row.images) for row in await self._db.scan(counts)]
 
+    async def first_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
+        rows = select(IMAGES).where(_C.id.in_(image_ids), ~_C.deleted, _C.upload_id.is_(None))
+        return [to_job(row) for row in (await self._db.scan(rows)).mappings()]
+
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
         rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, NOT_COMPLETED).order_by(_C.id.desc()).limit(limit)
         if owner is not None:

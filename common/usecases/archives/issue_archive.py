@@ -1,0 +1,98 @@
+"""Keep a selection of images for a few minutes, under a secret by which anybody can download them."""
+
+import hashlib
+import json
+import math
+import secrets
+import time
+from collections import Counter, deque
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from uuid import UUID
+
+from common.domain.principal import Principal
+from common.errors import ImageNotFound, RateLimited, Unavailable
+from common.ports import Ports
+
+ARCHIVE_SECONDS = 300
+# One account's share of this process's room in the handover, and the least that the handover charges for an entry.
+ACCOUNT_BYTES = 2 * 1024 * 1024
+MIN_BYTES = 16 * 1024
+_ID_BYTES = 16
+_EXPIRED = "This download has expired, or its address is wrong. Start the download again."
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """Who has asked for which images. `folder`: see `find_archive`."""
+
+    principal: Principal
+    ids: Sequence[UUID]
+    folder: str | None
+
+
+class Selections:
+    """The selections are in the handover, so every gateway finds them."""
+
+    def __init__(self, ports: Ports) -> None:
+        self._ports = ports
+        # When each of this process's entries expires, whose it is, and its bytes. The oldest comes first.
+        self._charges: deque[tuple[float, str, int]] = deque()
+        self._used_bytes: Counter[str] = Counter()
+
+    async def issue(self, selection: Selection) -> tuple[str, datetime]:
+        """Returns the secret, and when it expires. Raises RateLimited if the account has used its share, and Unavailable."""
+        # These are 43 characters, and the log leaves out a path's segment of that length.
+        secret, content = secrets.token_urlsafe(32), _encoded(selection)
+        expires_at = datetime.now(UTC) + timedelta(seconds=ARCHIVE_SECONDS)
+        self._charge(selection.principal.subject, max(len(content), MIN_BYTES))
+        if not await self._ports.handover.put(_key_of(secret), content, ARCHIVE_SECONDS):
+            raise Unavailable("cache", "the handover took no archive", "The download can't be prepared now; try again soon.")
+        return secret, expires_at
+
+    async def find(self, secret: str) -> Selection:
+        """Raises ImageNotFound if the secret is unknown or has expired, or the API key that asked for it no longer works."""
+        content = await self._ports.handover.get(_key_of(secret))
+        if content is None:
+            raise ImageNotFound(_EXPIRED)
+        selection = _decoded(content)
+        if selection.principal.key_name is not None:
+            holders = (key.principal() for key in await self._ports.api_keys.all_api_keys())
+            if not any(holder == selection.principal and holder.expires_at > time.time() for holder in holders):
+                raise ImageNotFound(_EXPIRED)
+        return selection
+
+    def _charge(self, account: str, size_bytes: int) -> None:
+        now = time.monotonic()
+        while self._charges and self._charges[0][0] <= now:
+            _, earlier, freed_bytes = self._charges.popleft()
+            self._used_bytes[earlier] -= freed_bytes
+            if not self._used_bytes[earlier]:
+                del self._used_bytes[earlier]
+        if self._used_bytes[account] + size_bytes > ACCOUNT_BYTES:
+            ends = [end for end, whose, _ in self._charges if whose == account]
+            raise RateLimited(len(ends), ARCHIVE_SECONDS, math.ceil(ends[0] - now))
+        self._charges.append((now + ARCHIVE_SECONDS, account, size_bytes))
+        self._used_bytes[account] += size_bytes
+
+
+def _key_of(secret: str) -> str:
+    return f"archive:{hashlib.sha256(secret.encode()).hexdigest()}"
+
+
+def _encoded(selection: Selection) -> bytes:
+    """A line of JSON, and then the ids."""
+    caller = selection.principal
+    head = json.dumps([caller.subject, sorted(caller.roles), caller.key_name, selection.folder])
+    return b"".join([head.encode(), b"\n", *(each.bytes for each in selection.ids)])
+
+
+def _decoded(content: bytes) -> Selection:
+    head, _, ids = content.partition(b"\n")
+    subject, roles, key_name, folder = json.loads(head)
+    return Selection(
+        Principal(subject=subject, roles=frozenset(roles), key_name=key_name),
+        [UUID(bytes=ids[start : start + _ID_BYTES]) for start in range(0, len(ids), _ID_BYTES)],
+        folder,
+    )

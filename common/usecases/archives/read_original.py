@@ -1,0 +1,37 @@
+"""Read one file of an archive, and check that it is what was uploaded."""
+
+import hashlib
+from collections.abc import AsyncGenerator
+from contextlib import AsyncExitStack
+from uuid import UUID
+
+from common.domain.principal import Principal
+from common.errors import FileLost, ImageNotFound
+from common.ports import Ports
+from common.ports.work_limits import WorkLimits
+from common.usecases.images.fetch_content import PART_BYTES, find_original, opened_in_parts
+
+
+async def read_original(ports: Ports, limits: WorkLimits, principal: Principal, image_id: UUID) -> AsyncGenerator[bytes, None]:
+    """Yields the file, and holds no slot while the caller has a chunk. Raises Unavailable, and FileLost, at the latest at its end.
+
+    The archive's own checksums are made from these bytes, so they would vouch for a damaged file."""
+    account, digest = principal.subject, hashlib.sha256()
+    lost = f"The file of the image {image_id} is deleted, lost or damaged. Download the others without it."
+    try:
+        async with limits.reads.slot(account):
+            content = await find_original(ports, principal, image_id)
+        async with AsyncExitStack() as opening:
+            async with limits.transfers.slot(account):
+                blob = await opening.enter_async_context(opened_in_parts(ports, content, None, PART_BYTES))
+            while True:
+                async with limits.transfers.slot(account):
+                    chunk = await anext(blob.chunks, b"")
+                if not chunk:
+                    break
+                digest.update(chunk)
+                yield chunk
+    except ImageNotFound:
+        raise FileLost(lost) from None
+    if digest.hexdigest() != content.sha256:
+        raise FileLost(lost)

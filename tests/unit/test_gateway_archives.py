@@ -1,0 +1,170 @@
+"""Many originals as one ZIP."""
+
+import asyncio
+import io
+import zipfile
+from datetime import UTC, datetime
+
+import pytest
+from structlog.testing import capture_logs
+
+from common.domain.api_key import ApiKey
+from common.domain.ids import uuid7
+from common.domain.principal import Role
+from common.ports.blob_store import Bucket
+from gateway.http.zip_stream import ZipEntry, zip_chunks, zip_size
+from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, running, slug, unavailable
+
+ARCHIVES = "/api/v1/archives"
+
+
+@pytest.fixture
+async def world():
+    async with running() as world:
+        yield world
+
+
+async def ask(world, who=ALICE, **body):
+    return await world.http.post(ARCHIVES, headers=who, json=body)
+
+
+async def url_of(world, who=ALICE, **body):
+    response = await ask(world, who, **body)
+    assert response.status_code == 201, response.text
+    return response.json()["url"]
+
+
+def files_in(content):
+    with zipfile.ZipFile(io.BytesIO(content)) as archive:
+        return {name: archive.read(name) for name in archive.namelist()}
+
+
+async def test_a_folder_downloads_without_a_token_and_its_secret_is_not_logged(world):
+    first = await world.uploaded(name="Poster", key="shop/Käfer/1.jpg")
+    await world.uploaded(name="poster.png", key="shop/Käfer/2.jpg", content=PICTURE + b"2")
+    await world.uploaded(name="ü.jpg", key="shop/Käfer/red/3.jpg")
+    await world.uploaded(key="shop/other.jpg")
+
+    with capture_logs() as logs:
+        issued = (await ask(world, key_prefix="shop/Käfer/")).json()
+        response = await world.http.get(issued["url"])
+
+    assert files_in(response.content) == {"Poster.jpg": PICTURE, "poster (2).jpg": PICTURE + b"2", "red/ü.jpg": PICTURE}
+    assert (issued["count"], issued["size_bytes"]) == (3, len(response.content))
+    assert response.headers["Content-Length"] == str(len(response.content))
+    assert response.headers["Content-Disposition"].endswith("''K%C3%A4fer.zip")
+    assert (response.headers["Cache-Control"], response.headers["X-Accel-Buffering"]) == ("no-store", "no")
+    entry = zipfile.ZipFile(io.BytesIO(response.content)).infolist()[0]
+    assert entry.date_time[:5] == world.images.rows[first].job.created_at.timetuple()[:5]
+    assert [each["path"] for each in logs if each["event"] == "request"] == [ARCHIVES, f"{ARCHIVES}/..."]
+
+
+async def test_a_selection_has_each_image_once_below_their_common_folder(world):
+    ids = [str(await world.uploaded(key=key)) for key in ("a/b/1", "a/c/2", "a/3")]
+    for who in (ALICE, ADMIN):
+        response = await world.http.get(await url_of(world, who, ids=[ids[0], ids[1], ids[0]]))
+        assert list(files_in(response.content)) == ["b/cat.jpg", "c/cat.jpg"]
+
+
+async def test_another_users_image_looks_nonexistent(world):
+    for image_id in (str(await world.uploaded()), str(uuid7())):
+        response = await ask(world, BOB, ids=[image_id])
+        assert slug(response) == (404, "not-found")
+        assert response.json()["detail"].startswith(f"There is no image with the id {image_id}")
+    assert slug(await ask(world, BOB, owner="alice")) == (403, "forbidden")
+    assert slug(await ask(world, BOB)) == (404, "not-found")
+
+
+@pytest.mark.parametrize("body", [{"ids": []}, {"ids": None}, {"ids": [str(uuid7())], "name": "a"}, {"folder": "a"}, {"tag": [""]}])
+async def test_an_unclear_selection_is_refused(world, body):
+    assert slug(await ask(world, **body)) == (422, "validation")
+
+
+async def test_the_count_is_limited(world, monkeypatch):
+    assert slug(await ask(world, ids=[str(uuid7())] * 10_001)) == (422, "validation")
+    monkeypatch.setattr("common.usecases.archives.find_images.MAX_IMAGES", 2)
+    monkeypatch.setattr("common.usecases.archives.find_images.BATCH", 1)
+    for _ in range(2):
+        await world.uploaded()
+    assert (await ask(world)).json()["count"] == 2
+    await world.uploaded()
+    assert slug(await ask(world)) == (413, "too-large")
+
+
+async def test_one_account_cannot_fill_the_handover(world, monkeypatch):
+    monkeypatch.setattr("common.usecases.archives.issue_archive.ACCOUNT_BYTES", 32 * 1024)
+    await world.uploaded()
+    assert [(await ask(world, who)).status_code for who in (ALICE, ALICE, ALICE, ADMIN)] == [201, 201, 429, 201]
+
+
+async def test_the_url_is_checked_when_it_is_read(world, monkeypatch):
+    image_id = await world.uploaded()
+    key = ApiKey(name="guest", secret_hash="h", account="alice", role=Role.READER, created_at=datetime.now(UTC))
+    await world.ports.api_keys.add_api_key(key)
+    world.tokens.principals["reader"] = key.principal()
+    readers, owners = await url_of(world, {"Authorization": "Bearer reader"}), await url_of(world)
+    assert (await world.http.get(readers)).status_code == 200
+
+    await world.ports.api_keys.remove_api_key("guest")
+    assert slug(await world.http.get(readers)) == (404, "not-found")
+    assert slug(await world.http.get(owners[:-2])) == (404, "not-found")
+    assert (await world.http.head(owners)).status_code == 200
+    await world.http.delete(f"/api/v1/images/{image_id}", headers=ALICE)
+    assert slug(await world.http.get(owners)) == (404, "not-found")
+
+
+async def served(world, url, on_body):
+    """Returns the messages of a response. The client leaves once `on_body` returns True."""
+    sent, left = [], asyncio.Event()
+
+    async def receive():
+        await left.wait()
+        return {"type": "http.disconnect"}
+
+    async def send(message):
+        sent.append(message)
+        if "body" in message and on_body():
+            left.set()
+        await asyncio.sleep(0)
+
+    path = url[url.index(ARCHIVES) :]
+    scope = {"type": "http", "method": "GET", "path": path, "query_string": b"", "headers": [(b"host", b"gateway")]}
+    await world.app(scope, receive, send)
+    return sent
+
+
+@pytest.mark.parametrize("fault", ["lost", "changed", "unavailable", "left"])
+async def test_a_download_that_breaks_off_is_no_zip_and_frees_its_slots(world, fault):
+    ids = [await world.uploaded() for _ in range(3)]
+    last = Bucket.RAW, str(ids[-1])
+
+    def on_body():
+        if fault == "lost":
+            world.blobs.objects.pop(last, None)
+        if fault == "changed":
+            world.blobs.objects[last] = PICTURE[::-1]
+        if fault == "unavailable":
+            world.ports.cache.get = world.ports.images.get = unavailable
+        return fault == "left"
+
+    start, *parts = await served(world, await url_of(world), on_body)
+
+    assert start["status"] == 200
+    assert parts[-1]["more_body"]
+    assert not zipfile.is_zipfile(io.BytesIO(b"".join(part["body"] for part in parts)))
+    limits = world.app.state.gateway.limits
+    assert (limits.archives.running, limits.downloads.running, limits.transfers.running) == (0, 0, 0)
+
+
+async def test_the_size_is_known_beforehand_also_with_zip64(monkeypatch):
+    monkeypatch.setattr(zipfile, "ZIP64_LIMIT", 1000)
+    entries = [ZipEntry(f"ü/{size}", size, datetime.now(UTC)) for size in (10, 990, 2000, 5)]
+
+    async def read(number):
+        yield bytes(entries[number].size_bytes)
+
+    content = b"".join([chunk async for chunk in zip_chunks(entries, read)])
+
+    assert b"PK\x06\x06" in content
+    assert len(content) == zip_size(entries)
+    assert files_in(content) == {entry.name: bytes(entry.size_bytes) for entry in entries}
