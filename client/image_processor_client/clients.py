@@ -106,6 +106,7 @@ class Client:
     tags = _iterating(Operations.tags)
     download = _blocking(Operations.download)
     save = _blocking(Operations.save)
+    create_archive = _blocking(Operations.create_archive)
     add_rendition = _blocking(Operations.add_rendition)
     link = _blocking(Operations.link)
     check = _blocking(Operations.check)

@@ -16,7 +16,19 @@ import httpx
 
 from image_processor_client.errors import NotFinished, ProcessingFailed, Refused
 from image_processor_client.files import replacing
-from image_processor_client.resources import Event, EventPage, Folder, Image, Order, Rendition, Source, Status, TagCount, Usage
+from image_processor_client.resources import (
+    Archive,
+    Event,
+    EventPage,
+    Folder,
+    Image,
+    Order,
+    Rendition,
+    Source,
+    Status,
+    TagCount,
+    Usage,
+)
 from image_processor_client.steps import with_focus
 from image_processor_client.subscriptions import Subscriptions
 from image_processor_client.uploads import IMAGES, Uploads, given, tag_list
@@ -72,6 +84,15 @@ class Operations(Uploads, Subscriptions):
         async with aclosing(self._service.items("/api/v1/folders", given(key_prefix=key_prefix, owner=owner or None))) as folders:
             async for folder in folders:
                 yield folder
+
+    async def create_archive(
+        self, image_ids: Iterable[str] | None = None, *, tags: Iterable[str] | None = None, **filters: str | bool
+    ) -> Archive:
+        """Returns an address at which originals download as one ZIP, without a token, for five minutes.
+
+        Give either `image_ids`, or filters of `images`, as in `create_archive(key_prefix="shoes/")`."""
+        body = given(ids=None if image_ids is None else list(image_ids), tag=tag_list(tags)) | filters
+        return cast(Archive, (await self._service.request("POST", "/api/v1/archives", json=body)).json())
 
     async def sources(self) -> list[Source]:
         """Returns the sources whose owner you are. `SourceUrls` takes the `url` of one."""

@@ -129,6 +129,15 @@ class Source(TypedDict):
     public: bool
 
 
+class Archive(TypedDict):
+    """Anybody can download the ZIP from `url` until `expires_at`. It has `count` files and `size_bytes`."""
+
+    url: str
+    expires_at: str
+    count: int
+    size_bytes: int
+
+
 class Ticket(TypedDict):
     """Anybody can post a picture to `url`, as a multipart form."""
 

@@ -160,6 +160,14 @@ export class Client {
     return this.#items(`${API}/folders`, { key_prefix: keyPrefix, ...filter })
   }
 
+  async archive(images) {
+    const { tags, keyPrefix, ...others } = Array.isArray(images) ? { ids: images.map((image) => image.id ?? image) } : images
+    // JSON would leave it out, and the ZIP would have every image.
+    const empty = Object.keys(images).find((name) => images[name] == null)
+    if (empty) throw new TypeError(`The filter ${empty} has no value. Give it one, or leave it out.`)
+    return this.read(`${API}/archives`, { method: "POST", json: { tag: tags && [tags].flat(), key_prefix: keyPrefix, ...others } })
+  }
+
   async sources() {
     return (await this.read(`${API}/sources`)).items
   }

@@ -67,6 +67,14 @@ export type Event = { id: string; timestamp: string } & (
   | { type: "test"; data: Record<string, unknown> }
 )
 
+/** Anybody can download the ZIP from `url` until `expires_at`. */
+export interface Archive {
+  url: string
+  expires_at: string
+  count: number
+  size_bytes: number
+}
+
 export interface Ticket {
   url: string
   expires_at: string
@@ -189,6 +197,8 @@ export class Client {
   trash(image: Id): Promise<Image>
   /** Takes an image out of the trash, with the key that it had or with `key`. Throws as `move` does. */
   restore(image: Id, key?: string | null): Promise<Image>
+  /** An address at which the originals of these images, or of all that match, download as one ZIP for five minutes. */
+  archive(images: Id[] | Omit<Filter, "order">): Promise<Archive>
   /** Deletes for good. */
   delete(image: Id): Promise<void>
   download(image: Id, options?: { rendition?: string; original?: boolean; signal?: AbortSignal }): Promise<Blob>

@@ -22,7 +22,7 @@ def folder_of(key: str | None) -> str:
 
 
 def common_folder(folders: Sequence[str]) -> str:
-    return folder_of(os.path.commonprefix(folders))
+    return folder_of(os.path.commonprefix(folders))  # noqa: RUF071 - keys aren't paths, so nothing may be normalized
 
 
 def portable_name(name: str, extension: str = "") -> str:

@@ -43,7 +43,7 @@ class _Output:
 async def zip_chunks(
     entries: Sequence[ZipEntry], read: Callable[[int], AsyncGenerator[bytes, None]]
 ) -> AsyncGenerator[bytes, None]:
-    """Yields the ZIP. `read` yields the content of the entry with that index. If it raises, the ZIP's directory is never yielded."""
+    """Yields the ZIP. `read` yields the content of the entry with that index. If it raises, the ZIP gets no directory."""
     output = _Output()
     with ZipFile(output, "w") as archive:
         for index, entry in enumerate(entries):
