@@ -20,6 +20,7 @@ from bench import pipeline as pipelines
 from bench import pool as pools
 from bench import renditions as several_renditions
 from bench import scale as scales
+from bench import search as searches
 from bench import server as one_server
 from bench import simulation as simulations
 from bench import statements as sql_statements
@@ -243,6 +244,15 @@ def scale(
 ) -> None:
     """What statements cost with few and with many rows, and messages with an empty and with a long queue."""
     scales.run(out, rows, quick=quick)
+
+
+@app.command()
+def search(
+    quick: Annotated[bool, typer.Option("--quick", help="few images: whether it works, not how fast")] = False,
+    out: Out = Path("bench-results"),
+) -> None:
+    """What a search with `q` costs among 100,000 images of one owner, compared with one with `name`."""
+    searches.run(out, quick=quick)
 
 
 @app.command()

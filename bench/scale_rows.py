@@ -73,8 +73,8 @@ async def fill_folders(url: str) -> float:
     return seconds
 
 
-async def fill_postgres(connection: Any, there: int, count: int) -> None:
-    """Adds images to those that are `there`, up to `count`, without their rows in `image_folders`."""
+async def fill_postgres(connection: Any, there: int, count: int, then: str = "") -> None:
+    """Adds images to those that are `there`, up to `count`, without their rows in `image_folders`. `then`: SQL that changes them."""
     indexes = await connection.fetch(
         "SELECT indexname, indexdef FROM pg_indexes WHERE tablename IN ('images', 'image_tags') AND indexname NOT LIKE '%pkey'"
     )
@@ -83,6 +83,8 @@ async def fill_postgres(connection: Any, there: int, count: int) -> None:
         await connection.execute(f"DROP INDEX {', '.join(name for name, _ in indexes)}")
         await connection.execute("ALTER TABLE images DISABLE TRIGGER USER; TRUNCATE image_tags")
         await connection.execute(_POSTGRES, there + 1, count)
+        if then:
+            await connection.execute(then)
         await connection.execute(_TAGS.format("json_array_elements_text(tags::json)"))
         await connection.execute("ALTER TABLE images ENABLE TRIGGER USER")
         for _, definition in indexes:
@@ -91,7 +93,7 @@ async def fill_postgres(connection: Any, there: int, count: int) -> None:
 
 
 def fill_sqlite(path: Path, there: int, count: int, then: str = "") -> None:
-    """The same. Gathers no statistics, because the embedded mode has none either. `then`: SQL that changes the new rows."""
+    """The same. Gathers no statistics, because the embedded mode has none either."""
     with closing(sqlite3.connect(path, isolation_level=None)) as connection:
         connection.executescript("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -262144")
         later = connection.execute(

@@ -11,6 +11,7 @@ from common.errors import InvalidParameter
 MAX_TAGS, LONGEST_TAG = 20, 64
 MAX_METADATA_BYTES, MAX_METADATA_LEVELS = 4096, 8
 LONGEST_KEY = 512
+LONGEST_SEARCH, MAX_WORDS = 255, 16
 # NFC makes one character of at most this many.
 _MAX_COMPOSED = 4
 # Lower case writes these letters in a second way: İ becomes an i with one more dot, and Σ becomes ς at the end of a word.
@@ -60,6 +61,16 @@ def checked_key(key: str | None, field: str = "key") -> str | None:
     if key and (len(key) > LONGEST_KEY or _NOT_TEXT.search(key)):
         raise InvalidParameter(field, f"may have {LONGEST_KEY} characters, and no control characters")
     return key or None
+
+
+def checked_words(search: str) -> tuple[str, ...]:
+    """Returns the words of a search, each once. White space separates them."""
+    if len(search) > LONGEST_SEARCH:
+        raise InvalidParameter("q", f"may have {LONGEST_SEARCH} characters")
+    words = tuple(dict.fromkeys(search.split()))
+    if len(words) > MAX_WORDS or any(map(_NOT_TEXT.search, words)):
+        raise InvalidParameter("q", f"may have {MAX_WORDS} words, and no control characters")
+    return words
 
 
 def parsed_metadata(text: str) -> dict[str, Any]:

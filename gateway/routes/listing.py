@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import StringConstraints
 
-from common.domain.labels import LONGEST_KEY, checked_key, checked_tags
+from common.domain.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_WORDS, checked_key, checked_tags, checked_words
 from common.domain.rendition import ImageStatus
 from common.resources import IMAGES
 from common.usecases.images.get_usage import get_usage
@@ -29,6 +29,10 @@ Tags = Annotated[list[str], Query(default_factory=list, description="only images
 Key = Annotated[str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only the image with exactly this key")]
 KeyPrefix = Annotated[str | None, Query(max_length=LONGEST_KEY, description="only keys that begin with exactly this")]
 Sha256 = Annotated[str | None, Query(pattern=r"^[0-9a-fA-F]{64}$", description="only images whose original has this hash, in hex")]
+WORDS = f"up to {MAX_WORDS} words, each of which is a part of the file name, the key, a tag or `metadata.alt`"
+Search = Annotated[str, Query(max_length=LONGEST_SEARCH, description=WORDS)]
+Trashed = Annotated[bool, Query(description="`true` lists only the images in the trash")]
+Earlier = Annotated[bool, Query(description="`false` leaves out the earlier versions of replaced images")]
 Order = Annotated[Literal["newest", "oldest"], Query(description="which images come first")]
 Cursor = Annotated[str | None, Query(max_length=600, description="`next_cursor` of the previous page")]
 # It has a part of a key in hex, and a character may have four bytes.
@@ -62,15 +66,20 @@ async def list_page(
     key_prefix: KeyPrefix = None,
     sha256: Sha256 = None,
     order: Order = "newest",
+    q: Search = "",
+    trashed: Trashed = False,
+    earlier: Earlier = True,
 ) -> Response:
     """The caller's images, newest first unless `order` says otherwise; with the role `admin`, everybody's."""
     require_json(request.headers)
-    tags, key = checked_tags(tag, "tag"), checked_key(key)
+    tags, key, words = checked_tags(tag, "tag"), checked_key(key), checked_words(q)
     key_prefix, sha256 = checked_key(key_prefix, "key_prefix"), sha256 and sha256.lower()
     # Filters that aren't used are left out, so that the cursors of earlier releases go on working.
     filters = [name, key, *sorted(tags)] if tags or key else [name] if name else []
     if key_prefix or sha256 or order != "newest":
         filters = [name, key, *sorted(tags), None, key_prefix, sha256, order]
+    if words or trashed or not earlier:
+        filters += [None, " ".join(words), str(trashed), str(earlier)]
     query = (caller.subject, owner, status, *filters)
     after = None if cursor is None else position_in(cursor, *query)
     async with gateway.limits.searches.slot(caller.subject):
@@ -85,6 +94,9 @@ async def list_page(
             key_prefix=key_prefix,
             sha256=sha256,
             oldest_first=order == "oldest",
+            words=words,
+            trashed=trashed,
+            earlier=earlier,
             after=after,
             limit=limit,
         )
@@ -98,15 +110,22 @@ async def list_page(
 
 
 async def tag_page(
-    caller: CallerOrReader, gateway: InGateway, request: Request, limit: Limit = 100, cursor: Cursor = None, owner: Owner = None
+    caller: CallerOrReader,
+    gateway: InGateway,
+    request: Request,
+    limit: Limit = 100,
+    cursor: Cursor = None,
+    owner: Owner = None,
+    earlier: Earlier = True,
 ) -> Response:
     """The caller's tags, sorted, each with its number of images; with the role `admin`, everybody's."""
     require_json(request.headers)
-    after = None if cursor is None else tag_in(cursor, caller.subject, owner)
+    query = (caller.subject, owner) if earlier else (caller.subject, owner, "current")
+    after = None if cursor is None else tag_in(cursor, *query)
     async with gateway.limits.searches.slot(caller.subject):
-        found = await list_tags(gateway.ports, caller, owner=owner, after=after, limit=limit + 1)
+        found = await list_tags(gateway.ports, caller, owner=owner, after=after, limit=limit + 1, earlier=earlier)
     items = [TagCount(tag=tag, count=count) for tag, count in found[:limit]]
-    next_cursor = cursor_of_text(items[-1].tag, caller.subject, owner) if len(found) > limit else None
+    next_cursor = cursor_of_text(items[-1].tag, *query) if len(found) > limit else None
     return json_response(TagPage(items=items, next_cursor=next_cursor), NOT_CACHED)
 
 

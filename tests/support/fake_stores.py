@@ -444,12 +444,25 @@ class FakeKeyStore:
         return []
 
 
+def _is_listed(upload, *, trashed, earlier):
+    is_earlier = upload.former_key and not (upload.key or upload.trashed_key)
+    return (upload.trashed_at is not None) == trashed and (earlier or not is_earlier)
+
+
+def _has_word(image, word):
+    texts = (image.filename, image.key, image.trashed_key, *image.tags, image.metadata.get("alt"))
+    return any(isinstance(text, str) and compared_name(word) in compared_name(text) for text in texts)
+
+
 class FakeCatalog:
     def __init__(self, database: FakeDatabase) -> None:
         self._db = database
 
-    async def tag_counts(self, *, owner: str | None, after: str | None, limit: int) -> Sequence[tuple[str, int]]:
-        counts = Counter(tag for job in self._db.firsts(owner) for tag in job.upload.tags if tag > (after or ""))
+    async def tag_counts(
+        self, *, owner: str | None, after: str | None, limit: int, earlier: bool = True
+    ) -> Sequence[tuple[str, int]]:
+        uploads = [job.upload for job in self._db.firsts(owner) if _is_listed(job.upload, trashed=False, earlier=earlier)]
+        counts = Counter(tag for upload in uploads for tag in upload.tags if tag > (after or ""))
         return sorted(counts.items())[:limit]
 
     async def usage(self, owner: str) -> Usage:
@@ -476,6 +489,9 @@ class FakeCatalog:
         key_prefix: str | None = None,
         sha256: str | None = None,
         oldest_first: bool = False,
+        words: Sequence[str] = (),
+        trashed: bool = False,
+        earlier: bool = True,
     ) -> Sequence[Image]:
         uploads = [self._db.whole(row.job) for row in self._db.rows.values() if not row.job.deleted and row.job.is_first]
         found = [
@@ -486,8 +502,10 @@ class FakeCatalog:
             and (before is None or (image.id > before if oldest_first else image.id < before))
             and compared_name(name or "") in compared_name(image.filename)
             and set(map(compared_tag, tags)) <= set(map(compared_tag, image.tags))
-            and key in (None, image.key)
-            and (image.key or "").startswith(key_prefix or "")
+            and key in (None, image.key or image.trashed_key)
+            and (image.key or image.trashed_key or "").startswith(key_prefix or "")
+            and _is_listed(image, trashed=trashed, earlier=earlier)
+            and all(_has_word(image, word) for word in words)
             and sha256 in (None, image.sha256)
         ]
         images = sorted(found, key=lambda image: image.id, reverse=not oldest_first)[:limit]

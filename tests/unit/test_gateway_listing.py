@@ -305,3 +305,17 @@ async def test_folders_come_in_pages_and_are_private(world: World) -> None:
     assert await folders(ADMIN) == (["a/", "b/"], None)
     assert (await world.get(f"/api/v1/folders?key_prefix=b/&cursor={cursor}")).status_code == 422
     assert slug(await world.get("/api/v1/folders?owner=bob")) == (403, "forbidden")
+
+
+@pytest.mark.parametrize("query", [{"q": "a" * 256}, {"q": "a b c d e f g h i j k l m n o p q"}, {"q": "a\0"}, {"trashed": "all"}])
+async def test_a_wrong_search_is_refused(world: World, query: dict[str, str]) -> None:
+    response = await world.http.get(IMAGES, headers=ALICE, params=query)
+    assert (response.status_code, slug(response)) == (422, "invalid-parameter")
+
+
+@pytest.mark.parametrize("query", [{"q": "cat"}, {"trashed": "true"}, {"earlier": "false"}])
+async def test_a_cursor_belongs_to_its_search(world: World, query: dict[str, str]) -> None:
+    ids = await add(world, 2)
+    _, cursor = await listed(world, limit="1")
+    assert (await world.http.get(IMAGES, headers=ALICE, params=query | {"cursor": cursor})).status_code == 422
+    assert await listed(world, cursor=cursor, q=" ", trashed="false", earlier="true") == (ids[1:], None)

@@ -6,12 +6,14 @@ from functools import cache
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, LargeBinary, Select, Text, case, cast, exists, func, or_, select, tuple_
+from sqlalchemy import ColumnElement, Select, exists, func, or_, select, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.folders import Matches, folders_in, ids_in_folder, matches
+from common.adapters.sql.hidden import IS_EARLIER, counted_tags, trash_page
 from common.adapters.sql.image_rows import whole_images
+from common.adapters.sql.matching import has_words, name_contains
 from common.adapters.sql.owners import usage_of
 from common.adapters.sql.paging import Paging, written_out
 from common.adapters.sql.published import PublishedBatch
@@ -19,7 +21,6 @@ from common.adapters.sql.rows import IMAGES, NOT_COMPLETED, TAGS, to_job
 from common.adapters.sql.tags import is_any_rarer, stored_variants, tagged
 from common.domain.image import Image, Usage
 from common.domain.job import Job, image_of
-from common.domain.labels import compared_name
 from common.domain.rendition import AskedBy, ImageStatus
 from common.ports.catalog import PAGE_ROWS
 
@@ -45,34 +46,38 @@ class SqlCatalog:
         key_prefix: str | None = None,
         sha256: str | None = None,
         oldest_first: bool = False,
+        words: Sequence[str] = (),
+        trashed: bool = False,
+        earlier: bool = True,
     ) -> Sequence[Image]:
         await self._published.flush()
         paging = Paging(owner=owner, before=before, limit=limit, oldest_first=oldest_first)
-        conditions = [column == value for column, value in ((_C.key, key), (_C.sha256, sha256)) if value is not None]
+        is_postgres, its_key = self._db.is_postgres, _C.trashed_key if trashed else _C.key
+        conditions = [column == value for column, value in ((its_key, key), (_C.sha256, sha256)) if value is not None]
         is_exact = bool(conditions)
-        if name is not None:
-            conditions.append(self._compared_filename().contains(compared_name(name), autoescape=True))
+        conditions += [] if earlier else [~IS_EARLIER]
+        conditions += [] if name is None else [name_contains(name, is_postgres=is_postgres)]
+        conditions += [has_words(words, is_postgres=is_postgres)] if words else []
         async with self._db.scanning() as connection:
             tag_variants = [await stored_variants(connection, tag, owner) for tag in tags]
-            # The search reads through one index, and checks the other filters. A key, a hash and a rare status have the fewest.
+            # The search reads through one index, and checks the other filters. The trash, a key, a hash and a rare status have the fewest.
             keys = None
-            if key_prefix is not None and not is_exact and status in (None, ImageStatus.COMPLETED):
+            if key_prefix is not None and not (trashed or is_exact) and status in (None, ImageStatus.COMPLETED):
                 keys = await _unless_a_tag_is_rarer(connection, await matches(connection, key_prefix, paging), tag_variants)
-            if keys is not None:
+            if key_prefix is not None and keys is None:
+                conditions.append(func.substr(its_key, 1, len(key_prefix)) == key_prefix)
+            if trashed or keys is not None:
                 conditions += [*map(_has_one_of, tag_variants), *([] if status is None else [joint_status_is(status)])]
+            if keys is not None:
+                # An image in the trash has no key.
                 found = await self._by_prefix(connection, keys, conditions)
+            elif trashed:
+                rows = await connection.execute(trash_page(paging, is_postgres=is_postgres).where(*conditions), paging.parameters)
+                found = [to_job(row) for row in rows.mappings()]
             else:
-                if key_prefix is not None:
-                    conditions.append(func.substr(_C.key, 1, len(key_prefix)) == key_prefix)
+                conditions.append(_C.trashed_at.is_(None))
                 found = await self._by_others(connection, paging, status, tag_variants, conditions, is_exact=is_exact)
-            images: list[Image] = []
-            # A few at a time, so that other requests are served in between.
-            while found and sum(image.rendition_count for image in images) < PAGE_ROWS:
-                some, found = found[:5], found[5:]
-                whole = {image.id: image for image in await whole_images(connection, some)}
-                # One that was deleted just now stays, so that the page isn't taken for the last one.
-                images += [whole.get(job.id) or replace(image_of([job]), deleted=True) for job in some]
-        return images
+            return await _whole(connection, found)
 
     async def _by_prefix(self, connection: AsyncConnection, keys: Matches, conditions: list[ColumnElement[bool]]) -> list[Job]:
         limit = keys.paging.limit
@@ -122,25 +127,11 @@ class SqlCatalog:
         async with self._db.scanning() as connection:
             return await folders_in(connection, owner, key_prefix, after, limit)
 
-    def _compared_filename(self) -> ColumnElement[str]:
-        """`compared_name` in SQL. Names are stored as they were sent, and a Mac sends an accent apart from its letter."""
-        if not self._db.is_postgres:
-            # That function is Python's, and takes the interpreter's lock from the event loop. Names in ASCII don't need it.
-            is_ascii = func.length(cast(_C.filename, LargeBinary)) == func.length(_C.filename)
-            return case((is_ascii, func.upper(_C.filename, type_=Text)), else_=func.compared_name(_C.filename, type_=Text))
-        # The database may have a locale that only knows the letters of ASCII.
-        name = _C.filename.collate("und-x-icu")
-        compared = func.replace(func.upper(func.normalize(func.lower(name))), "I\u0307", "I")
-        # Normalizing is slow, and names in ASCII don't need it.
-        return case((func.octet_length(_C.filename) == func.length(_C.filename), func.upper(name, type_=Text)), else_=compared)
-
-    async def tag_counts(self, *, owner: str | None, after: str | None, limit: int) -> Sequence[tuple[str, int]]:
-        counts = select(TAGS.c.tag, func.count().label("images")).group_by(TAGS.c.tag).order_by(TAGS.c.tag).limit(limit)
-        if owner is not None:
-            counts = counts.where(TAGS.c.owner == owner)
-        if after is not None:
-            counts = counts.where(TAGS.c.tag > after)
-        return [(row.tag, row.images) for row in await self._db.scan(counts)]
+    async def tag_counts(
+        self, *, owner: str | None, after: str | None, limit: int, earlier: bool = True
+    ) -> Sequence[tuple[str, int]]:
+        statement = counted_tags(owner, after, limit, earlier=earlier, is_postgres=self._db.is_postgres)
+        return [(row.tag, row.images) for row in await self._db.scan(statement)]
 
     async def first_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
         rows = select(IMAGES).where(_C.id.in_(image_ids), ~_C.deleted, _C.upload_id.is_(None))
@@ -157,6 +148,17 @@ class SqlCatalog:
     async def usage(self, owner: str) -> Usage:
         async with self._db.scanning() as connection:
             return await usage_of(connection, owner)
+
+
+async def _whole(connection: AsyncConnection, found: list[Job]) -> list[Image]:
+    """Reads the further renditions of a few images at a time, so that other requests are served in between."""
+    images: list[Image] = []
+    while found and sum(image.rendition_count for image in images) < PAGE_ROWS:
+        some, found = found[:5], found[5:]
+        whole = {image.id: image for image in await whole_images(connection, some)}
+        # One that was deleted just now stays, so that the page isn't taken for the last one.
+        images += [whole.get(job.id) or replace(image_of([job]), deleted=True) for job in some]
+    return images
 
 
 async def _unless_a_tag_is_rarer(connection: AsyncConnection, keys: Matches, tag_variants: list[list[str]]) -> Matches | None:

@@ -34,6 +34,9 @@ async def list_images(
     key_prefix: str | None = None,
     sha256: str | None = None,
     oldest_first: bool = False,
+    words: Sequence[str] = (),
+    trashed: bool = False,
+    earlier: bool = True,
 ) -> Page:
     """Lists the caller's own images. An admin can list everybody's, or one owner's. Raises Forbidden when anybody else names
     another owner."""
@@ -49,6 +52,9 @@ async def list_images(
         key_prefix=key_prefix,
         sha256=sha256,
         oldest_first=oldest_first,
+        words=words,
+        trashed=trashed,
+        earlier=earlier,
     )
     items = found[:limit]
     # The store ends a page early if its images have very many renditions.
@@ -57,10 +63,10 @@ async def list_images(
 
 
 async def list_tags(
-    ports: Ports, principal: Principal, *, owner: str | None, after: str | None, limit: int
+    ports: Ports, principal: Principal, *, owner: str | None, after: str | None, limit: int, earlier: bool = True
 ) -> Sequence[tuple[str, int]]:
     """Lists the tags of the images that `list_images` finds, each with its number of images. Raises Forbidden as that does."""
-    return await ports.catalog.tag_counts(owner=_listed_owner(principal, owner), after=after, limit=limit)
+    return await ports.catalog.tag_counts(owner=_listed_owner(principal, owner), after=after, limit=limit, earlier=earlier)
 
 
 async def list_folders(

@@ -1,0 +1,155 @@
+"""Lists with `q`, `trashed` and `earlier`, through the gateway on every adapter and the fake."""
+
+import json
+import random
+from dataclasses import replace
+from itertools import product
+from uuid import UUID
+
+import pytest
+
+from common.domain.ids import uuid7
+from common.domain.labels import compared_name, folded
+from gateway.state import Gateway
+from tests.support.builders import image
+from tests.support.gateway import ADMIN, ALICE, running
+from tests.support.image_stores import HOUR, RESULT
+
+IMAGES, TAGS = "/api/v1/images", "/api/v1/tags"
+# What LIKE, GLOB, JSON and regular expressions read specially, and letters with several forms.
+PIECES = [
+    *"aIks%_\\\"',[]{}:/*?^$.-(| éÉİıßſﬁΣςσΐᾳКк\u212a한😀",
+    "e\u0301",
+    "I\u0307",
+    "\u1112\u1161\u11ab",
+    '","',
+    "\\u0000",
+    "alt",
+]
+
+
+@pytest.fixture
+async def world(images):
+    async with running() as world:
+        world.images, world.ports = images, replace(world.ports, **images.ports)
+        world.app.state.gateway = Gateway(world.settings, world.ports)
+        yield world
+
+
+async def listed(world, who=ALICE, path=IMAGES, **query):
+    page = (await world.http.get(path, params=query, headers=who)).raise_for_status().json()
+    rest = await listed(world, who, path, **query | {"cursor": page["next_cursor"]}) if page["next_cursor"] else []
+    return [UUID(item["id"]) if path == IMAGES else (item["tag"], item["count"]) for item in page["items"]] + rest
+
+
+async def added(images, **fields):
+    return (await images.add(image(**fields), HOUR)).image.id
+
+
+async def completed(images, **fields):
+    one = await added(images, **fields)
+    await images.complete(one, (await images.claim(one, HOUR)).fence, RESULT)
+    return one
+
+
+async def test_each_word_is_in_the_name_the_key_a_tag_or_the_alt_text(world):
+    metadata = {"note": "secret", "alt": "Ein Ka\u0308fer\nin İzmir", "more": {"alt": "deep"}}
+    one = await added(world.images, filename="Straße.jpg", key="Posters/1", tags=("red", "κόσμος"), metadata=metadata)
+    plain = await added(world.images, filename="red.png")
+    await added(world.images, owner="bob", filename="red.png")
+
+    for q in ("STRASSE", "posters/", "ΚΌΣΜΟΣ", "käfer", "izmir", " KÄFER\tred\u00a0post  .jpg "):
+        assert await listed(world, q=q) == [one], q
+    for q in ("secret", "deep", "alt", "note", "kafer", "red nothing", "jpgposters", "nin", ",", '"', "[", "%", "_", "\\"):
+        assert await listed(world, q=q) == [], q
+    for q in ("red", "", "  "):
+        assert await listed(world, q=q, limit=1) == [plain, one]
+
+
+async def test_an_alt_that_is_no_text_never_matches(world):
+    for alt in (12, True, None, ["true"], {"true": 12}):
+        await added(world.images, metadata={"alt": alt})
+    with_nul = await added(world.images, metadata={"\0": "\0", "alt\0": "true", "alt": "before\0after \\u0000", "n": 10**400})
+    for q in ("12", "true", "null", "beforeafter"):
+        assert await listed(world, q=q) == [], q
+    assert await listed(world, q="before after \\u0000") == [with_nul]
+
+
+async def test_half_a_surrogate_pair_never_reaches_the_search(world):
+    one = await added(world.images, metadata={"alt": "\\ud800"})
+    body, headers = json.dumps({"metadata": {"alt": "\ud800"}}), ALICE | {"Content-Type": "application/json"}
+    assert (await world.http.patch(f"{IMAGES}/{one}", content=body, headers=headers)).status_code == 422
+    assert await listed(world, q="\\ud800") == [one]
+
+
+async def test_a_search_finds_exactly_what_matches(images):
+    dice = random.Random(1)
+
+    def text(pieces, longest=4):
+        return "".join(dice.choices(pieces, k=dice.randint(1, longest)))
+
+    texts = {}
+    for number in range(40):
+        pieces = PIECES if number % 2 else [each for each in PIECES if each.isascii()]
+        name, key, alt = text(pieces), f"{text(pieces)}{number}", text([*pieces, "\n", "\0"], 8)
+        tags = tuple({folded(text(pieces, 2)) for _ in range(dice.randint(0, 3))})
+        one = await added(images, filename=name, key=key, tags=tags, metadata={"other": text(pieces), "alt": alt})
+        texts[one] = [compared_name(each) for each in (name, key, alt, *tags)]
+    parts = [word for each in texts.values() for word in dice.choice(each).replace("\0", " ").split()]
+    for q in [*PIECES, *parts, *(text(PIECES, 3) for _ in range(30))]:
+        expected = [one for one, own in texts.items() if all(any(compared_name(w) in each for each in own) for w in q.split())]
+        page = await images.page(owner="alice", status=None, before=None, limit=100, words=q.split(), oldest_first=True)
+        assert [each.id for each in page] == sorted(expected), q
+
+
+FILTERS = [
+    {},
+    {"q": "RED a/"},
+    {"name": "cat"},
+    {"tag": "red"},
+    {"tag": ["red", "pin"]},
+    {"key_prefix": "a/"},
+    {"key_prefix": "a", "tag": "red", "q": "cat"},
+    {"sha256": "a" * 64},
+    {"status": "completed"},
+]
+
+
+async def test_the_trash_is_listed_apart_with_every_filter(world):
+    labels = {"tags": ("red", "pin"), "sha256": "a" * 64}
+    ids = [await completed(world.images, key=f"a/{number}/x", **labels) for number in range(4)]
+    bobs = await added(world.images, owner="bob", tags=("blue",))
+    for one in (*ids[1:3], bobs):
+        (await world.http.patch(f"{IMAGES}/{one}", json={"trashed": True}, headers=ADMIN)).raise_for_status()
+
+    for filters in FILTERS:
+        assert await listed(world, limit=1, **filters) == [ids[3], ids[0]], filters
+        assert await listed(world, limit=1, trashed=True, **filters) == [ids[2], ids[1]], filters
+    assert await listed(world, ADMIN, trashed=False) == [ids[3], ids[0]]
+    assert await listed(world, ADMIN, trashed=True, order="oldest", limit=2) == [*ids[1:3], bobs]
+    assert await listed(world, key="a/1/x") == []
+    assert await listed(world, key="a/1/x", trashed=True) == [ids[1]]
+    for filters in ({"q": "dog"}, {"tag": "blue"}, {"key_prefix": "b"}, {"key": "a/0/x"}, {"status": "failed"}):
+        assert await listed(world, trashed=True, **filters) == [], filters
+    for who in (ALICE, ADMIN):
+        assert await listed(world, who, TAGS, limit=1) == [("pin", 2), ("red", 2)]
+    folders = (await world.get("/api/v1/folders?key_prefix=a/")).json()["items"]
+    assert [each["key_prefix"] for each in folders] == ["a/0/", "a/3/"]
+
+
+async def test_earlier_versions_can_be_left_out(world):
+    old = await completed(world.images, key="a/x", tags=("a", "b", "pin", "red"), sha256="b" * 64)
+    new = await completed(world.images, key="a/x", tags=("pin", "red"), sha256="a" * 64, replaces=uuid7())
+    without_key = await added(world.images, filename="dog", tags=("red",))
+
+    assert await listed(world) == await listed(world, earlier=True) == [without_key, new, old]
+    assert await listed(world, earlier=False, limit=1) == [without_key, new]
+    for filters in FILTERS[1:]:
+        assert set(await listed(world, earlier=False, **filters)) - {without_key} == {new}, filters
+    assert await listed(world, path=TAGS) == [("a", 1), ("b", 1), ("pin", 2), ("red", 3)]
+    for who, limit in product((ALICE, ADMIN), (1, 100)):
+        assert await listed(world, who, TAGS, earlier=False, limit=limit) == [("pin", 1), ("red", 2)]
+
+    (await world.http.patch(f"{IMAGES}/{old}", json={"trashed": True}, headers=ALICE)).raise_for_status()
+    assert await listed(world, path=TAGS, earlier=False) == await listed(world, path=TAGS) == [("pin", 1), ("red", 2)]
+    assert (await listed(world, trashed=True), await listed(world, trashed=True, earlier=False)) == ([old], [])
