@@ -74,7 +74,7 @@ async def fill_folders(url: str) -> float:
 
 
 async def fill_postgres(connection: Any, there: int, count: int, then: str = "") -> None:
-    """Adds images to those that are `there`, up to `count`, without their rows in `image_folders`. `then`: SQL that changes them."""
+    """Adds images to those that are `there`, up to `count`, without their rows in `image_folders`. `then`: SQL to run on them."""
     indexes = await connection.fetch(
         "SELECT indexname, indexdef FROM pg_indexes WHERE tablename IN ('images', 'image_tags') AND indexname NOT LIKE '%pkey'"
     )

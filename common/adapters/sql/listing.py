@@ -60,7 +60,8 @@ class SqlCatalog:
         conditions += [has_words(words, is_postgres=is_postgres)] if words else []
         async with self._db.scanning() as connection:
             tag_variants = [await stored_variants(connection, tag, owner) for tag in tags]
-            # The search reads through one index, and checks the other filters. The trash, a key, a hash and a rare status have the fewest.
+            # The search reads through one index, and checks the other filters. The trash, a key, a hash and a rare status
+            # have the fewest.
             keys = None
             if key_prefix is not None and not (trashed or is_exact) and status in (None, ImageStatus.COMPLETED):
                 keys = await _unless_a_tag_is_rarer(connection, await matches(connection, key_prefix, paging), tag_variants)
