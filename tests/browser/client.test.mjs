@@ -111,6 +111,20 @@ test("a picture in a folder is replaced in both ways, and gets a focus", async (
   assert.match(await service.link(await service.update(image, { focus: [0.3, 0.7] }), "resize:4x3:fill"), /fill:0.3x0.7$/)
 })
 
+test("an image is moved, found, trashed and restored", async () => {
+  const image = await service.upload(photo, { processing: "none", key: "attic/a.jpg", tags: "!dusty" })
+  const found = async (filter) => (await service.images({ q: "ATTIC b.jpg", ...filter }).next()).value?.id
+  await assert.rejects(service.move(image), TypeError)
+  await service.move(image, "attic/b.jpg")
+  assert.equal(await found({ earlier: false }), image.id)
+  assert.deepEqual((await service.tags({ earlier: false }).next()).value, { tag: "!dusty", count: 1 })
+  await service.trash(image)
+  assert.deepEqual([await found(), await found({ trashed: true })], [undefined, image.id])
+  assert.equal((await service.restore(image, null)).key, "attic/b.jpg")
+  assert.equal((await service.restore(await service.trash(image), "attic/c.jpg")).key, "attic/c.jpg")
+  await service.delete(image)
+})
+
 test("a ticket allows its uploads and no more", async () => {
   const ticket = await service.ticket({ ...small, maxUploads: 1, expiresIn: 120 })
   assert.equal((await uploadWithTicket(ticket, photo)).result.width, 30)

@@ -109,6 +109,24 @@ async def test_a_large_picture_replaces_one_and_gets_a_focus(client):
         assert (await send(photo_jpeg(16, 16) + os.urandom(8), replace=True, **options))["replaces"]
 
 
+async def test_an_image_is_moved_found_trashed_and_restored(client):
+    word = uuid4().hex
+    image = (await client.upload(photo_jpeg(32, 32), processing="none", key=f"{word}/a.jpg", tags=word))["id"]
+
+    async def found(**filters):
+        return [each["id"] for each in await client.first(9, "images", q=f"{word} B.JPG", **filters)]
+
+    assert await found() == []
+    await client.move(image, f"{word}/b.jpg")
+    assert await found(earlier=False) == [image]
+    assert {"tag": word, "count": 1} in await client.first(1000, "tags", earlier=False)
+    assert (await client.trash(image))["trashed"]
+    assert (await found(), await found(trashed=True)) == ([], [image])
+    assert (await client.restore(image))["key"] == f"{word}/b.jpg"
+    await client.trash(image)
+    assert (await client.restore(image, f"{word}/c.jpg"))["key"] == f"{word}/c.jpg"
+
+
 async def test_the_other_ways_in(client, stack):
     picture = photo_jpeg(64, 48)
 
