@@ -269,7 +269,9 @@ async def test_a_page_is_one_read(world: World, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(world.images, "get", not_asked)
 
     assert (await listed(world, limit="10"))[0] == ids[:10]
-    assert [{name: value for name, value in read.items() if value} for read in reads] == [{"owner": "alice", "limit": 11}]
+    assert [{name: value for name, value in read.items() if value} for read in reads] == [
+        {"owner": "alice", "limit": 11, "earlier": True}
+    ]
 
 
 async def test_prefix_hash_and_order_filter_a_list_and_belong_to_its_cursor(world: World) -> None:
@@ -310,7 +312,7 @@ async def test_folders_come_in_pages_and_are_private(world: World) -> None:
 @pytest.mark.parametrize("query", [{"q": "a" * 256}, {"q": "a b c d e f g h i j k l m n o p q"}, {"q": "a\0"}, {"trashed": "all"}])
 async def test_a_wrong_search_is_refused(world: World, query: dict[str, str]) -> None:
     response = await world.http.get(IMAGES, headers=ALICE, params=query)
-    assert (response.status_code, slug(response)) == (422, "invalid-parameter")
+    assert slug(response) == (422, "validation")
 
 
 @pytest.mark.parametrize("query", [{"q": "cat"}, {"trashed": "true"}, {"earlier": "false"}])

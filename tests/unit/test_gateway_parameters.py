@@ -54,7 +54,9 @@ async def test_an_unknown_parameter_is_refused_before_anything_is_looked_up(
 async def test_it_says_which_there_are(world: World) -> None:
     response = await world.get("/api/v1/images?page=2")
 
-    assert "cursor, key, key_prefix, limit, name, order, owner, sha256, status, tag" in response.json()["detail"]
+    assert (
+        "cursor, earlier, key, key_prefix, limit, name, order, owner, q, sha256, status, tag, trashed" in response.json()["detail"]
+    )
 
 
 @pytest.mark.parametrize("name", ["limit", "status", "owner", "cursor"])
