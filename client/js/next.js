@@ -1,18 +1,10 @@
 // The loader for next/image. It runs in the browser, so it can't sign.
 
+import { locateByPrefix, readPrefixes, segmentsOf } from "./next-prefixes.js"
+import { warnIfPublic, warnIfUnmapped, warnOfFailures } from "./next-warnings.js"
 import { encoded, isInSource, queryOf, sourceAddress } from "./sources.js"
 
 const FULL_URL = /^([a-z][a-z0-9]*:)?\/\//i
-
-// Text that can't be decoded, such as 100%.jpg, was never encoded.
-function segmentsOf(path) {
-  const segments = path.replace(/^\//, "").split("/")
-  try {
-    return segments.map(decodeURIComponent)
-  } catch {
-    return segments
-  }
-}
 
 // Returns the segments that follow the prefix, and the query. Returns null if the URL doesn't begin with the prefix.
 function below(prefix, src) {
@@ -41,15 +33,28 @@ function locate(src, address, origin) {
   return found && { ...found, query: { v: found.query.v } }
 }
 
-export function createLoader(url, { origin, parameters } = {}) {
-  const address = sourceAddress(url)
+function locateInSource(src, address, origin) {
+  const found = address && locate(src, address, origin)
+  if (!found) return undefined
+  warnIfPublic(src, address)
+  // An error would take the whole page down. The service responds to an encoded slash with 404.
+  const path = isInSource(found.segments) ? found.segments.map(encoded).join("/") : encoded(`/${found.segments.join("/")}`)
+  return { address, path, query: found.query }
+}
+
+export function createLoader(url, options = {}) {
+  const { origin, parameters, prefixes } = url?.prefixes ? url : options
+  const address = url?.prefixes ? null : sourceAddress(url)
   if (origin && !/^[a-z][a-z0-9]*:\/\/[^/]/i.test(origin)) throw new TypeError("The origin must be a full URL, as in https://www.example.com/media/.")
+  const known = readPrefixes(prefixes ?? {})
+  warnOfFailures([address, ...known.map((prefix) => prefix.address)].filter(Boolean))
   return ({ src, width, quality }) => {
-    const found = locate(src, address, origin)
-    if (!found) return src
-    // An error would take the whole page down. The service responds to an encoded slash with 404.
-    const path = isInSource(found.segments) ? found.segments.map(encoded).join("/") : encoded(`/${found.segments.join("/")}`)
+    let found = locateByPrefix(known, src)
+    if (found === undefined) found = locateInSource(src, address, origin)
+    if (found === undefined) warnIfUnmapped(src)
+    // Next.js writes the result into a srcset, where a space ends the URL.
+    if (!found) return prefixes ? src.replaceAll(" ", "%20") : src
     const given = { ...parameters, ...found.query }
-    return `${address}/${path}${queryOf({ auto: "format", fit: given.ar ? "min" : "max", ...given, w: width, q: quality ?? given.q })}`
+    return `${found.address}/${found.path}${queryOf({ auto: "format", fit: given.ar ? "min" : "max", ...given, w: width, q: quality ?? given.q })}`
   }
 }

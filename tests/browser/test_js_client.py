@@ -16,6 +16,7 @@ import { SourceUrls } from "image-processor-client"
 import { createLoader } from "image-processor-client/next"
 const signed: string = await new SourceUrls("http://localhost/s/a", "key").url("a.jpg", { w: 400, fit: "max", expiresIn: 60 })
 const unsigned: string = createLoader("http://localhost/s/a", { parameters: { q: 60 } })({ src: "a.jpg", width: 400 })
+createLoader({ prefixes: { "/": "http://localhost/s/a", "/account/": null } })({ src: "/a.jpg", width: 400 })
 """
 
 pytestmark = pytest.mark.timeout(300)
@@ -24,12 +25,13 @@ pytestmark = pytest.mark.timeout(300)
 def test_it_works_in_node_and_so_does_its_first_example(stack, tmp_path):
     npm_install(tmp_path, CLIENT)
     shutil.copytree(ROOT / "samples", tmp_path / "samples")
-    for name in ("client.test.mjs", "sources.test.mjs"):
+    for name in ("client.test.mjs", "sources.test.mjs", "next.test.mjs"):
         shutil.copy(Path(__file__).with_name(name), tmp_path)
     (tmp_path / "example.js").write_text(EXAMPLES[0].replace("http://localhost:3000", stack.url))
 
     run_in(tmp_path, "node", "client.test.mjs", SERVICE_URL=stack.url)
     run_in(tmp_path, "node", "sources.test.mjs")
+    run_in(tmp_path, "node", "next.test.mjs")
 
     assert "/resize:800/format:auto 800w" in run_in(tmp_path, "node", "example.js")
     assert [each.name for each in (tmp_path / "node_modules").glob("[!.]*")] == ["image-processor-client"]
