@@ -6,10 +6,11 @@ import "./detail-sizes.js"
 import { IMAGES, askedAs, service } from "./api.js"
 import { dropPicture, isDamaged } from "./detail-picture.js"
 import { restoreButton, whyNotReplaced } from "./detail-replace.js"
-import { discard, image, onShow, refresh, show, storedImage } from "./detail-state.js"
+import { image, onShow, refresh, save, show, storedImage } from "./detail-state.js"
 import { blobAddress, button, find, make, say, sayError } from "./dom.js"
-import { neighbour, remove } from "./list.js"
+import { neighbour, rowOf, update } from "./list.js"
 import { user } from "./session.js"
+import { moveToTrash, sayTrashed } from "./trash.js"
 import { isEarlier } from "./versions.js"
 import { bytes, format, isFinal, mayRetry, when } from "./words.js"
 
@@ -28,6 +29,7 @@ export async function openAddressed() {
   try {
     const found = await service.get(id)
     if (addressed() !== id) return
+    if (found.trashed) return leaveTrashed(found)
     // First, because the room for the picture decides which size is loaded.
     if (!dialog.open) dialog.showModal()
     show(found)
@@ -66,6 +68,12 @@ const leave = () => {
   dialog.close()
 }
 
+function leaveTrashed(found) {
+  leave()
+  update(found)
+  sayTrashed(found, !user().isReader)
+}
+
 export function watchDetail() {
   addEventListener("hashchange", openAddressed)
   dialog.addEventListener("close", () => {
@@ -84,11 +92,22 @@ export function watchDetail() {
   find("download-original").onclick = () => downloadOriginal(image).catch(sayError)
   find("detail-close").onclick = () => dialog.close()
   find("detail-delete").onclick = async () => {
-    const { id } = image
-    if (!(await remove({ image }))) return
-    discard(id)
+    const opened = image
+    // What was typed comes back with Undo.
+    await save(opened.id)
     leave()
+    rowOf(opened.id)?.focus()
+    await moveToTrash([opened])
   }
+}
+
+// Finds out whether somebody else has trashed or moved the opened picture.
+export async function recheckOpened() {
+  if (!image) return
+  const found = await service.get(image.id)
+  if (found.id !== image?.id) return
+  if (found.trashed) leaveTrashed(found)
+  else if (found.key !== image.key) await refresh(found.id)
 }
 
 // An event of the stream.
@@ -101,7 +120,9 @@ export async function tell({ type, data }) {
   else await refresh(id)
 }
 
-onShow(({ filename, width, height, content_type, size_bytes }) => {
+onShow(({ filename, width, height, content_type, size_bytes, trashed }) => {
+  // A colleague has deleted it.
+  if (trashed && dialog.open) return leaveTrashed(image)
   find("detail-name").textContent = find("detail-name").title = filename
   find("detail-size").textContent = `${width} × ${height} · ${format(content_type)} · ${bytes(size_bytes)} · ${when(image)}`
   showState()

@@ -2,7 +2,7 @@
 
 import { IMAGES, service } from "./api.js"
 import { button, find, icon, make, refill, settled } from "./dom.js"
-import { goTo, openFolder, subfolders, watchFolders } from "./folders.js"
+import { goTo, isInTrash, openFolder, subfolders, watchFolders } from "./folders.js"
 import { throttled } from "./pacing.js"
 import { meanings } from "./search.js"
 import { hasEarlierVersions } from "./versions.js"
@@ -24,7 +24,7 @@ const searched = () => find("search").value.replace(/\p{Cc}/gu, " ").trim().norm
 export function filter() {
   const folder = openFolder()
   const meant = meanings(searched(), folder, [...counts.keys()], subfolders(folder))
-  return { folder, only, tags: [...chosen], meant, order: find("order").value }
+  return { folder, only: isInTrash() ? "trash" : only, tags: [...chosen], meant, order: find("order").value }
 }
 
 export const isFiltered = () => Boolean(searched() || only || chosen.size)

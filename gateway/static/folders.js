@@ -14,14 +14,21 @@ const wanted = new Map()
 const made = new Set(JSON.parse(sessionStorage.getItem("folders")))
 const byName = new Intl.Collator(undefined, { numeric: true }).compare
 let open = ""
+let isTrashOpen = false
 let onOpen
 
+const isTrashAddressed = () => new URLSearchParams(location.search).get("view") === "trash"
+
 function addressed() {
+  if (isTrashAddressed()) return ""
   const folder = new URLSearchParams(location.search).get("folder") ?? ""
   return folder && !folder.endsWith("/") ? `${folder}/` : folder
 }
 
 export const openFolder = () => open
+
+// The trash is a place beside the folders, and has none of its own.
+export const isInTrash = () => isTrashOpen
 
 export const folderOf = (key) => key.slice(0, key.lastIndexOf("/") + 1)
 
@@ -41,8 +48,15 @@ export function watchFolders(opened) {
   onOpen = opened
   // After a login, the address is only restored once the page runs.
   open = addressed()
+  isTrashOpen = isTrashAddressed()
   // Opening a picture also changes the address.
-  addEventListener("popstate", () => addressed() !== open && enter())
+  addEventListener("popstate", () => (addressed() !== open || isTrashAddressed() !== isTrashOpen) && enter())
+  find("open-trash").onclick = (event) => {
+    if (event.ctrlKey || event.metaKey || event.shiftKey) return
+    event.preventDefault()
+    if (!isTrashOpen) history.pushState(null, "", event.currentTarget.href)
+    enter()
+  }
   const dialog = find("folder-dialog")
   const form = dialog.querySelector("form")
   find("new-folder").onclick = () => {
@@ -61,12 +75,13 @@ export function watchFolders(opened) {
 }
 
 export function goTo(folder) {
-  if (folder !== open) history.pushState(null, "", addressOf(folder))
+  if (folder !== open || isTrashOpen) history.pushState(null, "", addressOf(folder))
   enter()
 }
 
 function enter() {
   open = addressed()
+  isTrashOpen = isTrashAddressed()
   show()
   onOpen()
   read().catch(sayError)
@@ -93,7 +108,10 @@ function show() {
   document.title = open ? `${nameOf(open)} · Image processor` : "Image processor"
   find("search").placeholder = open ? `Search in ${nameOf(open)}` : "Search names, tags, folders"
   find("drop-here").textContent = open ? `Drop to add to ${nameOf(open)}` : "Drop to add"
-  refill(find("path"), pathTo(open).map((folder) => link(folder)))
+  find("open-trash").ariaCurrent = isTrashOpen ? "page" : null
+  const trash = isTrashOpen ? [make("a", { ariaCurrent: "page" }, "Trash")] : []
+  if (isTrashOpen) [document.title, find("search").placeholder] = ["Trash · Image processor", "Search in the trash"]
+  refill(find("path"), [...pathTo(open).map((folder) => link(folder)), ...trash])
   refill(find("folders"), branch("", 0))
 }
 
@@ -123,6 +141,6 @@ function link(folder, drawing) {
     event.preventDefault()
     goTo(folder)
   }
-  const properties = { href: addressOf(folder), title: nameOf(folder), onclick, "data-name": folder, ariaCurrent: folder === open ? "page" : null }
+  const properties = { href: addressOf(folder), title: nameOf(folder), onclick, "data-name": folder, ariaCurrent: folder === open && !isTrashOpen ? "page" : null }
   return make("a", properties, drawing, make("bdi", {}, nameOf(folder)))
 }

@@ -1,12 +1,12 @@
 // The list of pictures: pages that come as one scrolls, uploads on top, and changes as events tell of them.
 
 import { askedAs, patient, service, sleep } from "./api.js"
-import { confirmed, find, make, say, sayError } from "./dom.js"
+import { find, make, sayError } from "./dom.js"
 import { filter, isFiltered, recount, showTags } from "./filter.js"
 import { Row } from "./row.js"
 import { Search, comesBefore, isSameTag, matches } from "./search.js"
-import { list, regroup, tiles } from "./tiles.js"
-import { note, whatStays } from "./versions.js"
+import { list, regroup, takeOut, tiles } from "./tiles.js"
+import { note } from "./versions.js"
 import { isFinal } from "./words.js"
 
 const RETRY_MILLISECONDS = 1500
@@ -18,7 +18,8 @@ let uploads = new Map()
 const sent = new Map()
 // By the id of a replacement, the row that shows its progress, or null once it has ended.
 const replacing = new Map()
-const does = { retry, remove }
+// What the buttons of a tile do. selection.js adds the others.
+export const does = { retry }
 let search = null
 let reading = null
 let readingMore = null
@@ -30,9 +31,11 @@ export const imageOf = (id) => rows.get(id)?.image
 
 export const rowOf = (id) => rows.get(id)
 
+export const listedImages = () => [...rows.values()].map(({ image }) => image)
+
 export const unfinishedRows = () => [...rows.values()].filter(({ image }) => !isFinal(image))
 
-const isInView = (folder) => folder.startsWith(filter().folder)
+const isInView = (folder) => filter().only !== "trash" && folder.startsWith(filter().folder)
 
 // Reads the list anew. Uploads stay on top, and known rows are only updated.
 export async function readList() {
@@ -115,7 +118,10 @@ async function afterChange() {
   if (!search) return
   const { folder } = search.filter
   const isEmpty = !search.hasMore && !list.querySelector("li")
-  find("empty").hidden = !isEmpty || isFiltered() || Boolean(folder)
+  const isTrash = search.filter.only === "trash"
+  find("trash-note").hidden = !isTrash
+  find("trash-is-empty").hidden = !isTrash || !isEmpty || isFiltered()
+  find("empty").hidden = !isEmpty || isTrash || isFiltered() || Boolean(folder)
   find("empty-folder").hidden = !isEmpty || isFiltered() || !folder
   find("nothing").hidden = !isFiltered() || rows.size > 0 || search.hasMore
   find("search-all").hidden = !folder || !find("search").value
@@ -171,13 +177,17 @@ export function tell({ data }) {
   else if (data.id) forget(data.id)
 }
 
-// The selection hears of it, because it may have pictures that aren't loaded.
 export function forget(id) {
   meanwhile?.push(() => forget(id))
+  drop(id)
+}
+
+// The selection hears of it, because it may have pictures that aren't loaded.
+function drop(id) {
   replacing.get(id)?.replacing(false)
   list.dispatchEvent(new CustomEvent("gone", { detail: id }))
   if (!rows.has(id)) return
-  rows.get(id).element.remove()
+  takeOut(rows.get(id).element)
   rows.delete(id)
   afterChange()
 }
@@ -193,11 +203,15 @@ export async function retag(image, named, isAdded) {
   return changed
 }
 
+// Whether it was trashed, restored or moved out of view. After other changes, a tile stays where it is.
+const hasLeft = ({ trashed, key }, { only, folder }) => Boolean(trashed) !== (only === "trash") || Boolean(key && !key.startsWith(folder))
+
 export function update(image) {
   meanwhile?.push(() => update(image))
   note(image)
   if (!search) return
-  if (image.replaces && search.filter.only !== "earlier") succeed(image)
+  if (hasLeft(image, search.filter)) return drop(image.id)
+  if (!image.trashed && image.replaces && search.filter.only !== "earlier") succeed(image)
   if (rows.has(image.id)) rows.get(image.id).show(image)
   else if (matches(image, search.filter) && search.hasPassed(image.id)) insert(image)
 }
@@ -239,22 +253,4 @@ async function retry({ image }) {
   } catch (error) {
     sayError(error)
   }
-}
-
-export async function remove({ image, element }) {
-  const question = `Delete ${image.filename}? Links to it stop working.${whatStays([image])}`
-  if (!(await confirmed(question, "Delete"))) return false
-  try {
-    await service.delete(image)
-  } catch (error) {
-    if (error.status !== 404) {
-      sayError(error)
-      return false
-    }
-  }
-  say(`${image.filename} is deleted.`)
-  // The focus goes on from where it was.
-  ;(element?.nextElementSibling ?? element?.previousElementSibling)?.querySelector("a").focus()
-  forget(image.id)
-  return true
 }

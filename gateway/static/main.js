@@ -1,14 +1,17 @@
 import { service, sleep } from "./api.js"
 import { hasUnsent, tell as tellBatch } from "./batch.js"
+import { isWorking } from "./bulk.js"
 import { openAddressed, tell as tellDetail, watchDetail } from "./detail.js"
 import { button, find, make, sayError } from "./dom.js"
 import { follow } from "./events.js"
 import { takeFiles } from "./files.js"
 import { recount, watchFilter } from "./filter.js"
 import { rereadFolders } from "./folders.js"
+import { watchKeys } from "./keys.js"
 import { readList, tell as tellList } from "./list.js"
 import { watchProgress } from "./progress.js"
-import { isWorking, narrowSelection, watchSelection } from "./selection.js"
+import { watchColleagues } from "./recheck.js"
+import { narrowSelection, watchSelection } from "./selection.js"
 import { DEMO_USERS, become, logOut, login, returned, setAccount, settings, token, user } from "./session.js"
 import { showSizes } from "./sizes.js"
 import { isSending } from "./uploads.js"
@@ -48,7 +51,7 @@ function showUser() {
 
 function watchFrame() {
   find("open-sizes").onclick = () => find("sizes-dialog").showModal()
-  find("skip").onclick = () => find("pictures").querySelector(".name[href]")?.focus()
+  find("skip").onclick = () => find("pictures").querySelector(".name[tabindex='0']")?.focus()
   find("options").onclick = ({ target, currentTarget }) => target.closest("button") && currentTarget.hidePopover()
   addEventListener("click", ({ target }) => target.closest("[data-does=close]")?.closest("dialog").close())
   onbeforeunload = () => hasUnsent() || isSending() || isWorking() || null
@@ -102,9 +105,11 @@ async function start() {
   watchFrame()
   watchFilter(onFilter)
   watchSelection()
+  watchKeys()
   watchDetail()
   openAddressed()
   watchProgress(tell)
+  watchColleagues()
   await follow({
     begin() {
       reread()

@@ -7,14 +7,16 @@ import { user } from "./session.js"
 import { Thumb } from "./thumb.js"
 import { chosen } from "./tiles.js"
 import { isEarlier } from "./versions.js"
-import { bytes, format, isFinal, mayRetry, progress, results, when } from "./words.js"
+import { bytes, format, isFinal, mayRetry, plural, progress, results, when } from "./words.js"
+
+const DAY_MILLISECONDS = 86_400_000
 
 export class Row {
   image = null
   #isReplaced = false
   #thumb
-  #pick = make("input", { type: "checkbox", className: "pick", disabled: true })
-  #name = make("a", { className: "name" })
+  #pick = make("input", { type: "checkbox", className: "pick", disabled: true, tabIndex: -1 })
+  #name = make("a", { className: "name", tabIndex: -1 })
   #facts = make("span", { className: "facts" })
   #bar = make("progress", { max: 1, "aria-label": "Sent", hidden: true })
   #state = make("span", { className: "state" })
@@ -44,6 +46,12 @@ export class Row {
 
   select(isSelected) {
     this.#pick.checked = isSelected
+    // The keyboard's focus is on the name, and not on the box.
+    this.#name.ariaDescription = isSelected ? "selected" : null
+  }
+
+  focus() {
+    this.#name.focus()
   }
 
   // Whether a replacement for this picture is being processed.
@@ -63,10 +71,13 @@ export class Row {
     this.#name.textContent = this.#name.title = image.filename
     Object.assign(this.#pick, { disabled: false, value: image.id, ariaLabel: `Select ${image.filename}` })
     this.#thumb.show(image)
-    this.#facts.replaceChildren(...facts(image))
+    this.#facts.replaceChildren(...(image.trashed ? trashFacts(image) : facts(image)))
     const { isReader } = user()
-    const remove = !isReader && ["Delete", () => this.does.remove(this)]
-    if (this.#isReplaced) {
+    const remove = !isReader && ["Delete", () => this.does.remove([this.image])]
+    if (image.trashed) {
+      const actions = [["Restore", () => this.does.restore([this.image])], ["Delete for good", remove[1]]]
+      this.#tell("trashed", timeLeft(image), isReader ? [] : actions)
+    } else if (this.#isReplaced) {
       this.#tell("processing", "Replacing …", [])
     } else if (image.status === "completed") {
       const copyLink = () => linkOf(this.image).then((url) => copy(url, "Link"), sayError)
@@ -89,8 +100,21 @@ export class Row {
     // The buttons stay if they can, because one of them may have the focus.
     if (this.#actions.dataset.labels === labels.join()) return
     this.#actions.dataset.labels = labels.join()
-    this.#actions.replaceChildren(...wanted.map(([label, act], index) => button(label, act, { "aria-label": labels[index] })))
+    // The keyboard finds an image's actions in the opened picture and in the selection's bar.
+    const tabIndex = this.image ? -1 : 0
+    this.#actions.replaceChildren(...wanted.map(([label, act], index) => button(label, act, { "aria-label": labels[index], tabIndex })))
   }
+}
+
+function timeLeft({ purge_at }) {
+  const days = Math.round((new Date(purge_at) - Date.now()) / DAY_MILLISECONDS)
+  return days < 1 ? "Last day" : `${plural(days, "day")} left`
+}
+
+function trashFacts(image) {
+  const folder = folderOf(image.trashed_key ?? "").slice(0, -1)
+  const place = isEarlier(image) ? "Was an earlier version" : `Was in ${folder || "All pictures"}`
+  return [make("bdi", {}, place), make("bdi", { className: "more" }, `Will be deleted on ${when({ created_at: image.purge_at })}`)]
 }
 
 // Is it large enough, where is it, and how is it described? The grid has no room for those with the class "more".

@@ -38,8 +38,8 @@ export function matches(image, { folder, only, tags, meant }) {
     (!name || comparedName(image.filename).includes(comparedName(name))) && (!tag || has(tag)) && isBelow(prefix) && (!id || id === image.id)
   // Whoever pastes an old link wants to see its picture.
   const isCurrent = (!isEarlier(image) && !isReplacing(image)) || meant.some(({ id }) => id === image.id)
-  const isWanted = { failed: image.status === "failed", earlier: isEarlier(image) }[only] ?? isCurrent
-  return isWanted && isBelow(folder) && tags.every(has) && meant.some(isMeant)
+  const isWanted = { failed: image.status === "failed", earlier: isEarlier(image), trash: true }[only] ?? isCurrent
+  return isWanted && Boolean(image.trashed) === (only === "trash") && isBelow(folder) && tags.every(has) && meant.some(isMeant)
 }
 
 // Ids grow with time.
@@ -87,7 +87,7 @@ export class Search {
     const { folder, only, tags, order } = this.filter
     const { name, tag, prefix = folder, id } = list.meaning
     const status = only === "failed" ? only : null
-    const query = { limit: PAGE, order, status, name, tag: tag ? [...tags, tag] : tags, key_prefix: prefix || null, cursor: list.cursor }
+    const query = { limit: PAGE, order, status, name, tag: tag ? [...tags, tag] : tags, key_prefix: prefix || null, trashed: only === "trash" || null, cursor: list.cursor }
     const { items, next_cursor } = id ? await this.#readOne(id) : await this.#client.read(IMAGES, { query, signal: this.#signal })
     items.forEach(note)
     Object.assign(list, { items, cursor: next_cursor, isRead: !next_cursor })

@@ -4,6 +4,7 @@ import { patient, shown } from "./api.js"
 import { drawThumbHash } from "./client/index.js"
 import { blobAddress, make } from "./dom.js"
 import { user } from "./session.js"
+import { trashedPicture } from "./trash-thumb.js"
 import { isFinal, isShownAsOriginal, isShownByBrowsers, results } from "./words.js"
 
 const PIXELS = 200 * Math.min(devicePixelRatio, 2)
@@ -58,6 +59,7 @@ export class Thumb {
     if (this.#showing === wanted || !isFinal(image) || (image.error && !made.length)) return
     this.#showing = wanted
     this.#onSeen = null
+    if (image.trashed) return this.#whenSeen(() => trashedPicture(image, this.element).then((src) => src && (this.#picture.src = src), () => {}))
     const fitting = image.focus ? made.filter(isUncropped) : made
     const sharp = fitting.find(({ width, height }) => Math.min(width, height) >= PIXELS) ?? fitting.at(-1) ?? (user().isReader && made.at(-1))
     if (sharp) this.#picture.src = shown(sharp.url)

@@ -14,5 +14,6 @@ export const isEarlier = ({ id, key, former_key }) => !key && (Boolean(former_ke
 
 export const isReplacing = ({ replaces, status }) => Boolean(replaces) && status !== "completed" && status !== "failed"
 
-// For the question before these images are deleted.
-export const whatStays = (images) => (images.some(({ key, replaces }) => key && replaces) ? " Earlier versions stay, and can be restored." : "")
+// For the question before these images are deleted for good.
+export const whatStays = (images) =>
+  images.some(({ replaces }) => replaces) ? " Earlier versions are pictures of their own: those that aren't in the trash stay, with their links." : ""

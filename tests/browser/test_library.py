@@ -151,10 +151,9 @@ def test_one_search_finds_names_tags_and_keys_and_all_are_selected(page, stack):
     refused = page.locator(".pick").first.get_attribute("value")
     page.route(f"**/images/{refused}", lambda route: route.fulfill(status=403, json={"detail": "Not this one."}))
     selection.get_by_role("button", name="Delete").click()
-    page.get_by_role("dialog").get_by_role("button", name="Delete").click()
 
     report = page.get_by_role("region", name="Work on the selection")
-    expect(report).to_contain_text("103 of 104 deleted", timeout=120_000)
+    expect(report).to_contain_text("103 of 104 moved to the trash", timeout=120_000)
     expect(report.get_by_role("listitem")).to_have_text(["teapot/103Not this one."])
     expect(selection).to_contain_text("1 selected")
     assert keys_below(stack, "teapot/") == ["103"]
@@ -198,13 +197,12 @@ def test_several_are_tagged_found_copied_and_deleted(page, stack):
 
     page.get_by_label("Select several-3.jpg").uncheck()
     selection.get_by_role("button", name="Delete").click()
-    page.get_by_role("dialog").get_by_role("button", name="Delete").click()
-    expect(page.get_by_text("2 pictures deleted.")).to_be_visible()
+    expect(page.get_by_text("2 pictures are in the trash.")).to_be_visible()
     page.get_by_label("Select several-3.jpg").check()
     retag(page, "SHOES & <b>", "Remove")
     expect(page.get_by_text("No picture matches.")).to_be_visible()
     expect(selection).to_be_hidden()
-    assert [stack.http.get(each["links"]["self"], headers=stack.as_user()).status_code for each in images] == [200, 404, 404, 200]
+    assert [stack.final(stack.as_user(), each["id"])["trashed"] for each in images] == [False, True, True, False]
 
 
 def test_the_page_compares_names_and_tags_as_the_service_does(page, stack):

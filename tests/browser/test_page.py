@@ -73,18 +73,15 @@ def test_many_pictures_are_dropped_at_once(opened: Page) -> None:
     assert opened.locator(".row .name").all_text_contents()[:7] == names
 
 
-def test_deleting_asks_first(opened: Page) -> None:
+def test_deleting_can_be_undone(opened: Page) -> None:
     send(opened, file("unwanted.jpg"))
     expect_done(opened, "unwanted.jpg")
-    delete = row(opened, "unwanted.jpg").get_by_role("button", name="Delete")
-    delete.click()
-    opened.get_by_role("dialog").get_by_role("button", name="Cancel").click()
-    expect(row(opened, "unwanted.jpg")).to_be_visible()
 
-    delete.click()
-    opened.get_by_role("dialog").get_by_role("button", name="Delete").click()
-
+    row(opened, "unwanted.jpg").get_by_role("button", name="Delete").click()
     expect(row(opened, "unwanted.jpg")).to_have_count(0)
+    opened.get_by_role("button", name="Undo").click()
+
+    expect_done(opened, "unwanted.jpg")
 
 
 def test_a_size_is_checked_while_it_is_typed(opened: Page) -> None:
@@ -201,10 +198,11 @@ def test_an_upload_that_waits_is_cancelled_at_once(opened: Page) -> None:
     expect(row(opened, "waits-")).to_have_count(0)
 
 
-def test_a_long_name_fits_into_the_question(opened: Page) -> None:
+def test_a_long_name_fits_into_the_notice(opened: Page) -> None:
     send(opened, file("long" * 40 + ".jpg"))
     expect_done(opened, "longlong")
 
     opened.get_by_label("Delete: longlong").click()
 
-    assert opened.get_by_role("dialog").evaluate("(dialog) => dialog.scrollWidth === dialog.clientWidth")
+    expect(opened.locator("#undo")).to_contain_text("longlong")
+    assert opened.locator("#undo").evaluate("(notice) => notice.scrollWidth === notice.clientWidth")

@@ -1,0 +1,107 @@
+// Deletes pictures for good: those in the trash, and sources' copies. Each of these asks first.
+
+import { patient, service, sleep } from "./api.js"
+import { each } from "./bulk.js"
+import { confirmed, say, sayError } from "./dom.js"
+import { forget, update } from "./list.js"
+import { notify } from "./notice.js"
+import { user } from "./session.js"
+import { focusTiles, keepPlace } from "./tiles.js"
+import { whatStays } from "./versions.js"
+import { plural } from "./words.js"
+
+/** @typedef {import("./client/index.js").Image} Image */
+
+const MAX_ATTEMPTS = 10
+
+let isEmptying = false
+
+/** One picture is named as on its tile. */
+export const named = (/** @type {Image[]} */ images) => (images.length === 1 ? `“${images[0].filename}”` : plural(images.length, "picture"))
+
+/** @param {Image[]} images */
+export const deleteForGood = (images) => askAndDelete(images, `Delete ${named(images)} for good?`, "Delete for good")
+
+// The question comes after the reading, so that it counts exactly what is deleted.
+export async function emptyTrash() {
+  if (isEmptying) return
+  isEmptying = true
+  try {
+    const images = []
+    for await (const image of patient.images({ trashed: true })) images.push(image)
+    if (images.length) await askAndDelete(images, `Empty the whole trash, and delete ${named(images)} for good?`, "Empty trash")
+    else say("The trash is empty.")
+  } catch (error) {
+    sayError(error)
+  }
+  isEmptying = false
+}
+
+/**
+ * @param {Image[]} images
+ * @param {string} question
+ * @param {string} action
+ */
+async function askAndDelete(images, question, action) {
+  // An admin's trash has everybody's pictures.
+  const foreign = images.filter(({ owner }) => owner !== user().id).length
+  const whose = foreign ? ` This includes ${plural(foreign, "picture")} of other accounts.` : ""
+  if (!(await confirmed(`${question} This can't be undone.${whose}${whatStays(images)}`, action))) return
+  const spared = new Set()
+  keepPlace(images)
+  const handled = await each(images, "Deleting", "deleted", async (image) => (await deleteIfTrashed(image)) || spared.add(image))
+  const deleted = handled.filter((image) => !spared.has(image))
+  const words = [
+    deleted.length && `${named(deleted)} deleted for good.`,
+    spared.size && `${plural(spared.size, "picture")} ${spared.size === 1 ? "was" : "were"} restored meanwhile, and not deleted.`,
+  ]
+  notify(words.filter(Boolean).join(" "))
+  focusTiles({ onlyIfLost: true })
+}
+
+/**
+ * Returns false if somebody has restored the picture since it was listed, even if it is in the trash again.
+ * @param {Image} image
+ */
+async function deleteIfTrashed(image) {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const now = await patient.get(image)
+      if (!now.trashed || now.trashed_at !== image.trashed_at) {
+        update(now)
+        return false
+      }
+      // The patient client would wait for the rate limit and then delete, without another check.
+      await service.delete(image)
+    } catch (/** @type {any} */ error) {
+      if (error.status === 429 && attempt < MAX_ATTEMPTS) {
+        // The wait has to free room for two requests, which the other pictures compete for.
+        await sleep(1000 * (error.retryAfter ?? 1) * attempt)
+        continue
+      }
+      if (error.status !== 404) throw error
+    }
+    forget(image.id)
+    return true
+  }
+}
+
+/**
+ * Returns whether all were deleted.
+ * @param {Image[]} copies
+ */
+export async function deleteCopies(copies) {
+  const isOne = copies.length === 1
+  const question =
+    `${named(copies)} came from a source, and can't go to the trash. Deleting a copy removes its sizes, tags, alt text and focus for good. ` +
+    "The file at the source stays, and is fetched again when somebody asks for it."
+  if (!(await confirmed(question, isOne ? "Delete the copy" : "Delete the copies"))) return false
+  const deleted = await each(copies, "Deleting", "deleted", async (image) => {
+    await patient.delete(image).catch((error) => {
+      if (error.status !== 404) throw error
+    })
+    forget(image.id)
+  })
+  if (deleted.length) say(`${isOne ? "The copy" : "The copies"} of ${named(deleted)} ${isOne ? "is" : "are"} deleted.`)
+  return deleted.length === copies.length
+}

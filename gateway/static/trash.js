@@ -1,0 +1,122 @@
+// Puts pictures into the trash, and gets them back. Nothing here is final, so nothing here asks.
+
+import { patient } from "./api.js"
+import { each } from "./bulk.js"
+import { numbered } from "./clashes.js"
+import { deleteCopies, named } from "./deleting.js"
+import { recount } from "./filter.js"
+import { folderOf, rereadFolders } from "./folders.js"
+import { forget, rowOf, update } from "./list.js"
+import { notify } from "./notice.js"
+import { focusTiles, keepPlace } from "./tiles.js"
+
+/** @typedef {import("./client/index.js").Image} Image */
+
+const MAX_NUMBER = 100
+
+/**
+ * What each deletion has put into the trash, the latest last. One that still runs can be undone, too.
+ * @type {Promise<Image[]>[]}
+ */
+const deletions = []
+
+const are = (/** @type {Image[]} */ images) => `${named(images)} ${images.length === 1 ? "is" : "are"}`
+
+/**
+ * Returns whether all are gone from the library. A source's copy can't go to the trash, so the user is asked about those.
+ * @param {Image[]} images
+ */
+export async function moveToTrash(images) {
+  const [uploads, copies] = [images.filter(({ is_copy }) => !is_copy), images.filter(({ is_copy }) => is_copy)]
+  keepPlace(images)
+  const trashing = each(uploads, "Moving to the trash:", "moved to the trash", trashOne)
+  deletions.push(trashing)
+  const trashed = await trashing
+  const isUndone = !deletions.includes(trashing)
+  if (!trashed.length && !isUndone) deletions.splice(deletions.indexOf(trashing), 1)
+  if (trashed.length && !isUndone) notify(`${are(trashed)} in the trash.`, ["Undo", undo])
+  const isDone = !isUndone && trashed.length === uploads.length && (!copies.length || (await deleteCopies(copies)))
+  finish()
+  return isDone
+}
+
+/** @param {Image} image */
+async function trashOne(image) {
+  try {
+    update(await patient.trash(image))
+  } catch (/** @type {any} */ error) {
+    if (error.status === 404) forget(image.id)
+    throw error
+  }
+}
+
+export async function undo() {
+  const images = await deletions.pop()
+  if (!images?.length) return
+  await restore(images)
+  rowOf(images[0].id)?.focus()
+}
+
+/** @param {Image[]} images */
+export async function restore(images) {
+  /** @type {Image[]} */
+  const renamed = []
+  keepPlace(images)
+  const restored = await each(images, "Restoring", "restored", async (image) => {
+    const found = await patient.restore(image).catch(async (error) => {
+      if (error.slug !== "key-taken") throw error
+      const beside = await restoreBeside(await patient.get(image))
+      renamed.push(beside)
+      return beside
+    })
+    update(found)
+  })
+  if (restored.length) notify(saidOf(restored, renamed))
+  finish()
+}
+
+/**
+ * Restores a picture whose key another has taken, under the first numbered name that is free.
+ * @param {Image} image
+ */
+async function restoreBeside(image) {
+  const old = image.trashed_key
+  // Somebody else has restored it.
+  if (!old) return image
+  const folder = folderOf(old)
+  for (let number = 2; ; number++) {
+    try {
+      const key = folder + numbered(old.slice(folder.length), number)
+      return await patient.update(image, { trashed: false, key, filename: numbered(image.filename, number) })
+    } catch (/** @type {any} */ error) {
+      if (error.slug !== "key-taken" || number === MAX_NUMBER) throw error
+    }
+  }
+}
+
+/**
+ * @param {Image[]} restored
+ * @param {Image[]} renamed
+ */
+function saidOf(restored, renamed) {
+  if (!renamed.length) return `${are(restored)} restored.`
+  const first = named(renamed.slice(0, 1))
+  if (restored.length === 1) return `${are(restored)} restored as ${first}, because another picture has its name now.`
+  const which = renamed.length === 1 ? `One name was taken, so that picture is now ${first}` : `${renamed.length} names were taken, so those got a number, as in ${first}`
+  return `${are(restored)} restored. ${which}.`
+}
+
+/**
+ * For a picture that can't be opened, because it is in the trash.
+ * @param {Image} image
+ * @param {boolean} mayRestore
+ */
+export function sayTrashed(image, mayRestore) {
+  notify(`${are([image])} in the trash.`, mayRestore ? ["Restore", () => restore([image])] : undefined)
+}
+
+function finish() {
+  recount()
+  rereadFolders()
+  focusTiles({ onlyIfLost: true })
+}
