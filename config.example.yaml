@@ -297,7 +297,7 @@
 ## days after the upload when an image is deleted; default: never
 # retention_days:
 
-## days that an image stays in the trash before it is deleted
+## days until a trashed image is deleted; give gateways and workers the same
 # trash_days: 30
 
 # ---- Worker ----

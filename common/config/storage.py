@@ -69,7 +69,9 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
     retention_days: float | None = Field(
         None, gt=0, le=36_500, description="days after the upload when an image is deleted; default: never"
     )
-    trash_days: float = Field(TRASH_DAYS, gt=0, le=36_500, description="days that an image stays in the trash before it is deleted")
+    trash_days: float = Field(
+        TRASH_DAYS, gt=0, le=36_500, description="days until a trashed image is deleted; give gateways and workers the same"
+    )
 
     @property
     def retention(self) -> Retention:

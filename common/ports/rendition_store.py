@@ -44,7 +44,7 @@ class RenditionStore(Protocol):
         """Stores a further rendition of an upload, and gives it the name, if any. Returns its job.
 
         If the upload has a rendition with the same processing already, this returns that one. If it is asked for by name and
-        `may_be_retried`, it is first queued as by `JobStore.retry_failed`. Returns None if the upload is gone.
+        `may_be_retried`, it is first queued as by `JobStore.retry_failed`. Returns None if the upload is gone or trashed.
         Raises TooManyRenditions if the upload would have more than `max_renditions`, and QuotaExceeded as `ImageStore.add` does,
         also for a retry.
 
@@ -54,7 +54,7 @@ class RenditionStore(Protocol):
         The evicted job belongs to no image any more, is marked as deleted, and is due after DELETION_GRACE."""
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
-        """Returns an image's rendition with this canonical processing."""
+        """Returns an image's rendition with this canonical processing. Returns None while the image is in the trash."""
 
     async def evict_size(self, job_id: UUID) -> None:
         """Evicts the rendition, as `add_rendition` does. Does nothing unless it is `by_source`."""

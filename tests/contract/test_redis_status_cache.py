@@ -74,6 +74,17 @@ async def test_entries_are_shared_with_the_last_release_by_their_versions_alone(
     assert "processing" not in json.loads(written)
 
 
+async def test_an_entry_of_a_release_without_the_trash_is_a_miss(redis_url):
+    put = image()
+    async with opened_cache(redis_url) as cache, Redis.from_url(redis_url) as redis:
+        await cache.put(put)
+        version, _, written = (await redis.get(f"image:{put.id}")).partition(b" ")
+        earlier = {name: value for name, value in json.loads(written).items() if not name.startswith("trashed")}
+        await redis.set(f"image:{put.id}", version + b" " + json.dumps(earlier).encode(), ex=60)
+
+        assert await cache.get(put.id) is None
+
+
 async def seconds_until_unavailable(call: Awaitable[object]) -> float:
     async def fails() -> None:
         with pytest.raises(Unavailable) as raised:

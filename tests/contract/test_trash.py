@@ -5,12 +5,14 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
+from sqlalchemy import select
 
+from common.adapters.sql.rows import EVENTS
 from common.domain.change import Change
 from common.domain.image import IdempotencyKey
 from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import InvalidParameter, KeyTaken, PreconditionFailed
-from tests.contract.test_replacing import COPY, KEY, TWO, add, deleted, end, holder, new, on_postgres, replacing, size_of
+from tests.contract.test_replacing import COPY, KEY, TWO, add, deleted, end, holder, new, on_postgres, on_sql, replacing, size_of
 from tests.support.builders import rendition_of
 from tests.support.image_stores import HOUR
 
@@ -198,6 +200,17 @@ async def test_only_old_trash_is_purged_and_a_restore_wins(images):
     assert [len(await images.purge(each.id, soon)) for each in made] == [2, 2, 0]
     assert await images.trashed_before(soon, 10) == []
     assert [await images.get(each.id) is None for each in made] == [True, True, False]
+
+
+@on_sql
+async def test_the_event_comes_with_the_final_deletion(images):
+    async def events():
+        return (await images.database.execute(select(EVENTS.c.type))).scalars().all()
+
+    image = await change(images, await add(images, "a", *TWO), TRASH)
+    assert await events() == []
+    await images.purge(image.id, image.trashed_at + HOUR)
+    assert await events() == ["image.deleted"]
 
 
 @on_postgres

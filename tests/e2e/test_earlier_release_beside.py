@@ -1,13 +1,14 @@
-"""A worker and a gateway of 0.12.0, which knows neither SVG nor ICO, run beside today's programs."""
+"""A worker and a gateway of 0.12.0, which knows neither SVG, ICO nor the trash, run beside today's programs."""
 
 from contextlib import closing
 from io import BytesIO
 from urllib.parse import urlsplit
+from uuid import uuid4
 
 import pytest
 from PIL import Image
 
-from tests.e2e.conftest import own_services
+from tests.e2e.conftest import migrate, own_services
 from tests.e2e.test_migration_under_traffic import PHOTO, RELEASES, program_of
 from tests.support.polling import wait_until
 from tests.support.stack import Process, Stack
@@ -66,3 +67,38 @@ def test_no_job_is_lost_and_no_svg_is_shown_without_the_policy(settings, tmp_pat
             path = done[0]["links"][name]
             assert today.http.get(path, headers=user).headers["Content-Type"] == "image/svg+xml"
             assert earlier.http.get(path, headers=user).headers["Content-Type"].startswith("application/octet-stream")
+
+
+def test_a_trashed_image_outlasts_the_earlier_release(settings, tmp_path):
+    program = program_of(RELEASES["0.12.0"][0], tmp_path / "release")
+    # The sweep must not see the objects of other tests.
+    folder = {"S3_PREFIX": f"trash-{uuid4().hex}"}
+    with (
+        own_services(settings) as services,
+        closing(Stack(tmp_path, services | folder, settings.issuer)) as today,
+        closing(Stack(tmp_path / "release", services | folder, settings.issuer, program)) as earlier,
+    ):
+        migrate(services)
+        today.start_gateway()
+        user = today.as_user()
+        image = today.upload(user, PHOTO, processing="resize:32", key="a.jpg", tag="red").raise_for_status().json()
+        address = image["links"]["self"]
+        today.http.patch(address, headers=user, json={"trashed": True}).raise_for_status()
+
+        # The earlier programs start, finish the image, and write its entry in the cache.
+        earlier.start_gateway()
+        worker = earlier.start_worker()
+        link = urlsplit(earlier.final(user, image["id"], 120)["result"]["url"]).path
+        earlier.http.patch(address, headers=user, json={"tags": ["blue"]}).raise_for_status()
+        assert today.http.get(address, headers=user).json()["trashed_key"] == "a.jpg"
+        assert earlier.http.get(address, headers=user).json()["key"] is None
+        assert today.http.get(link).status_code == 404
+        worker.stop()
+        sweep = Process(["sweep", "--grace", "0"], services | folder, tmp_path / "sweep.log", program)
+        assert sweep.wait(120) == 0
+
+        restored = today.http.patch(address, headers=user, json={"trashed": False}).json()
+        assert (restored["key"], restored["tags"], restored["status"]) == ("a.jpg", ["blue"], "completed")
+        assert today.http.get(link).status_code == 200
+        assert today.http.get(image["links"]["original"], headers=user).content == PHOTO
+        today.http.delete(address, headers=user).raise_for_status()

@@ -22,6 +22,7 @@ import pytest
 
 from common.adapters.sql.folders import FEW_KEYS, NEXT_IMAGES
 from common.adapters.sql.migrate import upgrade
+from common.domain.change import Change
 from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey
 from common.domain.job import Account
@@ -252,6 +253,21 @@ async def test_keys_and_replacements_are_found_by_their_indexes(empty: str) -> N
     assert ("using images_key" in by_key.plan, by_key.rows_read) == (True, 1)
     assert ("images_replacing" in ended.plan, ended.rows_read) == (True, 0)
     assert evicted.rows_read <= 5, evicted.plan
+
+
+async def test_the_trash_and_earlier_versions_are_found_by_their_indexes(large: str) -> None:
+    async def move(store: SqlStores) -> None:
+        await store.change(id_of(900), None, Change(key="a", sets_key=True))
+        await store.change(id_of(900), None, Change(key=None, sets_key=True))
+
+    [old] = await explained(large, lambda store: store.trashed_before(datetime.now(UTC), 100))
+    [linked] = await explained(large, lambda store: store.rendition(id_of(500), ""))
+    await execute(large, f"UPDATE images SET key = 'before' WHERE id = '{id_of(900)}'")  # noqa: S608 - the test's own id
+    moving = await explained(large, move)
+
+    assert "images_trashed" in old.plan
+    assert any("images_former_key" in each.plan for each in moving)
+    assert max(each.rows_read for each in (old, linked, *moving)) <= 5
 
 
 # Of 20,000 images, the oldest 5,000 are in `archive/`, and a few others have the tag `rare`.

@@ -67,7 +67,7 @@ class Promises:
                 assert after.version == before.version + 1
                 if (after.upload.names, after.has_others) != (before.upload.names, before.has_others):
                     continue
-                if after.upload.tags != before.upload.tags:
+                if (after.upload.tags, after.upload.trashed_at) != (before.upload.tags, before.upload.trashed_at):
                     assert (after.status, after.fence) == (before.status, before.fence)
                     continue
                 if after.deleted:

@@ -43,6 +43,7 @@ from common.usecases.jobs.claim_job import JobSlots
 from common.usecases.jobs.dispatch_due import DispatchPolicy, dispatch_due
 from common.usecases.jobs.process_job import ProcessPolicy, process_job
 from common.usecases.upkeep.do_chores import UpkeepPolicy, do_chores
+from common.usecases.upkeep.empty_trash import empty_trash
 from common.usecases.upkeep.retry_failed import FailedFilter, find_failed, retry_failed
 from common.usecases.upkeep.sweep import sweep
 from tests.support.builders import rendition_of
@@ -372,6 +373,17 @@ async def expire(life: Life, ports: Ports) -> None:
     )
 
 
+async def one_in_the_trash(life):
+    await one_in(ImageStatus.COMPLETED)(life)
+    await change_image(life.ports, ALICE, life.image, Change(trashed=True))
+    life.let_pass(timedelta(days=2))
+
+
+async def purge(life, ports):
+    life.promises.doomed.add(life.image.id)
+    await empty_trash(ports, timedelta(0))
+
+
 async def read(life: Life, ports: Ports) -> None:
     await get_image(ports, ALICE, life.image.id)
 
@@ -458,8 +470,10 @@ DEEDS = {
         one_that_was_kept_for_long,
         expire,
         f"keys.finish_replacements upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan "
+        "upkeep.claim_chore upkeep.now upkeep.trashed_before "
         "upkeep.claim_chore upkeep.forget_deliveries tickets.forget_tickets upkeep.claim_chore",
     ),
+    "empty the trash": Deed(one_in_the_trash, purge, f"upkeep.now upkeep.trashed_before upkeep.purge {GONE} upkeep.trashed_before"),
     "read": Deed(one_that_nobody_has_read, read, "cache.get images.get cache.put"),
 }
 

@@ -2,13 +2,13 @@
 
 Releases that run side by side agree on the key and the version, so each replaces the other's older entries. JSON in another
 release's shape counts as a miss. So an SVG's JSON has a prefix, which hides it from releases that can't send it safely.
+Earlier releases would show a trashed image as any other. So only JSON that ends with a line break, as theirs doesn't, is read.
 """
 
 from uuid import UUID
 
 from pydantic import TypeAdapter, ValidationError
 
-from common.adapters.earlier_releases import NEEDS_NEWER_WORKER, STORED_SVG
 from common.adapters.redis.client import RedisClient
 from common.domain.image import Image
 from common.formats import Format
@@ -16,8 +16,7 @@ from common.ports.status_cache import CACHED_SECONDS
 
 IMAGE = TypeAdapter(Image)
 _SVG_PREFIX = b"svg"
-# Earlier releases copy these from the rows.
-_STORED_VALUES = NEEDS_NEWER_WORKER.encode(), STORED_SVG.encode()
+_END = b"\n"
 # Key: the entry. Arguments: the version, the image, how many milliseconds to keep it.
 PUT = """
 local known = redis.call('GET', KEYS[1])
@@ -33,7 +32,7 @@ class RedisStatusCache:
 
     async def get(self, image_id: UUID) -> Image | None:
         entry = await self._redis.get(f"image:{image_id}")
-        if not isinstance(entry, bytes) or any(value in entry for value in _STORED_VALUES):
+        if not isinstance(entry, bytes) or not entry.endswith(_END):
             return None
         try:
             return IMAGE.validate_json(entry.partition(b" ")[2].removeprefix(_SVG_PREFIX))
@@ -48,7 +47,7 @@ class RedisStatusCache:
 
     async def put(self, image: Image) -> None:
         prefix = _SVG_PREFIX if image.content_type == Format.SVG else b""
-        await self._put([f"image:{image.id}"], [image.version, prefix + IMAGE.dump_json(image), CACHED_SECONDS * 1000])
+        await self._put([f"image:{image.id}"], [image.version, prefix + IMAGE.dump_json(image) + _END, CACHED_SECONDS * 1000])
 
     async def check(self) -> None:
         # A replica, or a server whose memory is full, responds to a ping but can't store anything.

@@ -11,7 +11,7 @@ from common.domain.job import Job, new_job
 from common.domain.processing import Processing, parse
 from common.domain.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.steps import Watermark
-from common.errors import ImageNotFound
+from common.errors import ImageNotFound, ImageTrashed
 from common.formats import Format, Limits
 from common.ports import Ports
 from common.usecases.images.announce import announce
@@ -74,6 +74,8 @@ async def add_named_rendition(
     ports: Ports, upload: Upload, name: str, steps: Processing, priority: Priority, policy: RenditionPolicy
 ) -> Rendition:
     """Does what `add_rendition` does, after making a source's copy durable."""
+    if upload.is_trashed:
+        raise ImageTrashed
     requested = further_rendition(upload, steps, policy, priority, AskedBy.NAME)
     await keep_original(ports, upload)
     return await add_rendition(ports, requested, name, policy)
@@ -86,7 +88,7 @@ async def add_rendition(
 
     Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has failed, and is
     asked for by name, it is tried again. `on_eviction` is called if it takes the room of one that only a source asked for.
-    Raises ImageNotFound if the upload is gone, TooManyRenditions, QuotaExceeded, and Unavailable if the database is unavailable.
+    Raises ImageNotFound if the upload is gone or trashed, TooManyRenditions, QuotaExceeded, and Unavailable.
     Raises InvalidProcessing if one of its marks is missing or too large, unless the picture is made already."""
     before = None if name is None else await ports.renditions.rendition(requested.image_id, requested.processing)
     if before and not await keep_size(ports, before):

@@ -23,7 +23,8 @@ MAX_CACHED_BYTES = 32 << 20
 async def check_marks(ports: Ports, owner: str, processings: Iterable[Processing]) -> MarkSizes:
     """Returns the sizes of the marks.
 
-    Raises InvalidProcessing unless each mark is an image of this owner. Somebody else's looks like one that doesn't exist."""
+    Raises InvalidProcessing unless each mark is an image of this owner. Somebody else's looks like one that doesn't exist.
+    A trashed mark is refused here, but still serves the jobs that wait, so that none has failed when it is restored."""
     sizes = {}
     for mark_id in dict.fromkeys(mark_id for steps in processings for mark_id in steps.marks):
         if (mark := await _mark(ports, owner, mark_id)) is None:
@@ -31,6 +32,8 @@ async def check_marks(ports: Ports, owner: str, processings: Iterable[Processing
                 f"watermark:{mark_id}: the picture's owner has no image with this id. "
                 "Upload the mark with the same account, and use the id of that upload."
             )
+        if mark.is_trashed:
+            raise InvalidProcessing(f"watermark:{mark_id}: this image is in the trash. Restore it, or use another mark.")
         sizes[mark_id] = mark.width, mark.height
     return sizes
 

@@ -3,7 +3,7 @@
 from common.domain.image import Image
 from common.domain.link import parse_linked
 from common.domain.principal import Principal
-from common.errors import ImageNotFound
+from common.errors import ImageNotFound, ImageTrashed
 from common.formats import Format
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
@@ -17,6 +17,8 @@ async def check_link(
     """Raises InvalidProcessing if the picture can't be made, and ImageNotFound. `processing`: the link's canonical text.
 
     A stored picture needs no watermark any more, so it can still be linked after that was deleted."""
+    if image.is_trashed:
+        raise ImageTrashed
     steps, _ = parse_linked(processing)
     expected_bytes(steps, Format(image.content_type), (image.width, image.height), image.frames, policy)
     if steps.marks:

@@ -184,7 +184,7 @@ class LinkedPictures:
         """Reads only the first of the image's rows. Drops names and labels, which can take 100 kilobytes."""
         async with self._limits.reads.slot(VISITORS):
             job = await self._ports.images.job(image_id)
-        if job is None or not job.is_first:
+        if job is None or not job.is_first or job.upload.is_trashed:
             raise ImageNotFound
         return Picture(job.rendition, upload=replace(job.upload, names={}, tags=(), metadata={}))
 

@@ -7,6 +7,7 @@ from common.domain.image import Image
 from common.domain.principal import Principal
 from common.domain.rendition import AskedBy
 from common.domain.ticket import Ticket
+from common.errors import ImageNotFound
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from common.usecases.images.get_image import get_image
@@ -15,9 +16,12 @@ from common.usecases.uploads.options import stored_options
 
 
 async def get_ticket_image(ports: Ports, limits: WorkLimits, ticket: Ticket, image_id: UUID) -> Image:
-    """Reads in the holders' slots. Raises ImageNotFound."""
+    """Reads in the holders' slots. Raises ImageNotFound, also for a trashed image."""
     async with limits.reads.slot(holders_of(ticket.owner)):
-        return await get_image(ports, Principal(subject=ticket.owner), image_id)
+        image = await get_image(ports, Principal(subject=ticket.owner), image_id)
+    if image.is_trashed:
+        raise ImageNotFound
+    return image
 
 
 def as_sent(ticket: Ticket, image: Image) -> Image:

@@ -34,8 +34,8 @@ async def add_to_all(
 ) -> AsyncGenerator[Progress, None]:
     """Adds the rendition to each image, the oldest first, at low priority. Yields the progress after each page of images.
 
-    Safe to repeat: an image that has the rendition already is left alone. `owner` and `since` choose images by who uploaded them,
-    and when. Raises Unavailable if the database is down, or the object store for a source's copy."""
+    Safe to repeat: an image that has the rendition already is left alone, and so is the trash. `owner` and `since` choose
+    images by who uploaded them, and when. Raises Unavailable if the database is down, or the object store for a source's copy."""
     # Ids begin with the milliseconds of their time (RFC 9562, section 5.7).
     after = UUID(int=int(since.timestamp() * 1000) << 80) if since else None
     counts = {"added": 0, "had it": 0, "refused": 0}
@@ -56,7 +56,9 @@ async def add_to_all(
         return "added"
 
     while rows := await ports.upkeep.scan(after, PAGE):
-        uploads = [row for row in rows if row.is_first and not row.deleted and owner in (None, row.owner)]
+        uploads = [
+            row for row in rows if row.is_first and not (row.deleted or row.upload.is_trashed) and owner in (None, row.owner)
+        ]
         for outcome in await asyncio.gather(*(add(job) for job in uploads)):
             counts[outcome] += 1
         after = rows[-1].id
