@@ -317,6 +317,33 @@ async def test_folders_and_hashes_are_found_without_reading_other_images(empty: 
     assert not many, "\n".join(many)
 
 
+OF_THE_TRASH: list[Call] = [
+    methodcaller("page", owner=owner, status=status, before=before, limit=21, trashed=True)
+    for owner, status, before in (("owner-0", None, None), ("owner-0", ImageStatus.COMPLETED, uuid7()), (None, None, uuid7()))
+]
+COUNTING = methodcaller("tag_counts", owner="owner-0", after=None, limit=101, earlier=False)
+
+
+async def test_the_trash_and_earlier_versions_are_found_without_reading_other_images(empty: str) -> None:
+    await execute(empty, _MANY_ROWS.replace("100000", "10000").replace("n % 200", "0"))
+    await execute(empty, f"UPDATE images SET trashed_at = now(), tags = '[\"a\"]' WHERE id < '{id_of(10)}'")  # noqa: S608 - a constant
+    await execute(empty, f"UPDATE images SET former_key = 'a', tags = '[\"a\"]' WHERE id > '{id_of(9990)}'")  # noqa: S608 - a constant
+    await execute(empty, "VACUUM ANALYZE")
+    for call in (*OF_THE_TRASH, COUNTING):
+        [found] = await explained(empty, call)
+        assert ("images_trashed" in found.plan, found.rows_read < 100) == (True, True), found.plan
+
+
+async def test_sqlite_looks_for_the_trash_and_earlier_versions_in_their_indexes(sqlite_url: str) -> None:
+    async with opened(sqlite_url, 1) as store:
+        ran = recorded(store)
+        for call in (*OF_THE_TRASH, COUNTING):
+            await call(store)
+            steps = "\n".join(await _steps(store, *ran[-1]))
+            assert "INDEX images_trashed" in steps, steps
+        assert "INDEX images_former_key" in steps, steps
+
+
 @pytest.mark.parametrize("before", [None, uuid7()], ids=["first", "later"])
 async def test_a_page_of_all_owners_reads_the_primary_key(large: str, before: UUID | None) -> None:
     [found] = await explained(large, lambda store: store.page(owner=None, status=None, before=before, limit=21))

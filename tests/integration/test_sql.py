@@ -275,7 +275,8 @@ async def test_sqlite_locked_for_too_long_is_unavailable_and_then_works(sqlite_u
             assert await store.get(new.id) == new
 
 
-async def test_sqlite_finds_pictures_and_takes_uploads_during_a_slow_search(sqlite_url, monkeypatch):
+@pytest.mark.parametrize("wanted", [{"name": "nothing"}, {"words": ["nothing"]}], ids=["name", "q"])
+async def test_sqlite_finds_pictures_and_takes_uploads_during_a_slow_search(sqlite_url, monkeypatch, wanted):
     searching, may_end = threading.Event(), threading.Event()
 
     def slowly(name):
@@ -286,7 +287,7 @@ async def test_sqlite_finds_pictures_and_takes_uploads_during_a_slow_search(sqli
     monkeypatch.setattr("common.adapters.sql.engine.compared_name", slowly)
     async with opened(sqlite_url, 1, 5) as store:
         first = (await store.add(image(filename="Straße.jpg"), HOUR)).image
-        search = asyncio.create_task(store.page(owner=None, status=None, before=None, limit=1, name="nothing"))
+        search = asyncio.create_task(store.page(owner=None, status=None, before=None, limit=1, **wanted))
         try:
             await until(searching.is_set, "the search to begin")
             assert await store.job(first.id) is not None

@@ -16,8 +16,15 @@ from common.adapters.sql.rows import IMAGES
 from common.domain.labels import compared_name
 
 _C = IMAGES.c
+# Common characters that normalizing leaves alone in any text, as ranges of a regular expression.
+PLAIN = (
+    r"\x01-\u02ff\u1e00-\u1e9b\u1ea0-\u1eff"  # Latin
+    r"\u0388-\u03ce\u0386\u0400-\u0482\u048a-\u052f\u05d0-\u05ea\u0620-\u064a"  # Greek, Cyrillic, Hebrew, Arabic
+    r"\u3000-\u3029\u3041-\u3096\u30a0-\u30ff\u4e00-\u9fff\uac00-\ud7a3"  # Chinese, Japanese, Korean
+    r"\u2010-\u20bf\U0001f300-\U0001faff"  # punctuation, currencies, emoji
+)
 # An image in the trash is found by the key that it gets back.
-ANY_KEY = func.coalesce(_C.key, _C.trashed_key)
+_ANY_KEY = func.coalesce(_C.key, _C.trashed_key)
 
 
 def name_contains(name: str, *, is_postgres: bool) -> ColumnElement[bool]:
@@ -27,11 +34,10 @@ def name_contains(name: str, *, is_postgres: bool) -> ColumnElement[bool]:
 def has_words(words: Sequence[str], *, is_postgres: bool) -> ColumnElement[bool]:
     """See `Catalog.page`. Reading JSON is slow, so it is only done for rows whose stored text may have the words."""
     words = [compared_name(word) for word in words]
-    searched = _joined(_C.filename, ANY_KEY, _tags(), _alt(is_postgres=is_postgres))
-    is_match = _contains_all(_compared(searched, is_postgres=is_postgres), words, is_postgres=is_postgres)
-    stored = _joined(_C.filename, ANY_KEY, _C.tags, _C.metadata_json)
-    may_match = _contains_all(_compared(stored, is_postgres=is_postgres), [*map(_stored_part, words)], is_postgres=is_postgres)
-    return case((may_match, is_match), else_=false())
+    searched = _joined(_C.filename, _ANY_KEY, _tags(), _alt(is_postgres=is_postgres))
+    stored = _joined(_C.filename, _ANY_KEY, _C.tags, _C.metadata_json)
+    contains = _contains_on_postgres if is_postgres else _contains_on_sqlite
+    return case((contains(stored, [*map(_stored_part, words)]), contains(searched, words)), else_=false())
 
 
 def _stored_part(word: str) -> str:
@@ -68,14 +74,22 @@ def _replaced(text: ColumnElement[str], replacements: dict[str, str]) -> ColumnE
     return text
 
 
-def _contains_all(text: ColumnElement[str], words: Sequence[str], *, is_postgres: bool) -> ColumnElement[bool]:
-    """Computes the text once, however many words there are."""
-    if is_postgres:
-        return text.collate("C").like(
-            all_(literal(["%" + re.sub(r"[%_\\]", r"\\\g<0>", word) + "%" for word in words], ARRAY(Text)))
-        )
-    once = select(text.label("text")).correlate(IMAGES).subquery()
-    return select(and_(*(func.instr(once.c.text, word) > written_out(0) for word in words))).scalar_subquery()
+def _contains_on_postgres(text: ColumnElement[str], words: Sequence[str]) -> ColumnElement[bool]:
+    # The offset keeps PostgreSQL from computing the text again for each use.
+    once = select(text.collate("C").label("text")).correlate(IMAGES).offset(written_out(0)).subquery().c.text
+    compared = case(
+        (_is_ascii(once, is_postgres=True), func.upper(once, type_=Text)),
+        (~once.regexp_match(f"[^{PLAIN}]"), func.replace(func.upper(once.collate("und-x-icu")).collate("C"), "İ", "I")),
+        else_=_compared(once, is_postgres=True).collate("C"),
+    )
+    patterns = ["%" + re.sub(r"[%_\\]", r"\\\g<0>", word) + "%" for word in words]
+    return select(compared.like(all_(literal(patterns, ARRAY(Text))))).scalar_subquery()
+
+
+def _contains_on_sqlite(text: ColumnElement[str], words: Sequence[str]) -> ColumnElement[bool]:
+    # The subquery computes the text once, however many words there are.
+    once = select(_compared(text, is_postgres=False).label("text")).correlate(IMAGES).subquery().c.text
+    return select(and_(*(func.instr(once, word) > written_out(0) for word in words))).scalar_subquery()
 
 
 def _compared(text: ColumnElement[str], *, is_postgres: bool) -> ColumnElement[str]:
