@@ -86,7 +86,7 @@ class Operations(Uploads, Subscriptions):
                 yield folder
 
     async def create_archive(
-        self, image_ids: Iterable[str] | None = None, *, tags: Iterable[str] | None = None, **filters: str | bool
+        self, /, image_ids: Iterable[str] | None = None, *, tags: Iterable[str] | None = None, **filters: str | bool
     ) -> Archive:
         """Returns an address at which originals download as one ZIP, without a token, for five minutes.
 

@@ -11,7 +11,7 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
 
 from common.domain.archive_names import folder_of
-from common.domain.labels import LONGEST_KEY, MAX_TAGS, checked_key, checked_tags
+from common.domain.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_TAGS, checked_key, checked_tags, checked_words
 from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
 from common.errors import InvalidParameter
@@ -55,6 +55,9 @@ class ArchiveRequest(BaseModel):
     key: str = _optional(min_length=1, max_length=LONGEST_KEY)
     key_prefix: str = _optional(max_length=LONGEST_KEY)
     sha256: str = _optional(pattern=r"^[0-9a-fA-F]{64}$")
+    q: str = Field("", max_length=LONGEST_SEARCH)
+    trashed: bool = False
+    earlier: bool = True
 
 
 class IssuedArchive(BaseModel):
@@ -126,6 +129,9 @@ async def _selection(gateway: Gateway, caller: Principal, body: ArchiveRequest) 
         key=checked_key(body.key),
         key_prefix=checked_key(body.key_prefix, "key_prefix"),
         sha256=body.sha256 and body.sha256.lower(),
+        words=checked_words(body.q),
+        trashed=body.trashed,
+        earlier=body.earlier,
     )
     return Selection(caller, await listed_ids(gateway.limits, caller, listing), folder_of(body.key_prefix))
 

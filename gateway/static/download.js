@@ -11,17 +11,17 @@ const MAX_IMAGES = 10_000
 /** @param {{ id: string }[]} images */
 export async function downloadImages(images) {
   if (images.length > MAX_IMAGES) return say(`One ZIP holds up to ${plural(MAX_IMAGES, "picture")}. Select fewer.`)
-  await download({ ids: images.map(({ id }) => id) })
+  await download(images.map(({ id }) => id))
 }
 
 /** @param {string} keyPrefix The folder, with its last slash. "" is all pictures. */
-export const downloadFolder = (keyPrefix) => download(keyPrefix ? { key_prefix: keyPrefix } : { earlier: false })
+export const downloadFolder = (keyPrefix) => download(keyPrefix ? { keyPrefix } : { earlier: false })
 
-/** @param {object} json */
-async function download(json) {
+/** @param {Parameters<typeof service.archive>[0]} wanted */
+async function download(wanted) {
   say("Preparing the ZIP …")
   try {
-    const { url, count, size_bytes } = await service.read(ARCHIVES, { method: "POST", json })
+    const { url, count, size_bytes } = await service.archive(wanted)
     // On this page's own origin, whatever PUBLIC_URL is.
     make("a", { href: url.slice(url.lastIndexOf(ARCHIVES)), download: "" }).click()
     say(`Downloading ${plural(count, "picture")} as a ZIP of ${bytes(size_bytes)}.`)

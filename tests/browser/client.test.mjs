@@ -108,6 +108,9 @@ test("a picture in a folder is replaced in both ways, and gets a focus", async (
   assert.equal(image.id, ids.at(-1))
   assert.deepEqual((await service.folders({ keyPrefix: "kitchen/" }).next()).value, { key_prefix: "kitchen/cups/" })
   assert.deepEqual(await service.sources(), [])
+  assert.equal((await service.archive({ keyPrefix: "kitchen/" })).count, 1)
+  const archive = await service.archive([image])
+  assert.equal((await (await fetch(archive.url)).blob()).size, archive.size_bytes)
   assert.match(await service.link(await service.update(image, { focus: [0.3, 0.7] }), "resize:4x3:fill"), /fill:0.3x0.7$/)
 })
 

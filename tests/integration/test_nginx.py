@@ -143,6 +143,7 @@ def test_its_own_errors_are_problems(nginx, head, problem):
 
 def test_an_unavailable_gateway_is_a_503_and_no_secret_is_logged(tmp_path):
     paths = ["/i/secret/id/resize:1", "/t/secret", "/t/secret/images/1", "//t/secret", "/%74/secret", "/?code=secret"]
+    paths.append("/api/v1/archives/secret")
     with nginx_before(free_port(), tmp_path) as nginx:
         responses = [sent(nginx.port, f"GET {path} HTTP/1.1\r\nReferer: /t/secret\r\nX-Request-ID: mine") for path in paths]
         sent(nginx.port, "GET /t/secret%zz HTTP/1.1")

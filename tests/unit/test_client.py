@@ -343,6 +343,13 @@ async def test_a_list_goes_over_all_pages(client: Either, server: Server) -> Non
     ]
 
 
+async def test_an_archive_is_of_ids_or_of_filters(client: Either, server: Server) -> None:
+    server.on("POST", "/api/v1/archives", httpx.Response(201, json={"count": 1}))
+
+    assert await client.create_archive([ID]) == await client.create_archive(tags=["a"], earlier=False) == {"count": 1}
+    assert [json.loads(request.content) for request in server.requests] == [{"ids": [ID]}, {"tag": ["a"], "earlier": False}]
+
+
 def sent(*ids: str) -> bytes:
     return b"id: position\n\n:\n\n" + b"".join(
         f"id: {one}\nevent: image.completed\ndata: {json.dumps({'id': one})}\n\n".encode() for one in ids

@@ -66,6 +66,20 @@ async def test_a_selection_has_each_image_once_below_their_common_folder(world):
         assert list(files_in(response.content)) == ["b/cat.jpg", "c/cat.jpg"]
 
 
+async def test_the_filters_are_those_of_a_list(world):
+    trashed = await world.uploaded(name="red.jpg", key="a/1")
+    await world.http.patch(f"/api/v1/images/{trashed}", headers=ALICE, json={"trashed": True})
+    await world.uploaded(name="blue.jpg", key="b/2")
+    await world.uploaded(name="green.jpg")
+
+    for filters, names in (
+        ({"earlier": False}, ["b/blue.jpg", "green.jpg"]),
+        ({"q": "GRE"}, ["green.jpg"]),
+        ({"trashed": True}, ["a/red.jpg"]),
+    ):
+        assert list(files_in((await world.http.get(await url_of(world, **filters))).content)) == names
+
+
 async def test_another_users_image_looks_nonexistent(world):
     for image_id in (str(await world.uploaded()), str(uuid7())):
         response = await ask(world, BOB, ids=[image_id])

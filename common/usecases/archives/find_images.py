@@ -86,7 +86,8 @@ async def find_archive(ports: Ports, limits: WorkLimits, principal: Principal, i
 
 
 def _found(upload: Upload, created_at: datetime) -> _Found:
-    return _Found(upload.id, folder_of(upload.key), upload.filename, upload.content_type, upload.size_bytes, created_at)
+    folder = folder_of(upload.key or upload.trashed_key)
+    return _Found(upload.id, folder, upload.filename, upload.content_type, upload.size_bytes, created_at)
 
 
 def _named(found: Sequence[_Found], folder: str | None) -> Archive:
