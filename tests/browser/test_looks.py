@@ -67,8 +67,11 @@ def test_pictures_fill_a_phone(page: Page, stack: Stack) -> None:
     page.get_by_label("Select phone.jpg").check()
 
     assert row(page, "phone.jpg").evaluate("(row) => row.getBoundingClientRect().top") <= 660 / 4
-    middles = page.locator("#selection > *").evaluate_all("(all) => all.map((each) => each.offsetTop + each.offsetHeight / 2)")
+    middles = page.locator("#selection > :visible").evaluate_all(
+        "(all) => all.map((each) => each.offsetTop + each.offsetHeight / 2)"
+    )
     assert max(middles) - min(middles) <= 1
+    assert page.locator("#selected").evaluate("(count) => count.scrollWidth <= count.clientWidth")
     assert_accessible(page)
 
 

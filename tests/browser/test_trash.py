@@ -63,7 +63,7 @@ def test_the_keyboard_selects_deletes_and_undoes(page, stack):
 
 
 def test_the_trash_restores_and_deletes_only_what_it_named(page, stack):
-    taken, single, rescued, doomed, late = images = in_folder(stack, "bin", ["taken", "long" * 30, "rescued", "doomed", "late"])
+    taken, single, rescued, slow, late = images = in_folder(stack, "bin", ["taken", "long" * 30, "rescued", "slow", "late"])
     for image in images[:4]:
         change(stack, image, trashed=True)
     in_folder(stack, "bin", ["taken"])
@@ -91,9 +91,18 @@ def test_the_trash_restores_and_deletes_only_what_it_named(page, stack):
     expect(question).to_contain_text("This can't be undone.")
     change(stack, rescued, trashed=False)
     change(stack, late, trashed=True)
+
+    def limit(route):
+        """A colleague restores it while the page waits for the rate limit."""
+        if route.request.method != "DELETE" or state(stack, slow) == "kept":
+            return route.fallback()
+        change(stack, slow, trashed=False)
+        return route.fulfill(status=429, headers={"Retry-After": "1"})
+
+    page.route(f"**/images/{slow['id']}", limit)
     question.get_by_role("button", name="Empty trash").click()
-    expect(page.locator("#undo")).to_contain_text("1 picture was restored meanwhile")
-    assert [state(stack, each) for each in (taken, single, rescued, doomed, late)] == ["kept", "gone", "kept", "gone", "trashed"]
+    expect(page.locator("#undo")).to_contain_text("2 pictures were restored meanwhile")
+    assert [state(stack, each) for each in (taken, single, rescued, slow, late)] == ["kept", "gone", "kept", "kept", "trashed"]
 
 
 def test_the_page_copes_with_what_a_colleague_trashes_or_moves(page, stack):
