@@ -100,5 +100,5 @@ function listOf(title, some) {
   const remedies = some.map(({ remedy }) => remedy).filter(Boolean)
   // A tile's own button may have been pressed since.
   const all = () => some.forEach(({ remedy }) => remedy && remedy[1]())
-  return { title, lines: some.map(({ key, reason }) => [key, reason]), action: remedies.length > 0 && [remedies[0][0], all] }
+  return { title, lines: some.map(({ folder, name, reason }) => [folder + name, reason]), action: remedies.length > 0 && [remedies[0][0], all] }
 }

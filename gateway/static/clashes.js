@@ -22,8 +22,21 @@ async function own(query, sending) {
   return (await service.read(IMAGES, { query: { ...query, owner: isAdmin ? id : null }, ...sending })).items
 }
 
-// Returns the image that has the key, if there is one. `sending`: the client's options.
-export const holderOf = async (key, sending) => (await own({ key }, sending))[0]
+// A picture keeps its key when it is renamed, so a name may be free while its key is taken, and the reverse. Returns the `holder`,
+// which is the picture in the folder whose tile has this name, if there is one, and the `key`: the holder's, or else a free one.
+// `coming`: uploads that the service doesn't know yet, each with `key` and `filename`. `sending`: the client's options.
+export async function placeFor(folder, name, coming, sending) {
+  const isHolder = ({ key, filename }) => filename === name && Boolean(key) && folderOf(key) === folder
+  const named = () => own({ name: name.replace(/\p{Cc}.*/su, "").slice(0, 255).toWellFormed() || null, key_prefix: folder || null, limit: 100 }, sending)
+  const held = (holder) => holder && { holder, key: holder.key }
+  if (coming.some(isHolder)) return held(coming.find(isHolder))
+  for (let number = 1; ; number++) {
+    const key = folder + (number > 1 ? numbered(name, number) : name)
+    const other = coming.find((each) => each.key === key) ?? (await own({ key }, sending))[0]
+    if (!other) return held((await named()).find(isHolder)) ?? { key }
+    if (isHolder(other)) return held(other)
+  }
+}
 
 // Returns a picture of the library that has these bytes. A source's copy may vanish, so it doesn't count.
 export async function twinOf(sha256, sending) {
@@ -42,7 +55,7 @@ export async function askAbout(file, holder, hasOthers, signal) {
   const result = results(holder).filter(isShownByBrowsers).sort((a, b) => a.width - b.width)
   const old = result.find(({ width }) => width > 300) ?? result.at(-1)
   const local = blobAddress(file)
-  dialog.querySelector("h2").textContent = `“${holder.key.slice(folder.length)}” exists already${folder && ` in ${nameOf(folder)}`}`
+  dialog.querySelector("h2").textContent = `“${holder.filename}” exists already${folder && ` in ${nameOf(folder)}`}`
   fill(before, old ? old.url : service.link(holder, "resize:400x400:fill:down|format:webp"), `${when(holder)}, ${bytes(holder.size_bytes)}`)
   fill(after, local, bytes(file.size))
   find("clash-all").checked = false

@@ -1,9 +1,12 @@
-// The opened picture's name, alt text and tags. There is no button: a field is saved when one leaves it.
+// The opened picture's name, folder, alt text and tags. There is no button: a field is saved when one leaves it.
 
 import { discard, draftOf, edit, image, onShow, problemOf, removeTag, save, storedImage } from "./detail-state.js"
 import { button, find, make, sayError } from "./dom.js"
+import { folderOf, nameOf } from "./folders.js"
+import { askToMove } from "./move.js"
 import { user } from "./session.js"
 import { altOf } from "./snippets.js"
+import { isEarlier } from "./versions.js"
 
 const fields = { filename: find("detail-filename"), alt: find("detail-alt"), tag: find("new-tag") }
 let wasEdited = false
@@ -28,7 +31,23 @@ onShow(({ id, tags }, isNew) => {
   find("saved").textContent = wasEdited && !draft ? "✓ Saved" : ""
   showProblem(id, problem ?? "")
   showTags(tags)
+  showFolder(stored)
 })
+
+find("detail-move").onclick = async () => {
+  const { id } = image
+  await save(id, ["filename"])
+  if (image?.id === id) askToMove([storedImage()], folderOf(image.key ?? ""))
+}
+
+// A new name leaves the key alone, because a site may use the path.
+function showFolder(stored) {
+  const { key, filename } = stored
+  const folder = folderOf(key ?? "")
+  find("detail-folder").textContent = folder.slice(0, -1) || nameOf(folder)
+  find("detail-place").hidden = isEarlier(stored) || Boolean(stored.trashed)
+  find("detail-path").textContent = key && key !== folder + filename ? `Its path stays ${key}, whatever its name is.` : ""
+}
 
 function showProblem(id, problem) {
   const box = find("unsaved")

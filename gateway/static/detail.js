@@ -58,7 +58,7 @@ async function showNeighbours() {
 
 function onKey({ key, target, defaultPrevented, altKey, ctrlKey, metaKey, shiftKey }) {
   const isTaken = defaultPrevented || altKey || ctrlKey || metaKey || shiftKey || target.matches("input, select, textarea")
-  if (dialog.open && !find("question").open && STEPS[key] && !isTaken) go(STEPS[key])
+  if (dialog.open && !document.querySelector("dialog[open]:not(#detail)") && STEPS[key] && !isTaken) go(STEPS[key])
 }
 
 const listAddress = () => location.pathname + location.search

@@ -27,8 +27,6 @@ export function takeFiles() {
     document.body.classList.add("dropping")
   })
   for (const end of ["dragleave", "drop"]) addEventListener(end, () => document.body.classList.remove("dropping"))
-  // A tile that is dragged a little would arrive as a new file.
-  find("pictures").ondragstart = () => false
   addEventListener("drop", (event) => {
     if (!event.dataTransfer.types.includes("Files") || event.defaultPrevented) return
     event.preventDefault()

@@ -5,6 +5,7 @@ import { button, find, icon, make, refill, sayError } from "./dom.js"
 import { throttled } from "./pacing.js"
 
 const AT_ONCE = 100
+const LONGEST_FOLDER = 400
 const TOP = "All pictures"
 
 // For each folder that was read, its subfolders, and whether it has more.
@@ -44,6 +45,29 @@ export function subfolders(folder) {
   return [...new Set([...(levels.get(folder)?.found ?? []), ...below])].sort(byName)
 }
 
+// Returns the folder that somebody means by this text, or throws an error that says what to change.
+export function typedFolder(text) {
+  const parts = text.toWellFormed().normalize().split(/[/\\]/).map((part) => part.trim()).filter(Boolean)
+  // Browsers resolve these in a URL, so no path could reach the folder.
+  if (parts.some((part) => part === "." || part === "..")) throw new Error("A folder can't be called “.” or “..”. Type its whole path, such as kitchen/pans.")
+  if (parts.some((part) => /\p{Cc}/u.test(part))) throw new Error("A folder's name can't contain tabs or other control characters.")
+  const folder = parts.map((part) => `${part}/`).join("")
+  if (folder.length > LONGEST_FOLDER) throw new Error(`A folder's path may have ${LONGEST_FOLDER} characters. Choose shorter names.`)
+  return folder
+}
+
+// Keeps a folder in the tree while it has no picture.
+export function rememberFolder(folder) {
+  if (folder) made.add(folder)
+  sessionStorage.setItem("folders", JSON.stringify([...made]))
+}
+
+// Forgets the empty folders that were made in or below this one.
+export function forgetFolder(folder) {
+  for (const each of made) if (each.startsWith(folder)) made.delete(each)
+  sessionStorage.setItem("folders", JSON.stringify([...made]))
+}
+
 export function watchFolders(opened) {
   onOpen = opened
   // After a login, the address is only restored once the page runs.
@@ -63,12 +87,20 @@ export function watchFolders(opened) {
     form.reset()
     dialog.showModal()
   }
+  const input = form.elements.folder
+  input.oninput = () => {
+    try {
+      typedFolder(input.value)
+      input.setCustomValidity("")
+    } catch (error) {
+      input.setCustomValidity(error.message)
+    }
+  }
   form.onsubmit = () => {
-    const parts = form.elements.folder.value.normalize().split(/[/\\]/).map((part) => part.trim())
-    const folder = `${open}${parts.filter(Boolean).join("/")}/`
+    const folder = open + typedFolder(input.value)
     // "Kitchen" beside "kitchen" is most likely a slip.
     const known = subfolders(open).find((each) => each.toLowerCase() === folder.toLowerCase())
-    if (!known) sessionStorage.setItem("folders", JSON.stringify([...made.add(folder)]))
+    if (!known) rememberFolder(folder)
     goTo(known ?? folder)
   }
   show()
@@ -111,6 +143,7 @@ function show() {
   find("open-trash").ariaCurrent = isTrashOpen ? "page" : null
   const trash = isTrashOpen ? [make("a", { ariaCurrent: "page" }, "Trash")] : []
   if (isTrashOpen) [document.title, find("search").placeholder] = ["Trash · Image processor", "Search in the trash"]
+  find("open-folder-menu").hidden = !open
   refill(find("path"), [...pathTo(open).map((folder) => link(folder)), ...trash])
   refill(find("folders"), branch("", 0))
 }

@@ -6,9 +6,11 @@ import { button, find, make, sayError } from "./dom.js"
 import { follow } from "./events.js"
 import { takeFiles } from "./files.js"
 import { recount, watchFilter } from "./filter.js"
+import { watchFolderMenu } from "./folder-menu.js"
 import { rereadFolders } from "./folders.js"
 import { watchKeys } from "./keys.js"
 import { readList, tell as tellList } from "./list.js"
+import { watchDragging } from "./move.js"
 import { watchProgress } from "./progress.js"
 import { watchColleagues } from "./recheck.js"
 import { narrowSelection, watchSelection } from "./selection.js"
@@ -102,6 +104,8 @@ async function start() {
   setAccount(account)
   showLibrary(true)
   if (!viewer.isReader) takeFiles()
+  if (!viewer.isReader) watchDragging()
+  watchFolderMenu()
   watchFrame()
   watchFilter(onFilter)
   watchSelection()

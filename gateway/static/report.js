@@ -41,6 +41,11 @@ export class Report {
     this.#lists.replaceChildren(...lists.filter(({ lines }) => lines.length).map(listOf))
   }
 
+  // Adds buttons to a report that has ended. Each action is [label, function].
+  offer(actions) {
+    if (actions.length) this.#lists.append(make("div", { className: "answers" }, ...actions.map((action) => button(...action))))
+  }
+
   close() {
     this.element.remove()
   }

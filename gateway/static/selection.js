@@ -7,6 +7,7 @@ import { answerOf, button, copy, find, make, say, sayError } from "./dom.js"
 import { downloadImages } from "./download.js"
 import { filter } from "./filter.js"
 import { does, imageOf, retag, rowOf } from "./list.js"
+import { askToMove } from "./move.js"
 import { Search, comesBefore, matches } from "./search.js"
 import { chosen, focusTiles, list } from "./tiles.js"
 import { moveToTrash, restore } from "./trash.js"
@@ -34,6 +35,7 @@ export function watchSelection() {
   Object.assign(does, { remove, restore })
   find("empty-trash").onclick = emptyTrash
   find("restore-selected").onclick = onSelected(restore)
+  find("move-selected").onclick = onSelected(askToMove)
   find("purge-selected").onclick = deleteSelected
   list.addEventListener("click", onClick)
   list.addEventListener("gone", ({ detail }) => chosen.has(detail) && select([chosen.get(detail)], false))

@@ -1,7 +1,7 @@
 // One file on its way into the library: it is checked, sent and processed, or it is skipped, cancelled or fails.
 
-import { askAbout, hashOf, holderOf, numbered, twinOf } from "./clashes.js"
-import { rereadFolders } from "./folders.js"
+import { askAbout, hashOf, numbered, placeFor, twinOf } from "./clashes.js"
+import { folderOf, rereadFolders } from "./folders.js"
 import { dropUpload, receive } from "./list.js"
 import { limited } from "./pacing.js"
 import { chosenSizes } from "./sizes.js"
@@ -26,6 +26,8 @@ export class UploadTask {
   part = 0
   reason = ""
   image = null
+  // Once it is checked. It differs from the name if a picture that was renamed has that key.
+  key = null
   // What the user can do about a file that failed or was skipped, as [label, function].
   remedy = null
   #stopping
@@ -36,8 +38,8 @@ export class UploadTask {
     Object.assign(this, { file, name, folder, ifTaken, row, batch, sizes: chosenSizes() })
   }
 
-  get key() {
-    return this.folder + this.name
+  get filename() {
+    return this.name
   }
 
   async run() {
@@ -60,9 +62,8 @@ export class UploadTask {
       const answer = holder && (await this.#answer(holder, signal))
       if (answer === "skip") throw new Skipped("Another picture has this name.")
       if (answer === "keep") await checking(() => this.#check(options, true))
-      // A picture that is replaced keeps the name that it was given.
-      const filename = (answer === "replace" && holder.filename) || this.name
-      const terms = { filename, key: this.key, ...(answer === "replace" && { replace: true }) }
+      const { filename, key } = this
+      const terms = { filename, key, ...(answer === "replace" && { replace: true }) }
       const send = () => receive(this.row, filename, upload(this.file, this.sizes, (part) => this.#tell(part), signal, terms))
       this.take(await sending(send))
       rereadFolders()
@@ -82,16 +83,17 @@ export class UploadTask {
     const others = [...underWay]
     this.sha256 ??= await hashOf(this.file)
     const isSame = (other) => this.sha256 && other.sha256 === this.sha256
-    const holderFor = async (key) => others.find((other) => other.key === key) ?? holderOf(key, options)
-    let [holder, twin] = await Promise.all([holderFor(this.key), others.find(isSame) ?? twinOf(this.sha256, options)])
+    const place = () => placeFor(this.folder, this.name, others, options)
+    let [{ holder, key }, twin] = await Promise.all([place(), others.find(isSame) ?? twinOf(this.sha256, options)])
     if (holder && isSame(holder)) throw holder.error ? new Error(holder.error.detail) : new Skipped("It is here already.")
     // Of two files with one name, neither replaces the other.
     const mustAsk = holder && !isRenamed && !others.includes(holder)
-    if (twin && !mustAsk && !this.#isTwinWanted) throw Object.assign(new Skipped(`You have it already, as ${twin.key ?? twin.filename}.`), { twin })
+    if (twin && !mustAsk && !this.#isTwinWanted) throw Object.assign(new Skipped(`You have it already, as ${folderOf(twin.key ?? "")}${twin.filename}.`), { twin })
     for (let number = 2, { name } = this; holder && !mustAsk; number++) {
       this.name = numbered(name, number)
-      holder = await holderFor(this.key)
+      ;({ holder, key } = await place())
     }
+    this.key = key
     underWay.add(this)
     return holder
   }

@@ -1,0 +1,109 @@
+// The open folder's menu: rename or move it, download it, or put it into the trash, each with all that is below it.
+
+import { IMAGES, patient } from "./api.js"
+import { answerOf, confirmed, find, make, say, sayError } from "./dom.js"
+import { downloadFolder, downloadImages } from "./download.js"
+import { askForFolder } from "./folder-picker.js"
+import { folderOf, forgetFolder, goTo, nameOf, openFolder, rememberFolder } from "./folders.js"
+import { isBusy, moveAll } from "./move-task.js"
+import { user } from "./session.js"
+import { moveToTrash } from "./trash.js"
+import { plural } from "./words.js"
+
+/** @typedef {import("./client/index.js").Image} Image */
+
+export function watchFolderMenu() {
+  const [opener, menu] = ["open-folder-menu", "folder-menu"].map((id) => /** @type {HTMLElement} */ (find(id)))
+  opener.onclick = () => {
+    const { bottom, right } = opener.getBoundingClientRect()
+    menu.style.inset = `${bottom}px ${document.documentElement.clientWidth - right}px auto auto`
+  }
+  let isAsking = false
+  for (const [id, action] of Object.entries({ "rename-folder": rename, "download-folder": download, "delete-folder": remove })) {
+    find(id)?.addEventListener("click", async () => {
+      menu.hidePopover()
+      if (isBusy()) return
+      if (isAsking) return say("One moment: the last step isn't finished.")
+      isAsking = true
+      await action(openFolder()).catch(sayError)
+      isAsking = false
+    })
+  }
+}
+
+/**
+ * An admin sees the folders of all owners that have this name as one, and picks an owner. Returns null if they cancel.
+ * @param {string} folder
+ */
+async function picturesIn(folder) {
+  /** @type {Map<string, Image[]>} */
+  const byOwner = new Map()
+  let count = 0
+  for await (const image of patient.images({ keyPrefix: folder })) {
+    if (!byOwner.has(image.owner)) byOwner.set(image.owner, [])
+    byOwner.get(image.owner)?.push(image)
+    count += 1
+    if (count % 500 === 0) say(`Reading the folder: ${plural(count, "picture")} so far …`)
+  }
+  if (byOwner.size < 2) return [...byOwner.values()].flat()
+  const select = /** @type {HTMLSelectElement} */ (find("folder-owner"))
+  const options = [...byOwner].map(([owner, { length }]) => {
+    const isOwn = owner === user().id
+    return make("option", { value: owner, selected: isOwn }, `${isOwn ? "You" : owner}: ${plural(length, "picture")}`)
+  })
+  select.replaceChildren(...options)
+  return ((await answerOf(find("owner-dialog"))) && byOwner.get(select.value)) || null
+}
+
+/** @param {Image[]} images */
+const ownerNote = ([first]) => (first && user().isAdmin && first.owner !== user().id ? ` The owner is ${first.owner}.` : "")
+
+/**
+ * Follows a folder to its new place, unless the user has gone elsewhere meanwhile.
+ * @param {string} from
+ * @param {string} to
+ */
+function follow(from, to) {
+  forgetFolder(from)
+  if (openFolder().startsWith(from)) goTo(to)
+}
+
+/** @param {string} folder */
+async function rename(folder) {
+  const images = await picturesIn(folder)
+  if (!images) return
+  const owner = user().isAdmin ? (images[0]?.owner ?? user().id) : undefined
+  const note = `It has ${plural(images.length, "picture")}, with those in its subfolders.${ownerNote(images)}`
+  const target = await askForFolder({ title: `Rename or move “${nameOf(folder)}”`, start: folder, moved: folder, note, owner })
+  if (target === null) return
+  if (!images.length) {
+    follow(folder, target)
+    return rememberFolder(target)
+  }
+  const isTaken = !target || (await patient.read(IMAGES, { query: { key_prefix: target, owner, limit: 1 } })).items.length > 0
+  const question = `“${nameOf(target)}” exists already. Merge “${nameOf(folder)}” into it? Where a name is taken, both pictures are kept.`
+  if (isTaken && !(await confirmed(question, "Merge"))) return
+  const moves = images.map((image) => ({ image, key: target + image.key?.slice(folder.length), filename: image.filename }))
+  await moveAll(moves, { where: `to ${nameOf(target)}`, onMoved: () => follow(folder, target), onUndone: () => follow(target, folder) })
+}
+
+/** @param {string} folder */
+async function download(folder) {
+  if (!user().isAdmin) return downloadFolder(folder)
+  const images = await picturesIn(folder)
+  if (images) await (images.length ? downloadImages(images) : say("This folder is empty."))
+}
+
+/** @param {string} folder */
+async function remove(folder) {
+  const images = await picturesIn(folder)
+  if (!images) return
+  if (images.length) {
+    const question = `Delete “${nameOf(folder)}” and its subfolders? This puts ${plural(images.length, "picture")} into the trash.${ownerNote(images)}`
+    if (!(await confirmed(question, "Delete"))) return
+    await moveToTrash(images)
+    const { items } = await patient.read(IMAGES, { query: { key_prefix: folder, limit: 1 } })
+    if (items.length) return
+  }
+  follow(folder, folderOf(folder.slice(0, -1)))
+}

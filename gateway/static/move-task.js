@@ -1,0 +1,181 @@
+// Gives pictures their new keys, a few at a time, and reports what happened. No picture ever overwrites another.
+
+import { patient } from "./api.js"
+import { numbered } from "./clashes.js"
+import { refresh, storedImage } from "./detail-state.js"
+import { find, say } from "./dom.js"
+import { filter } from "./filter.js"
+import { folderOf, rereadFolders } from "./folders.js"
+import { forget, update } from "./list.js"
+import { limited } from "./pacing.js"
+import { Report } from "./report.js"
+import { matches } from "./search.js"
+import { list } from "./tiles.js"
+import { isEarlier, isReplacing } from "./versions.js"
+import { outOf, plural } from "./words.js"
+
+/**
+ * @typedef {import("./client/index.js").Image} Image
+ * @typedef {{ image: Image, key: string, filename: string }} Move A picture, and the key and name that it shall have.
+ * @typedef {Error & { status?: number, slug?: string }} Failure
+ * @typedef {{ where: string, isUndo?: boolean, onMoved?: () => void, onUndone?: () => void }} Options `where` is "to kitchen", say.
+ *   The functions are called if every picture has moved, or has moved back.
+ */
+
+const AT_ONCE = 3
+const PATHS_CHANGED = "Paths have changed. Links under /i/ keep working."
+
+const report = new Report("Moving")
+let isRunning = false
+
+addEventListener("beforeunload", (event) => isRunning && event.preventDefault())
+
+// Says so if pictures are being moved.
+export function isBusy() {
+  if (isRunning) say("One moment: pictures are still being moved.")
+  return isRunning
+}
+
+/**
+ * The last part of its key. A picture without a key gets its name.
+ * @param {Image} image
+ */
+export const lastPartOf = ({ key, filename }) => key?.slice(folderOf(key).length) || filename
+
+/** @param {Image} image */
+function whyNotMoved(image) {
+  if (image.is_copy) return "It is a source's copy. Move the file at its origin."
+  if (isEarlier(image)) return "It is an earlier version, and follows the picture that replaced it."
+  return isReplacing(image) && "It is about to replace another picture."
+}
+
+/**
+ * Each owner has keys of their own.
+ * @param {Image} image
+ * @param {string | null} key
+ */
+const placeOf = ({ owner }, key) => JSON.stringify([owner, key])
+
+/**
+ * @param {Move[]} moves
+ * @param {Options} options
+ */
+export async function moveAll(moves, options) {
+  if (isBusy()) return
+  const task = new MoveTask(moves, options)
+  isRunning = true
+  await task.run().finally(() => {
+    isRunning = false
+  })
+  rereadFolders()
+  task.showEnd()
+}
+
+class MoveTask {
+  /** @type {Map<Move, Image>} */
+  #moved = new Map()
+  /** @type {Map<Move, string>} */
+  #failed = new Map()
+  #isStopped = false
+  #moves
+  #options
+  // The places that this task has planned or tried, which a numbered picture must leave alone.
+  #wanted
+
+  /**
+   * @param {Move[]} moves
+   * @param {Options} options
+   */
+  constructor(moves, options) {
+    this.#moves = moves
+    this.#options = options
+    this.#wanted = new Set(moves.map(({ image, key }) => placeOf(image, key)))
+  }
+
+  async run() {
+    const inTurn = limited(AT_ONCE)
+    // When "a/b/" becomes "a/", "a/b/x" must have left before "a/b/b/x" takes its place.
+    const leaving = new Map()
+    const direction = this.#options.isUndo ? -1 : 1
+    const ordered = this.#moves.toSorted((a, b) => direction * (a.key.length - b.key.length))
+    const steps = ordered.map((move) => {
+      const before = leaving.get(placeOf(move.image, move.key))
+      const step = inTurn(() => Promise.resolve(before).then(() => this.#step(move)))
+      leaving.set(placeOf(move.image, move.image.key), step)
+      return step
+    })
+    await Promise.all(steps)
+  }
+
+  /** @param {Move} move */
+  async #step(move) {
+    if (this.#isStopped) return
+    const [count, total] = [this.#moved.size + this.#failed.size, this.#moves.length]
+    report.running(`Moving ${outOf(count + 1, total)}`, this.#failed.size ? `${this.#failed.size} failed` : "", count / total, () => {
+      this.#isStopped = true
+    })
+    const reason = whyNotMoved(move.image)
+    if (reason) return void this.#failed.set(move, reason)
+    try {
+      const image = await this.#send(move)
+      this.#moved.set(move, image)
+      show(image)
+    } catch (error) {
+      const { status, message } = /** @type {Failure} */ (error)
+      this.#failed.set(move, message)
+      // The client has already waited and tried again, so the others would fail too.
+      this.#isStopped ||= !status || status === 429 || status >= 500
+    }
+  }
+
+  /** @param {Move} move */
+  async #send({ image, key, filename }) {
+    const folder = folderOf(key)
+    const name = key.slice(folder.length)
+    let wanted = { key, filename }
+    for (let number = 2; ; ) {
+      try {
+        return await patient.update(image, wanted.filename === image.filename ? { key: wanted.key } : wanted)
+      } catch (error) {
+        if (/** @type {Failure} */ (error).slug !== "key-taken") throw error
+      }
+      while (this.#wanted.has(placeOf(image, folder + numbered(name, number)))) number += 1
+      // A name that somebody has chosen stays.
+      wanted = { key: folder + numbered(name, number), filename: filename === name ? numbered(name, number) : filename }
+      this.#wanted.add(placeOf(image, wanted.key))
+    }
+  }
+
+  showEnd() {
+    const { where, isUndo, onMoved, onUndone } = this.#options
+    const left = this.#moves.filter((move) => !this.#moved.has(move))
+    const renamed = [...this.#moved].filter(([{ key }, image]) => key !== image.key)
+    const untried = left.length - this.#failed.size
+    const title = `${left.length ? outOf(this.#moved.size, this.#moves.length) : plural(this.#moved.size, "picture")} moved ${where}`
+    const counts = [this.#failed.size && `${this.#failed.size} failed.`, untried && `${untried} not tried.`, this.#moved.size && PATHS_CHANGED]
+    const lists = [
+      { title: "Failed", lines: [...this.#failed].map(([{ image }, reason]) => [folderOf(image.key ?? "") + image.filename, reason]) },
+      { title: "Name taken, both kept", lines: renamed.map(([{ filename }, { key }]) => [filename, `Its path is now ${key}`]) },
+    ]
+    const back = [...this.#moved].map(([{ image: old }, image]) => ({ image, key: old.key ?? old.filename, filename: old.filename }))
+    const again = left.filter(({ image }) => !whyNotMoved(image))
+    const actions = [
+      again.length > 0 && ["Try again", () => moveAll(again, this.#options)],
+      back.length > 0 && !isUndo && ["Undo", () => moveAll(back, { where: "back", isUndo: true, onMoved: onUndone })],
+    ]
+    report.ended(title, counts.filter(Boolean).join(" "), lists)
+    report.offer(actions.filter(Boolean))
+    // An opened picture covers the report.
+    if (find("detail")?.matches("[open]")) say([`${title}.`, ...lists.flatMap(({ lines }) => lines.slice(0, 1).map(([, text]) => text))].join(" "))
+    if (!left.length) onMoved?.()
+  }
+}
+
+/** @param {Image} image */
+function show(image) {
+  if (storedImage()?.id === image.id) refresh(image.id).catch(() => {})
+  if (!matches(image, filter())) return forget(image.id)
+  update(image)
+  // It leaves the selection, or the next move would take it along.
+  list?.dispatchEvent(new CustomEvent("gone", { detail: image.id }))
+}

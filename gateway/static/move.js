@@ -1,0 +1,98 @@
+// Moves pictures into a folder, by "Move to" or by dragging them onto it.
+
+import { pathOf } from "./api.js"
+import { find, make, say } from "./dom.js"
+import { askForFolder } from "./folder-picker.js"
+import { folderOf, nameOf, openFolder } from "./folders.js"
+import { imageOf } from "./list.js"
+import { isBusy, lastPartOf, moveAll } from "./move-task.js"
+import { user } from "./session.js"
+import { chosen } from "./tiles.js"
+import { plural } from "./words.js"
+
+/** @typedef {import("./client/index.js").Image} Image */
+
+const DRAGGED_TYPE = "application/x-pictures"
+
+/** @param {Image[]} images */
+const namesOf = (images) => (images.length === 1 ? `“${images[0].filename}”` : plural(images.length, "picture"))
+
+/**
+ * @param {Image[]} images
+ * @param {string} start The folder that the dialog proposes.
+ */
+export async function askToMove(images, start = openFolder()) {
+  if (!images.length || isBusy()) return
+  const owners = [...new Set(images.map(({ owner }) => owner))]
+  const isOthers = user().isAdmin && owners.some((owner) => owner !== user().id)
+  const whose = owners.length > 1 ? `They have ${owners.length} owners, and each picture stays with its own.` : `The owner is ${owners[0]}.`
+  const owner = isOthers && owners.length === 1 ? owners[0] : undefined
+  const folder = await askForFolder({ title: `Move ${namesOf(images)}`, start, note: isOthers ? whose : "", owner })
+  if (folder !== null) await moveTo(images, folder)
+}
+
+/**
+ * @param {Image[]} images
+ * @param {string} folder
+ */
+async function moveTo(images, folder) {
+  const moves = images
+    .filter(({ key }) => !key || folderOf(key) !== folder)
+    .map((image) => ({ image, key: folder + lastPartOf(image), filename: image.filename }))
+  if (moves.length) await moveAll(moves, { where: `to ${nameOf(folder)}` })
+  else say(`${namesOf(images)} ${images.length === 1 ? "is" : "are"} in ${nameOf(folder)} already.`)
+}
+
+/**
+ * A slip of the mouse must not break a path that a site may use, or move somebody else's pictures. Then the dialog comes first.
+ * @param {Image[]} images
+ * @param {string} folder
+ */
+async function drop(images, folder) {
+  const paths = await Promise.all(images.map((image) => pathOf(image).catch(() => true)))
+  const mustAsk = paths.some(Boolean) || images.some(({ owner }) => owner !== user().id)
+  await (mustAsk ? askToMove(images, folder) : moveTo(images, folder))
+}
+
+/** @type {Image[]} */
+let dragged = []
+
+/** @param {DragEvent} event */
+function startDrag(event) {
+  const { dataTransfer } = event
+  const target = /** @type {Element} */ (event.target)
+  const image = target.matches?.("a") && imageOf(target.closest(".row")?.querySelector("input")?.value)
+  // An <img> that is dragged a little would arrive as a new file.
+  if (!image || !dataTransfer) return event.preventDefault()
+  dragged = chosen.has(image.id) ? [...chosen.values()].map((each) => imageOf(each.id) ?? each) : [image]
+  dataTransfer.clearData()
+  dataTransfer.setData(DRAGGED_TYPE, "")
+  dataTransfer.effectAllowed = "move"
+  const label = document.body.appendChild(make("p", { className: "dragged" }, namesOf(dragged)))
+  dataTransfer.setDragImage(label, 0, 0)
+  setTimeout(() => label.remove())
+}
+
+/**
+ * Marks the folder under the pointer, and returns it.
+ * @param {DragEvent} event
+ */
+function folderUnder({ target, dataTransfer, type }) {
+  const isOver = type !== "dragend" && dataTransfer?.types.includes(DRAGGED_TYPE) && dragged.length > 0 && target instanceof Element
+  const link = isOver ? target.closest("#path a, #folders a") : null
+  document.querySelector(".drop-target")?.classList.remove("drop-target")
+  if (type !== "drop") link?.classList.add("drop-target")
+  return link?.getAttribute("data-name") ?? null
+}
+
+export function watchDragging() {
+  find("pictures")?.addEventListener("dragstart", startDrag)
+  for (const type of /** @type {const} */ (["dragenter", "dragover", "drop", "dragend"])) {
+    addEventListener(type, (event) => {
+      const folder = folderUnder(event)
+      if (folder !== null) event.preventDefault()
+      if (folder !== null && type === "drop") drop(dragged, folder)
+      if (type === "dragend") dragged = []
+    })
+  }
+}
