@@ -1,6 +1,6 @@
 // The open folder's menu: rename or move it, download it, or put it into the trash, each with all that is below it.
 
-import { IMAGES, patient } from "./api.js"
+import { patient } from "./api.js"
 import { answerOf, confirmed, find, make, say, sayError } from "./dom.js"
 import { downloadFolder, downloadImages } from "./download.js"
 import { askForFolder } from "./folder-picker.js"
@@ -34,6 +34,7 @@ export function watchFolderMenu() {
 /**
  * An admin sees the folders of all owners that have this name as one, and picks an owner. Returns null if they cancel.
  * @param {string} folder
+ * @returns {Promise<Image[] | null>}
  */
 async function picturesIn(folder) {
   /** @type {Map<string, Image[]>} */
@@ -78,9 +79,10 @@ async function rename(folder) {
   if (target === null) return
   if (!images.length) {
     follow(folder, target)
-    return rememberFolder(target)
+    rememberFolder(target)
+    return
   }
-  const isTaken = !target || (await patient.read(IMAGES, { query: { key_prefix: target, owner, limit: 1 } })).items.length > 0
+  const isTaken = !target || !(await patient.images({ keyPrefix: target, ...(owner && { owner }) }).next()).done
   const question = `“${nameOf(target)}” exists already. Merge “${nameOf(folder)}” into it? Where a name is taken, both pictures are kept.`
   if (isTaken && !(await confirmed(question, "Merge"))) return
   const moves = images.map((image) => ({ image, key: target + image.key?.slice(folder.length), filename: image.filename }))
@@ -101,9 +103,7 @@ async function remove(folder) {
   if (images.length) {
     const question = `Delete “${nameOf(folder)}” and its subfolders? This puts ${plural(images.length, "picture")} into the trash.${ownerNote(images)}`
     if (!(await confirmed(question, "Delete"))) return
-    await moveToTrash(images)
-    const { items } = await patient.read(IMAGES, { query: { key_prefix: folder, limit: 1 } })
-    if (items.length) return
+    if (!(await moveToTrash(images))) return
   }
   follow(folder, folderOf(folder.slice(0, -1)))
 }

@@ -63,7 +63,7 @@ function startDrag(event) {
   const target = /** @type {Element} */ (event.target)
   const image = target.matches?.("a") && imageOf(target.closest(".row")?.querySelector("input")?.value)
   // An <img> that is dragged a little would arrive as a new file.
-  if (!image || !dataTransfer) return event.preventDefault()
+  if (!image || image.trashed || !dataTransfer) return event.preventDefault()
   dragged = chosen.has(image.id) ? [...chosen.values()].map((each) => imageOf(each.id) ?? each) : [image]
   dataTransfer.clearData()
   dataTransfer.setData(DRAGGED_TYPE, "")
