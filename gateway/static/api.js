@@ -48,7 +48,7 @@ export async function askedAs(processing) {
   return presetsOnly ? preset && `@${preset.name}` : processing
 }
 
-const sources = remembered(async () => (await patient.read("api/v1/sources")).items)
+export const sources = remembered(async () => (await patient.read("api/v1/sources")).items)
 
 // Where one of the user's public sources shows the picture, or null.
 export async function pathOf({ key, owner, is_copy }) {
@@ -67,18 +67,18 @@ export function byPath(path, { sha256, focus }, parameters) {
   return path + queryOf({ ...parameters, v })
 }
 
-// A link for every picture: by its path, else to its first rendition, else to a size that is made when somebody asks for it.
+// The link that the opened picture offers first: the whole picture, by its path if it has one, in the best format for each browser.
 export async function linkOf(image) {
-  const path = await pathOf(image)
-  const result = image.result ?? Object.values(image.renditions).find((each) => each.result)?.result
-  if (result && !path) return result.url
-  if (!path && user().isReader) throw new Error("This picture has no link yet, and your key can't make one.")
-  const { presets, presetsOnly } = await allowed()
+  const [path, { presets, presetsOnly }] = await Promise.all([pathOf(image), allowed()])
+  const result = Object.values(image.renditions).find((each) => each.result)?.result
+  // A reader can't sign links.
+  if (user().isReader && result && (!path || presetsOnly)) return result.url
+  if (user().isReader && !path) throw new Error("This picture has no link yet, and your key can't make one.")
   if (!presetsOnly) {
     const w = Math.min(image.width, USUAL_WIDTH)
     return path ? byPath(path, image, { w, auto: "format" }) : patient.link(image, `resize:${w}:down|format:auto`)
   }
-  const preset = wholePresets(presets)[0] ?? presets[0]
+  const preset = wholePresets(presets)[0] ?? presets.find(({ processing }) => !processing.includes("format:tif"))
   if (preset) return path ? byPath(path, image, { preset: preset.name }) : patient.link(image, `@${preset.name}`)
   if (result) return result.url
   throw new Error("This picture can't have a link, because the service makes only presets and has none. Ask its operator for one.")

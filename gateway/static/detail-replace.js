@@ -1,12 +1,14 @@
 // Replacing the opened picture's file: the button, the drop, and what the user is told before, during and after it.
 
-import { pathOf, patient, service } from "./api.js"
+import { pathOf, patient, service, sources } from "./api.js"
 import { image, onShow, save } from "./detail-state.js"
 import { button, confirmed, find, make, say, sayError } from "./dom.js"
 import { rereadFolders } from "./folders.js"
 import { forget, update } from "./list.js"
 import { replace, restore } from "./replace.js"
 import { user } from "./session.js"
+
+const LINKS_IN_GENERAL = "Links with /i/ still show the old picture. Only links by a source's path show the new one, once caches expire."
 
 const dialog = find("detail")
 const box = find("replacing")
@@ -103,6 +105,22 @@ async function goOn(old, { image: fresh, missing }) {
   else say(`${old.filename} is replaced.`)
 }
 
+// Says which links show the replacement, and how to get such a link if the page doesn't copy one.
+async function aboutLinks(fresh) {
+  // Only its owner can read its sources.
+  if (fresh.owner !== user().id) return LINKS_IN_GENERAL
+  const [path, all] = await Promise.all([pathOf(fresh), sources()])
+  const showing = all.filter(({ key_prefix }) => fresh.key?.startsWith(key_prefix))
+  const marks = showing.map(({ url }) => `${new URL(url).pathname.replace(/^\/$/, new URL(url).host)}/`).join(" or ")
+  const facts = showing.length
+    ? `Links by its path, with ${marks}, show the new picture once caches expire, usually within an hour. Links with /i/ still show the old picture.`
+    : "Links that were copied earlier still show the old picture."
+  if (path) return `${facts} “Link” below copies one by its path.`
+  const folder = all.find((each) => each.public && each.key_prefix.endsWith("/") && !showing.includes(each))?.key_prefix.slice(0, -1)
+  const how = folder ? `move the picture into the folder “${folder}”` : "ask whoever runs this service for a public source that has this picture's folder"
+  return `${facts} To copy a link that follows replacements, ${how}.`
+}
+
 async function offerToDelete(fresh, old, more = "") {
   const close = () => notify(fresh.id, {})
   const remove = async () => {
@@ -116,9 +134,7 @@ async function offerToDelete(fresh, old, more = "") {
     close()
     say("The old picture is deleted.")
   }
-  const path = await pathOf(fresh).catch(() => null)
-  const except = path ? " Only addresses with its folder and name change to the new one." : ""
-  const text = make("p", {}, make("b", {}, "Replaced. "), `Links that were copied earlier still show the old picture.${except} ${more}`)
+  const text = make("p", {}, make("b", {}, "Replaced. "), `${await aboutLinks(fresh).catch(() => LINKS_IN_GENERAL)} ${more}`)
   notify(fresh.id, { parts: [text, button("Delete the old picture", remove), button("Keep it", close)] })
 }
 

@@ -4,10 +4,11 @@ import { IMAGES, service } from "./api.js"
 import { button, find, icon, make, refill, settled } from "./dom.js"
 import { goTo, isInTrash, openFolder, subfolders, watchFolders } from "./folders.js"
 import { throttled } from "./pacing.js"
-import { meanings } from "./search.js"
+import { comparedTag, foldersMeant, meanings } from "./search.js"
 import { hasEarlierVersions } from "./versions.js"
 
 const TAGS_AT_ONCE = 50
+const FOLDERS_OFFERED = 6
 
 const chosen = new Set()
 // "failed", "earlier" or "".
@@ -23,7 +24,7 @@ const searched = () => find("search").value.replace(/\p{Cc}/gu, " ").trim().norm
 
 export function filter() {
   const folder = openFolder()
-  const meant = meanings(searched(), folder, [...counts.keys()], subfolders(folder))
+  const meant = meanings(searched())
   return { folder, only: isInTrash() ? "trash" : only, tags: [...chosen], meant, order: find("order").value }
 }
 
@@ -57,6 +58,16 @@ export function watchFilter(changed) {
   showTags()
 }
 
+// Offers the folders that the search text names. Those that aren't in the tree are known from the keys of the `images` that it found.
+export function offerFolders(images, searching) {
+  const paths = searching.only ? [] : [...subfolders(searching.folder), ...images.flatMap(({ key }) => key ?? [])]
+  const offer = (folder) => {
+    const name = folder.slice(searching.folder.length, -1)
+    return make("button", { type: "button", title: name, onclick: () => goTo(folder), "data-name": folder }, icon("folder"), make("bdi", {}, name))
+  }
+  refill(find("found-folders"), foldersMeant(paths, searching).slice(0, FOLDERS_OFFERED).map(offer))
+}
+
 function showAs(view) {
   localStorage.setItem("view", view)
   find("pictures").className = view
@@ -65,11 +76,15 @@ function showAs(view) {
 
 export const recount = throttled(async () => {
   const found = new Map()
+  // The service counts "İzmir" and "izmir" apart, but lists them together.
+  const spellings = new Map()
   hasMore = false
-  for await (const { tag, count } of service.tags()) {
+  for await (const { tag, count } of service.tags({ earlier: false })) {
     hasMore = found.size === wanted
     if (hasMore) break
-    found.set(tag, count)
+    const first = spellings.get(comparedTag(tag)) ?? tag
+    spellings.set(comparedTag(tag), first)
+    found.set(first, (found.get(first) ?? 0) + count)
   }
   const { items, next_cursor } = await service.read(IMAGES, { query: { status: "failed", limit: 20 } })
   counts = found
@@ -84,11 +99,13 @@ export function showTags() {
     recount()
   }
   const tags = [...new Set([...counts.keys(), ...chosen])]
+  // With another filter, a click shows fewer pictures than the service has counted.
+  const countOf = (tag) => (!searched() && !only && [...chosen].every((each) => each === tag) && counts.get(tag)) || ""
   const chips = [
     (failed || only === "failed") && chip("warning", "Failed", failed, only === "failed", toggle("failed")),
     // They have no key, so they are in no folder.
     hasEarlierVersions() && !openFolder() && chip("earlier", "Earlier versions", "", only === "earlier", toggle("earlier")),
-    ...tags.map((tag) => chip("tag", tag, counts.get(tag) ?? "", chosen.has(tag), () => chosen.delete(tag) || chosen.add(tag))),
+    ...tags.map((tag) => chip("tag", tag, countOf(tag), chosen.has(tag), () => chosen.delete(tag) || chosen.add(tag))),
     hasMore && button("More tags …", showMore, { "data-name": "More" }),
   ]
   refill(find("tags"), chips.filter(Boolean))

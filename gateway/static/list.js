@@ -2,9 +2,9 @@
 
 import { askedAs, patient, service, sleep } from "./api.js"
 import { find, make, sayError } from "./dom.js"
-import { filter, isFiltered, recount, showTags } from "./filter.js"
+import { filter, isFiltered, offerFolders, recount, showTags } from "./filter.js"
 import { Row } from "./row.js"
-import { Search, comesBefore, isSameTag, matches } from "./search.js"
+import { Search, comesBefore, isSameTag, matches, matchesFile } from "./search.js"
 import { list, regroup, takeOut, tiles } from "./tiles.js"
 import { note } from "./versions.js"
 import { isFinal } from "./words.js"
@@ -12,7 +12,7 @@ import { isFinal } from "./words.js"
 const RETRY_MILLISECONDS = 1500
 
 const rows = new Map()
-// The rows of files that aren't images yet, top first, with the folder of each.
+// The rows of files that aren't images yet, top first, with the name and the folder of each.
 let uploads = new Map()
 // For the names of the files that are on their way, a promise of the response.
 const sent = new Map()
@@ -37,6 +37,12 @@ export const unfinishedRows = () => [...rows.values()].filter(({ image }) => !is
 
 const isInView = (folder) => filter().only !== "trash" && folder.startsWith(filter().folder)
 
+// A file on its way is shown under every filter, so that it can be cancelled.
+function isListed(row, file) {
+  const { state } = row.element.dataset
+  return isInView(file.folder) && (!["failed", "skipped"].includes(state) || matchesFile(file, state, filter()))
+}
+
 // Reads the list anew. Uploads stay on top, and known rows are only updated.
 export async function readList() {
   reading?.abort()
@@ -59,10 +65,11 @@ export async function readList() {
   replacing.clear()
   const known = new Map(rows)
   rows.clear()
-  const onTop = [...uploads].filter(([, folder]) => isInView(folder)).map(([row]) => row.element)
+  const onTop = [...uploads].filter(([row, file]) => isListed(row, file)).map(([row]) => row.element)
   list.replaceChildren(make("ul", {}, ...onTop, ...images.map((image) => listed(image, known.get(image.id)))))
   for (const change of changes) change()
   showTags()
+  offerFolders(images, fresh.filter)
   afterChange()
 }
 
@@ -123,7 +130,7 @@ async function afterChange() {
   find("trash-is-empty").hidden = !isTrash || !isEmpty || isFiltered()
   find("empty").hidden = !isEmpty || isTrash || isFiltered() || Boolean(folder)
   find("empty-folder").hidden = !isEmpty || isFiltered() || !folder
-  find("nothing").hidden = !isFiltered() || rows.size > 0 || search.hasMore
+  find("nothing").hidden = !isFiltered() || rows.size > 0 || Boolean(list.querySelector("[data-state=failed], [data-state=skipped]")) || search.hasMore
   find("search-all").hidden = !folder || !find("search").value
   find("reading").hidden = !search.hasMore
   // Observing it anew tells whether it is still near.
@@ -133,13 +140,19 @@ async function afterChange() {
 
 // Puts rows for files on top, the first one first, and returns them. Each of `files` is `{ file, name, folder }`.
 export function addUploads(files) {
-  const added = files.map(({ file, name, folder }) => [new Row(name, does, file), folder])
+  const added = files.map(({ file, name, folder }) => [new Row(name, does, file), { name, folder }])
   uploads = new Map([...added, ...uploads])
-  for (const [row, folder] of added.toReversed()) {
+  for (const [row, { folder }] of added.toReversed()) {
     if (isInView(folder)) list.firstElementChild.prepend(row.element)
   }
   afterChange()
   return added.map(([row]) => row)
+}
+
+// Takes a file that wasn't sent out of a list that it doesn't match. The report still names it.
+export function filterUpload(row) {
+  if (uploads.has(row) && !isListed(row, uploads.get(row))) row.element.remove()
+  afterChange()
 }
 
 export function dropUpload(row) {

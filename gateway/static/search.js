@@ -1,41 +1,52 @@
-// Finds the pictures that a filter means. A search text may be several things, so this merges several of the API's lists.
+// Finds the pictures that a filter means. A search text may be words or an id, so this merges two of the API's lists.
 
 import { IMAGES } from "./api.js"
+import { altOf } from "./snippets.js"
 import { isEarlier, isReplacing, note } from "./versions.js"
 
 const PAGE = 100
-const LONGEST = { name: 255, tag: 64, key: 512 }
-// Each tag or folder that begins with the text costs a request.
-const MOST_GUESSES = 3
+// The service's limits for `q`. `matches` checks the rest of a longer text.
+const MAX_WORDS = 16
+const LONGEST_SEARCH = 255
 const ID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i
 
 // As the service compares them: see common/domain/labels.py.
 const folded = (text) => text.toLowerCase().normalize()
 const comparedName = (name) => folded(name).toUpperCase().replaceAll("I\u0307", "I")
-const comparedTag = (tag) => folded(tag.trim()).replaceAll("i\u0307", "i").replaceAll("ς", "σ")
+export const comparedTag = (tag) => folded(tag.trim()).replaceAll("i\u0307", "i").replaceAll("ς", "σ")
 
 export const isSameTag = (a, b) => comparedTag(a) === comparedTag(b)
 
-// Returns what a text may mean in a folder: each is `{ name }`, `{ tag }`, `{ prefix }` or `{ id }`, and `{}` is any picture.
-export function meanings(text, folder, knownTags, subfolders) {
+// Returns what a text may mean: each is `{ words }` or `{ id }`, and `{}` is any picture.
+export function meanings(text) {
   if (!text) return [{}]
-  const tags = knownTags.filter((tag) => comparedTag(tag).startsWith(comparedTag(text)) && !isSameTag(tag, text))
-  const typed = [folder + text, ...(folder && text.startsWith(folder) ? [text] : [])]
-  const folders = subfolders.filter((each) => folded(each).startsWith(folded(folder + text)) && !each.startsWith(folder + text))
-  return [
-    text.length <= LONGEST.name && { name: text },
-    ...[text, ...tags.slice(0, MOST_GUESSES)].map((tag) => tag.length <= LONGEST.tag && { tag }),
-    ...[...typed, ...folders.slice(0, MOST_GUESSES)].map((prefix) => prefix.length <= LONGEST.key && { prefix }),
-    ID.test(text) && { id: text.match(ID)[0].toLowerCase() },
-  ].filter(Boolean)
+  return [{ words: text.toWellFormed().split(/\s+/) }, ...(ID.test(text) ? [{ id: text.match(ID)[0].toLowerCase() }] : [])]
 }
+
+// Whether each word is a part of one of the texts.
+function hasWords(texts, words = []) {
+  if (!words.length) return true
+  const all = comparedName(texts.join("\n"))
+  return words.every((word) => all.includes(comparedName(word)))
+}
+
+// Returns the folders below the open one whose path has the words, without their subfolders. `paths` are keys or folders.
+export function foldersMeant(paths, { folder, meant: [{ words }] }) {
+  if (!words) return []
+  const first = (path) => [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index + 1)).find((each) => hasWords([each], words))
+  return [...new Set(paths.flatMap((path) => first(path.slice(folder.length)) ?? []))].sort().map((each) => folder + each)
+}
+
+// Whether a filter lists a file that was refused ("failed") or skipped. It has only a name and a folder.
+export const matchesFile = ({ name, folder }, state, { only, tags, meant: [{ words }] }) =>
+  (!only || only === state) && !tags.length && hasWords([folder + name], words)
 
 // `filter`: see filter.js.
 export function matches(image, { folder, only, tags, meant }) {
   const has = (tag) => image.tags?.some((each) => isSameTag(each, tag))
   const isBelow = (prefix) => !prefix || image.key?.startsWith(prefix)
-  const isMeant = ({ name, tag, prefix, id }) =>
-    (!name || comparedName(image.filename).includes(comparedName(name))) && (!tag || has(tag)) && isBelow(prefix) && (!id || id === image.id)
+  const texts = [image.filename, image.key ?? image.trashed_key, ...(image.tags ?? []), altOf(image)]
+  const isMeant = ({ words, id }) => hasWords(texts, words) && (!id || id === image.id)
   // Whoever pastes an old link wants to see its picture.
   const isCurrent = (!isEarlier(image) && !isReplacing(image)) || meant.some(({ id }) => id === image.id)
   const isWanted = { failed: image.status === "failed", earlier: isEarlier(image), trash: true }[only] ?? isCurrent
@@ -85,9 +96,10 @@ export class Search {
 
   async #read(list) {
     const { folder, only, tags, order } = this.filter
-    const { name, tag, prefix = folder, id } = list.meaning
+    const { words, id } = list.meaning
+    const q = words && [...words.slice(0, MAX_WORDS).join(" ")].slice(0, LONGEST_SEARCH).join("")
     const status = only === "failed" ? only : null
-    const query = { limit: PAGE, order, status, name, tag: tag ? [...tags, tag] : tags, key_prefix: prefix || null, trashed: only === "trash" || null, cursor: list.cursor }
+    const query = { limit: PAGE, order, status, q, tag: tags, key_prefix: folder || null, trashed: only === "trash" || null, cursor: list.cursor }
     const { items, next_cursor } = id ? await this.#readOne(id) : await this.#client.read(IMAGES, { query, signal: this.#signal })
     items.forEach(note)
     Object.assign(list, { items, cursor: next_cursor, isRead: !next_cursor })

@@ -22,7 +22,9 @@ export function snippets(image, picture) {
   const alt = oneLine(altOf(image)) || title(image)
   const widths = [...new Map([...alike, picture].map((each) => [each.width, each.url]))].sort(([a], [b]) => a - b)
   const srcset = widths.map(([each, address]) => `${address} ${each}w`).join(", ")
-  const attributes = { src: url, srcset, sizes: `(max-width: ${width}px) 100vw, ${width}px`, width, height, alt }
+  // The size holds the picture's place while it loads. The style lets a replacement have another shape.
+  const style = "max-width: 100%; height: auto"
+  const attributes = { src: url, srcset, sizes: `(max-width: ${width}px) 100vw, ${width}px`, width, height, style, alt }
   return {
     Link: url,
     "<img>": `<img ${Object.entries(attributes).map(([name, value]) => `${name}="${quoted(String(value))}"`).join(" ")}>`,

@@ -1,9 +1,12 @@
 // The square picture of a tile: first the chosen file or the placeholder, then a rendition, with the image's focus in view.
+// A photo fills the square. A logo is shown whole.
 
 import { patient, shown } from "./api.js"
 import { drawThumbHash } from "./client/index.js"
 import { blobAddress, make } from "./dom.js"
+import { isGraphic, isLong, plainGround } from "./logos.js"
 import { user } from "./session.js"
+import { isSameShape } from "./shapes.js"
 import { trashedPicture } from "./trash-thumb.js"
 import { isFinal, isShownAsOriginal, isShownByBrowsers, results } from "./words.js"
 
@@ -30,7 +33,10 @@ function position({ focus, width, height }) {
 export class Thumb {
   #picture = make("img", { alt: "", loading: "lazy", decoding: "async" })
   #placeholder = null
-  // Which image is shown, and whether it is one with a focus.
+  #image = null
+  // The colour around a logo, once its picture has been seen.
+  #ground = null
+  // Which image is shown, and whether uncropped.
   #showing = null
   #onSeen = null
   element = make("span", { className: "thumb" }, this.#picture)
@@ -41,13 +47,35 @@ export class Thumb {
       if (this.#picture.src.startsWith("blob:")) URL.revokeObjectURL(this.#picture.src)
       // Not every browser shows every format. Then the colour stays.
       if (type === "error") this.#picture.removeAttribute("src")
-      this.#picture.classList.toggle("loaded", type === "load")
+      const needsAnother = type === "load" && this.#examine(file)
+      this.#picture.classList.toggle("loaded", type === "load" && !needsAnother)
     }
     this.element.addEventListener("seen", () => this.#onSeen?.())
     if (file) this.#whenSeen(() => (this.#picture.src = blobAddress(file)))
   }
 
+  // Looks for a logo in the loaded picture. Returns whether an uncropped one takes its place.
+  #examine(file) {
+    const loaded = { width: this.#picture.naturalWidth, height: this.#picture.naturalHeight }
+    const [image, before] = [this.#image ?? { ...loaded, content_type: file.type }, this.#showing]
+    this.#ground ??= plainGround(this.#picture, image)
+    if (this.#fit(image) && !isSameShape(loaded, image)) this.show(image)
+    return this.#showing !== before
+  }
+
+  // Returns whether the picture is shown whole.
+  #fit(image) {
+    const isWhole = isGraphic(image) || (!image.focus && (isLong(image) || Boolean(this.#ground)))
+    this.element.classList.toggle("whole", isWhole)
+    this.element.style.setProperty("--surround", isWhole && this.#ground !== "transparent" ? this.#ground : null)
+    return isWhole
+  }
+
   show(image) {
+    if (this.#image && this.#image.id !== image.id) this.#ground = null
+    this.#image = image
+    const isWhole = this.#fit(image)
+    const mustBeUncropped = isWhole || Boolean(image.focus)
     this.element.style.setProperty("--focus", position(image))
     if (image.placeholder && !this.#placeholder) {
       this.element.style.background = image.placeholder.color
@@ -55,16 +83,20 @@ export class Thumb {
       drawThumbHash(this.#placeholder, image.placeholder.thumbhash)
     }
     const made = results(image).filter(isShownByBrowsers).sort((a, b) => a.width - b.width)
-    const wanted = `${image.id} ${Boolean(image.focus)}`
+    const wanted = `${image.id} ${mustBeUncropped}`
     if (this.#showing === wanted || !isFinal(image) || (image.error && !made.length)) return
     this.#showing = wanted
     this.#onSeen = null
-    if (image.trashed) return this.#whenSeen(() => trashedPicture(image, this.element).then((src) => src && (this.#picture.src = src), () => {}))
-    const fitting = image.focus ? made.filter(isUncropped) : made
-    const sharp = fitting.find(({ width, height }) => Math.min(width, height) >= PIXELS) ?? fitting.at(-1) ?? (user().isReader && made.at(-1))
+    const fitting = mustBeUncropped ? made.filter(isUncropped) : made
+    if (image.trashed) {
+      const renditions = fitting.length ? Object.fromEntries(fitting.map(({ name }) => [name, image.renditions[name]])) : image.renditions
+      return this.#whenSeen(() => trashedPicture({ ...image, renditions }, this.element).then((src) => src && (this.#picture.src = src), () => {}))
+    }
+    const side = isWhole ? Math.max : Math.min
+    const sharp = fitting.find(({ width, height }) => side(width, height) >= PIXELS) ?? fitting.at(-1) ?? (user().isReader && made.at(-1))
     if (sharp) this.#picture.src = shown(sharp.url)
-    // This costs a rendition, so it waits until somebody looks. If it fails, the tile stays empty.
-    else this.#whenSeen(() => this.#make(image, wanted).catch(() => {}))
+    // This costs a rendition, so it waits until somebody looks. If it fails, a cropped picture is better than none.
+    else this.#whenSeen(() => this.#make(image, wanted, mustBeUncropped ? WHOLE : SQUARE).catch(() => made.length && (this.#picture.src = shown(made.at(-1).url))))
   }
 
   #whenSeen(action) {
@@ -72,11 +104,11 @@ export class Thumb {
     inWindow.observe(this.element)
   }
 
-  async #make(image, wanted) {
+  async #make(image, wanted, processing) {
     const original = async () => blobAddress(await patient.download(image, { original: true }))
-    const linked = () => patient.link(image, image.focus ? WHOLE : SQUARE).then(shown, async (error) => {
+    const linked = () => patient.link(image, processing).then(shown, async (error) => {
       // The operator allows only presets.
-      if (error.status !== 422) throw error
+      if (error.status !== 422 || (results(image).length && !isShownAsOriginal(image))) throw error
       return original()
     })
     // A reader can't sign links.

@@ -2,7 +2,7 @@
 
 import { askAbout, hashOf, numbered, placeFor, twinOf } from "./clashes.js"
 import { folderOf, rereadFolders } from "./folders.js"
-import { dropUpload, receive } from "./list.js"
+import { dropUpload, filterUpload, receive } from "./list.js"
 import { limited } from "./pacing.js"
 import { chosenSizes } from "./sizes.js"
 import { checkSize, untilAnswered, upload } from "./uploads.js"
@@ -120,6 +120,7 @@ export class UploadTask {
     const mayRetry = state === "failed" && !HOPELESS.includes(error.status)
     this.#become(state, error.message, error.twin ? ["Add anyway", addAnyway] : mayRetry && ["Try again", () => this.run()])
     this.row.unsent(state, error.message, [this.remedy || ["Remove", () => dropUpload(this.row)]])
+    filterUpload(this.row)
   }
 
   // Takes up what the service says of the image.

@@ -135,7 +135,7 @@ def test_nothing_typed_is_lost_and_it_stays_text(page, stack):
     stack.http.put(f"/api/v1/images/{image['id']}/renditions/more", headers=stack.as_user(), json={"processing": "resize:9"})
     expect(detail.locator("#made-count")).to_have_text("1")
     expect(alt).to_have_value('A "red" <b> & [more]')
-    pattern = r'<img src="(\S+)" srcset="\1 400w" sizes="\(max-width: 400px\) 100vw, 400px" width="400" height="200" alt="(.*)">'
+    pattern = r'<img src="(\S+)" srcset="\1 400w" sizes="\(max-width: 400px\) 100vw, 400px" width="400" height="200" .* alt="(.*)">'
     assert re.fullmatch(pattern, copied(page, "<img>"))[2] == "A &quot;red&quot; &lt;b&gt; &amp; [more]"
     assert re.fullmatch(r'!\[A "red" \\<b> \\& \\\[more\\]]\(http\S+\)', copied(page, "Markdown"))
     assert re.fullmatch(r'curl -o "typed.jpg" "http\S+/format:jpeg"', copied(page, "curl"))
@@ -196,7 +196,7 @@ def test_a_shop_sets_the_focus_replaces_the_file_and_copies_the_new_picture(page
 
     detail.evaluate(DROP, ["IMG_1.png", base64.b64encode(halves("green", "green")).decode()])
 
-    expect(detail).to_contain_text("Links that were copied earlier still show the old picture")
+    expect(detail).to_contain_text("Links with /i/ still show the old picture")
     new, _ = listed(shop, ".")
     expect(page).to_have_url(re.compile(new["id"]))
     assert [new[each] for each in ("key", "filename", "tags", "metadata", "processing")] == [
@@ -235,7 +235,7 @@ def test_with_presets_only_and_pictures_that_are_not_ones_own(page, strict):
     image = stored(strict, "strict.jpg", "@thumb", key="shop/strict.jpg")
     detail = opened(page, strict, image)
     expect(page.locator("#large img")).to_have_js_property("naturalWidth", 300)
-    url, size = re.fullmatch(r'<img src="(\S+)" .* (width.*) alt="strict">', copied(page, "<img>")).groups()
+    url, size = re.fullmatch(r'<img src="(\S+)" .* (width.*) style=.* alt="strict">', copied(page, "<img>")).groups()
     assert ("/s/shop/strict.jpg?preset=web" in url, size) == (True, 'width="300" height="150"')
     assert strict.http.get(html.unescape(url)).status_code == 200
     page.set_input_files("#replacement", file("new.jpg"))

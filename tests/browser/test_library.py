@@ -130,7 +130,7 @@ def test_a_name_that_is_taken_is_replaced_kept_or_skipped(page, stack):
 
 def test_one_search_finds_names_tags_and_keys_and_all_are_selected(page, stack):
     user = stack.as_user()
-    # Several pages of each, mixed, and some are found twice.
+    # Several pages, and some have the word more than once.
     ways = [("a-Teapot.jpg", "", ""), ("b.jpg", "teapot", ""), ("c.jpg", "", "teapot/"), ("d-teapot.jpg", "teapot", "teapot/")]
     for number in range(104):
         name, tag, folder = ways[number % 4]
@@ -193,7 +193,10 @@ def test_several_are_tagged_found_copied_and_deleted(page, stack):
     assert_accessible(page)
     selection.get_by_role("button", name="Copy links").click()
     expect(page.get_by_text("3 links copied.")).to_be_visible()
-    assert page.evaluate("navigator.clipboard.readText()").split() == [image["result"]["url"] for image in images[:0:-1]]
+    links = page.evaluate("navigator.clipboard.readText()").split()
+    assert [(image["id"] in link, link.endswith("/format:auto")) for image, link in zip(images[:0:-1], links, strict=True)] == [
+        (True, True)
+    ] * 3
 
     page.get_by_label("Select several-3.jpg").uncheck()
     selection.get_by_role("button", name="Delete").click()
@@ -213,7 +216,7 @@ def test_the_page_compares_names_and_tags_as_the_service_does(page, stack):
     stored(stack, "ΡΟΔΟΣ.jpeg", tag="izmir")
     expect(page.locator(".row .name")).to_have_text(["ΡΟΔΟΣ.jpeg", "ΡΟΔΟΣ.jpg"])
 
-    page.get_by_role("button", name="izmir 1", exact=True).click()
+    page.get_by_role("button", name="izmir", exact=True).click()
     page.get_by_label("Select ΡΟΔΟΣ.jpg").check()
     retag(page, "izmir", "Remove")
     expect(page.locator(".row .name")).to_have_text(["ΡΟΔΟΣ.jpeg"])
