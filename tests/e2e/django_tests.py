@@ -16,7 +16,7 @@ from django.conf import settings
 from django.contrib.auth.models import User
 from django.core.exceptions import ImproperlyConfigured, SuspiciousFileOperation
 from django.core.files.base import ContentFile
-from django.core.files.storage import FileSystemStorage, default_storage
+from django.core.files.storage import FileSystemStorage, default_storage, storages
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.db.migrations.writer import MigrationWriter
 from django.template import Context, Template, TemplateSyntaxError
@@ -25,13 +25,15 @@ from django.test import TestCase, override_settings
 from django.utils import timezone
 from django.utils.safestring import SafeString
 from PIL import Image
-from shop.models import Plain, Product
+from shop.models import Manual, Plain, Product
 
-from image_processor_client import Client, ClientCredentials, Password, Refused, Unreachable
+from image_processor_client import Client, ClientCredentials, NotFinished, Password, Refused, Unreachable
 from image_processor_client.django import ImageProcessorStorage
 
 URL = settings.IMAGE_PROCESSOR["url"]
 KEY = "646576656c6f706d656e74206b657921"
+SVG = b'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 200 100"/>'
+PDF = b"%PDF-1.7"
 
 
 def jpeg(width=60, height=40, orientation=1):
@@ -43,6 +45,10 @@ def jpeg(width=60, height=40, orientation=1):
 
 def shown(url):
     return Image.open(io.BytesIO(httpx.get(url, timeout=60).raise_for_status().content)).size
+
+
+def uploads():
+    return patch.object(Client, "upload", autospec=True, side_effect=Client.upload)
 
 
 def elements(text):
@@ -85,7 +91,7 @@ class Forms(TestCase):
 
     def test_an_svg_is_accepted_and_measured(self):
         assert self.add("logo.svg", b"<html></html>").context["adminform"].form.has_error("photo", "unsupported-media-type")
-        assert self.add("logo.svg", b'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 200 100"/>').status_code == 302
+        assert self.add("logo.svg", SVG).status_code == 302
 
         product = Product.objects.get()
         assert (product.photo_width, product.photo_height, product.photo.width) == (200, 100, 200)
@@ -99,6 +105,48 @@ class Forms(TestCase):
         ):
             assert self.add(name, content).context["adminform"].form.has_error("photo", code)
         assert not Product.objects.exists()
+
+    def test_a_cut_jpeg_is_refused_and_nothing_stays(self):
+        before = list(default_storage.client.images())
+
+        response = self.add("cut.jpg", jpeg(300, 200)[:9000])
+
+        assert response.context["adminform"].form.has_error("photo", "corrupt-image")
+        self.assertContains(response, "cut off")
+        assert list(default_storage.client.images()) == before
+
+    def test_a_new_file_costs_one_trial_and_a_stored_one_none(self):
+        for name, content in (("once.jpg", jpeg()), ("once.svg", SVG)):
+            with uploads() as upload:
+                assert self.add(name, content).status_code == 302
+                Product.objects.latest("pk").full_clean()
+            assert [call.kwargs.get("key") for call in upload.call_args_list] == [None, f"media/products/{name}"]
+
+    def test_an_unavailable_service_is_an_error_of_the_form(self):
+        self.add("stored.jpg", jpeg())
+        closed = ImageProcessorStorage(url=os.environ["CLOSED_URL"], max_seconds=0)
+        with patch.object(Product._meta.get_field("photo"), "storage", closed), self.assertLogs("image_processor_client"):
+            for name, content in (("a.jpg", jpeg()), ("a.svg", SVG)):
+                assert self.add(name, content).context["adminform"].form.has_error("photo", "unavailable")
+            assert self.client.post(f"/admin/shop/product/{Product.objects.get().pk}/change/", {"name": "b"}).status_code == 302
+        assert Product.objects.values_list("name", "photo_width").get() == ("b", 60)
+
+    def test_a_trial_that_no_worker_finishes_is_deleted_and_can_be_repeated(self):
+        product = Product(name="a", photo=ContentFile(jpeg(), "waiting.jpg"))
+        with (
+            patch.object(Client, "wait", side_effect=NotFinished),
+            self.assertLogs("image_processor_client"),
+            pytest.raises(forms.ValidationError, match="Try again"),
+        ):
+            product.full_clean()
+
+        assert not list(default_storage.client.images(name="waiting"))
+        product.full_clean()
+
+    def test_a_file_field_takes_a_pdf(self):
+        assert self.client.post("/admin/shop/manual/add/", {"file": SimpleUploadedFile("manual.pdf", PDF)}).status_code == 302
+
+        assert (Manual.objects.get().file.read(), Manual.objects.get().file.url) == (PDF, "/media/manual.pdf")
 
     def test_a_file_that_is_too_large_for_the_services_form_is_saved(self):
         content = jpeg() + bytes(11 * 2**20)
@@ -189,12 +237,15 @@ class Storage(TestCase):
 
     def test_mistakes_get_clear_errors(self):
         for content in (b"%PDF-1.7", "größe;preis"):
-            with pytest.raises(Refused, match=r"(?s)415.*prices\.csv was not saved"):
-                default_storage.save("prices.csv", ContentFile(content))
+            with pytest.raises(Refused, match=r"(?s)415.*prices\.csv was not saved.*other_storage"):
+                ImageProcessorStorage().save("prices.csv", ContentFile(content))
         with pytest.raises(ValueError, match="only be read"):
             default_storage.open("a.jpg", "wb")
         with pytest.raises(ImproperlyConfigured, match="no option prefix"):
             ImageProcessorStorage(prefix="a/")
+        for options in ({"other_storage": "default"}, {"other_storage": "none"}, {"other_folders": ["a"]}):
+            with pytest.raises(ImproperlyConfigured, match="other_storage"):
+                ImageProcessorStorage(**options).exists("a.pdf")
         with pytest.raises(ImproperlyConfigured, match="LINK_KEYS"):
             ImageProcessorStorage(link_key="secret").url("a.jpg")
         with override_settings(IMAGE_PROCESSOR={}), pytest.raises(ImproperlyConfigured, match='needs "url"'):
@@ -206,6 +257,7 @@ class Storage(TestCase):
         storage = ImageProcessorStorage(login=Password("user", "password"), link_key=KEY, key_prefix="a/")
 
         assert MigrationWriter.serialize(storage)[0] == "image_processor_client.django.ImageProcessorStorage(key_prefix='a/')"
+        assert Product._meta.get_field("photo").deconstruct()[3].keys() == {"blank", "upload_to", "width_field", "height_field"}
         assert "image_processor_client.django.PictureField(" in Path("shop/migrations/0001_initial.py").read_text()
 
     def test_a_forked_process_has_its_own_client(self):
@@ -214,6 +266,79 @@ class Storage(TestCase):
             assert isinstance(default_storage.client, Client)
             assert default_storage.client is not parents
         assert default_storage.client is parents
+
+
+class OtherFiles(TestCase):
+    def test_a_file_is_saved_read_and_deleted(self):
+        for name, content in (("other/a.pdf", PDF), ("other/README", b"BMW"), ("other/empty", b""), ("other/a.csv", "größe")):
+            assert default_storage.save(name, ContentFile(content)) == name
+
+            with default_storage.open(name, "r" if isinstance(content, str) else "rb") as file:
+                assert file.read() == content
+            assert (default_storage.url(name), default_storage.exists(name)) == (f"/media/{name}", True)
+            assert default_storage.size(name) == Path(default_storage.path(name)).stat().st_size
+            for time in ("get_created_time", "get_modified_time", "get_accessed_time"):
+                assert getattr(default_storage, time)(name) == getattr(storages["files"], time)(name)
+            assert tag("name alt=''", name=name) == [{"src": f"/media/{name}", "alt": ""}]
+            default_storage.delete(name)
+            assert not default_storage.exists(name)
+
+    def test_a_file_is_opened_for_writing(self):
+        with default_storage.open("export.csv", "w") as file:
+            file.write("a")
+        name = default_storage.save("unwritable", ContentFile(jpeg()))
+
+        assert default_storage.size("export.csv") == 1
+        with pytest.raises(ValueError, match="only be read"):
+            default_storage.open(name, "wb")
+
+    def test_a_picture_goes_to_the_service_under_any_name(self):
+        for name in ("any/picture", "any/picture.php", "any/picture.pdf", "any/PICTURE.JPG"):
+            for storage in (default_storage, ImageProcessorStorage()):
+                content = jpeg()
+                saved = storage.save(name, ContentFile(content))
+
+                with patch.object(httpx.Client, "send", side_effect=AssertionError("a request")):
+                    url = default_storage.url(saved, w=30)
+                assert (shown(url), default_storage.open(saved).read()) == ((30, 20), content)
+        assert not storages["files"].exists("any")
+
+    def test_a_pictures_url_does_not_ask_the_other_storage(self):
+        with patch.object(FileSystemStorage, "exists", side_effect=AssertionError("a request")):
+            assert default_storage.url("a.JPG") == f"{URL}/s/media/a.JPG"
+
+    def test_a_refused_picture_is_not_handed_over(self):
+        for name, content in (("no/a.jpg", PDF), ("no/a.svg", b"<html/>"), ("no/a", jpeg()[:20])):
+            with pytest.raises(Refused):
+                default_storage.save(name, ContentFile(content))
+        assert not storages["files"].exists("no")
+
+    def test_a_picture_field_hands_nothing_over(self):
+        photo = Product().photo
+        with pytest.raises(Refused):
+            photo.save("a.pdf", ContentFile(PDF), save=False)
+        photo.save("logo", ContentFile(SVG), save=False)
+
+        assert default_storage.image(photo.name)["content_type"] == "image/svg+xml"
+
+    def test_a_name_is_never_in_both(self):
+        storages["files"].save("both/left.jpg", ContentFile(PDF))
+        assert default_storage.get_available_name("both/left.jpg") != "both/left.jpg"
+        for name, first, second in (("both/a", jpeg(), PDF), ("both/b", PDF, jpeg())):
+            default_storage.save(name, ContentFile(first))
+            assert default_storage.get_available_name(name) != name
+            # As if the first had been saved after Django chose the name of the second.
+            with patch.object(ImageProcessorStorage, "get_available_name", side_effect=[name, f"{name}2"]):
+                assert default_storage.save(name, ContentFile(second)) == f"{name}2"
+
+            assert [default_storage.open(each).read() for each in (name, f"{name}2")] == [first, second]
+            assert storages["files"].exists(name) != ImageProcessorStorage().exists(name)
+
+    def test_a_folder_lists_both(self):
+        for name, content in (("mixed/a.pdf", PDF), ("mixed/b.jpg", jpeg()), ("mixed/c/a.pdf", PDF), ("mixed/c/b.jpg", jpeg())):
+            default_storage.save(name, ContentFile(content))
+
+        assert default_storage.listdir("mixed") == (["c"], ["a.pdf", "b.jpg"])
 
 
 class Tag(TestCase):

@@ -1,4 +1,6 @@
-"""A new Django project that follows docs/guides/django.md, on the embedded mode. django_tests.py has its tests."""
+"""New Django and Wagtail projects that follow docs/guides/django.md, on the embedded mode.
+
+django_tests.py and wagtail_tests.py have their tests."""
 
 import os
 import re
@@ -6,10 +8,12 @@ import shutil
 import subprocess
 import sys
 from contextlib import closing
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
 
+from tests.support.programs import missing
 from tests.support.sockets import free_port
 from tests.support.stack import Stack
 
@@ -17,7 +21,15 @@ pytestmark = pytest.mark.slow
 
 GUIDE = (Path(__file__).parents[2] / "docs/guides/django.md").read_text()
 PLAIN = "\n\nclass Plain(models.Model):\n    photo = models.ImageField(max_length=20)\n"
-ADMIN = "from django.contrib import admin\nfrom shop.models import Product\nadmin.site.register(Product)\n"
+PLAIN += "\n\nclass Manual(models.Model):\n    file = models.FileField()\n"
+ADMIN = "from django.contrib import admin\nfrom shop.models import *\nadmin.site.register([Product, Manual])\n"
+# Wagtail's template allows no pictures as documents. Its migrations take long.
+WAGTAIL = """
+WAGTAILDOCS_EXTENSIONS += ["jpg", "png"]
+DATABASES["default"]["TEST"] = {"MIGRATE": False}
+WAGTAILSEARCH_BACKENDS["default"]["BACKEND"] = "wagtail.search.backends.database.fallback"
+INSTALLED_APPS += ["shop", "rest_framework"]
+"""
 
 
 def blocks(language):
@@ -31,16 +43,26 @@ def python(folder, *arguments, **environment):
     return ended.stdout + ended.stderr
 
 
-def write_project(folder, url):
-    settings, models = blocks("python")
+def write_shop(folder, settings_file, settings, tests):
+    with (folder / settings_file).open("a") as file:
+        file.write(settings)
     (folder / "shop/templates").mkdir(parents=True)
-    python(folder, "-m", "django", "startproject", "project", ".")
-    with (folder / "project/settings.py").open("a") as file:
-        file.write(settings.replace("http://localhost:3000", url) + 'INSTALLED_APPS += ["shop"]\n')
-    files = {"__init__.py": "", "models.py": models + PLAIN, "admin.py": ADMIN, "templates/product.html": blocks("html")[0]}
+    models = blocks("python")[1] + PLAIN
+    files = {"__init__.py": "", "models.py": models, "admin.py": ADMIN, "templates/product.html": blocks("html")[0]}
     for name, text in files.items():
         (folder / "shop" / name).write_text(text)
-    shutil.copy(Path(__file__).with_name("django_tests.py"), folder / "shop/tests.py")
+    shutil.copy(Path(__file__).with_name(tests), folder / "shop/tests.py")
+
+
+def settings_for(url):
+    # On a busy machine, a trial can take longer than a visitor would wait.
+    return blocks("python")[0].replace("http://localhost:3000", url) + 'IMAGE_PROCESSOR["max_seconds"] = 120\n'
+
+
+def write_project(folder, url):
+    folder.mkdir()
+    python(folder, "-m", "django", "startproject", "project", ".")
+    write_shop(folder, "project/settings.py", settings_for(url) + 'INSTALLED_APPS += ["shop"]\n', "django_tests.py")
     python(folder, "manage.py", "makemigrations", "shop")
 
 
@@ -61,6 +83,21 @@ def test_the_guide_works(tmp_path):
         output = python(project, "manage.py", "test", CLOSED_URL=f"http://127.0.0.1:{free_port()}")
 
     assert re.search(r"Ran [1-9]\d+ tests", output)
+
+
+def test_the_guide_works_in_wagtail_and_the_rest_framework(tmp_path):
+    if not find_spec("wagtail"):
+        missing("Wagtail isn't installed. Run scripts/setup --dev.")
+    project = tmp_path / "project"
+    (tmp_path / "config.yaml").write_text(blocks("yaml")[0])
+    python(tmp_path, "-m", "wagtail.bin.wagtail", "start", "project")
+    with closing(Stack(tmp_path, {}, None)) as stack:
+        stack.start()
+        write_shop(project, "project/settings/base.py", settings_for(stack.url) + blocks("python")[2] + WAGTAIL, "wagtail_tests.py")
+
+        output = python(project, "manage.py", "test", "shop", CLOSED_URL=f"http://127.0.0.1:{free_port()}")
+
+    assert re.search(r"Ran [1-9]\d* tests", output)
 
 
 def test_the_client_does_not_import_django(tmp_path):

@@ -1,22 +1,30 @@
 """An ImageField that knows what the service accepts, and how it shows a picture."""
 
+from collections.abc import Callable
+from functools import cached_property
 from typing import Any
 
 from django import forms
 from django.core.exceptions import ValidationError
+from django.core.files.base import File
 from django.core.validators import validate_image_file_extension
 from django.db.models import Model
-from django.db.models.fields.files import ImageField, ImageFieldFile
+from django.db.models.fields.files import FieldFile, ImageField, ImageFieldFile, ImageFileDescriptor
 
 from image_processor_client.django.storage import ImageProcessorStorage
-from image_processor_client.errors import Refused
+from image_processor_client.django.trial import is_outage, trial, validate
+from image_processor_client.errors import ImageProcessorError, Refused
 
-ABOUT_THE_FILE = ("too-large", "unsupported-media-type", "quota-exceeded")
 ORIENTATION, SIDEWAYS = 0x0112, (5, 6, 7, 8)
 
 
 def _is_svg(file: Any) -> bool:
     return str(getattr(file, "name", "")).lower().endswith(".svg")
+
+
+def _is_stored(file: Any) -> bool:
+    """Django has no public way to tell a new file from a stored one."""
+    return bool(getattr(file, "_committed", isinstance(file, str)))
 
 
 def _validate_extension(file: Any) -> None:
@@ -36,6 +44,8 @@ class _PictureFormField(forms.ImageField):
 class PictureFile(ImageFieldFile):
     """Its size is that of the upright picture. Django's own ignores that a phone stores a portrait on its side."""
 
+    is_unavailable = False
+
     @property
     def width(self) -> int:
         return super().height if self._is_sideways() else super().width
@@ -44,15 +54,25 @@ class PictureFile(ImageFieldFile):
     def height(self) -> int:
         return super().width if self._is_sideways() else super().height
 
+    def save(self, name: str, content: "File[Any]", save: bool = True) -> None:
+        """Never uses the other storage, which would take any file, and serve an SVG with its scripts."""
+        storage = self.storage
+        self.storage = storage.pictures_only if isinstance(storage, ImageProcessorStorage) else storage
+        try:
+            super().save(name, content, save)
+        finally:
+            self.storage = storage
+
     def _get_image_dimensions(self) -> Any:
         """Django's one method behind `width` and `height`. Only the service can measure an SVG."""
         if not (_is_svg(self) and isinstance(self.storage, ImageProcessorStorage)):
             return super()._get_image_dimensions()  # type: ignore[misc] # the stubs lack Django's private names
         if not hasattr(self, "_dimensions_cache"):
             try:
-                is_stored = self._committed  # type: ignore[attr-defined] # as above
-                image = self.storage.image(str(self.name)) if is_stored else self.storage.try_upload(self.file)
+                image = self.storage.image(str(self.name)) if _is_stored(self) else trial(self.storage, self.file)
             except Refused:
+                return None, None
+            if isinstance(image, ValidationError):
                 # The field's validation reports it.
                 return None, None
             self._dimensions_cache = image["width"], image["height"]
@@ -78,21 +98,38 @@ class PictureFile(ImageFieldFile):
                 self.close()
 
 
+class _PictureDescriptor(ImageFileDescriptor):
+    """A form assigns a stored file to its field again, and Django then downloads it to measure it. That may fail."""
+
+    def __set__(self, instance: Model, value: Any) -> None:
+        is_same = value is instance.__dict__.get(self.field.attname)
+        if not (is_same and isinstance(value, PictureFile) and _is_stored(value)):
+            super().__set__(instance, value)
+        elif not value.is_unavailable:
+            try:
+                super().__set__(instance, value)  # type: ignore[arg-type] # the stubs allow only a name
+            except (ImageProcessorError, FileNotFoundError) as error:
+                if not (is_outage(error) or isinstance(error, FileNotFoundError)):
+                    raise
+                # The row keeps its size, and its other fields can still be edited.
+                value.is_unavailable = True
+
+
 class PictureField(ImageField):
     """Makes a file that the service refuses an error of the form. `width_field` and `height_field` get the upright size."""
 
     attr_class = PictureFile
+    descriptor_class = _PictureDescriptor
 
-    def validate(self, value: Any, model_instance: Model | None) -> None:
-        super().validate(value, model_instance)
-        # Django has no public way to tell a new file from a stored one.
-        if value and not value._committed and isinstance(self.storage, ImageProcessorStorage):
-            try:
-                self.storage.try_upload(value.file)
-            except Refused as error:
-                if error.slug in ABOUT_THE_FILE or error.status == 413:
-                    raise ValidationError(error.detail, code=error.slug) from error
-                raise
+    @cached_property
+    def validators(self) -> list[Callable[[Any], None]]:
+        """Django REST framework copies these, and never calls `validate`. Migrations have only those that a project passes."""
+        return [*super().validators, self._validate_picture]
+
+    def _validate_picture(self, value: Any) -> None:
+        """A model passes its field's file, and Django REST framework the upload."""
+        if isinstance(self.storage, ImageProcessorStorage) and not _is_stored(value):
+            validate(self.storage, value.file if isinstance(value, FieldFile) else value)
 
     def formfield(self, **kwargs: Any) -> Any:
         # Any other storage would serve an SVG with its scripts.

@@ -1,12 +1,14 @@
 """A Django storage in which a file is an image, and its name is the image's key."""
 
+import copy
 import os
 import threading
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import cached_property
 from pathlib import PurePosixPath
-from typing import IO, Any, BinaryIO, TypedDict, Unpack, cast
+from typing import IO, Any, BinaryIO, Self, TypedDict, Unpack, cast
 from uuid import uuid4
 
 from django.conf import settings
@@ -17,6 +19,7 @@ from django.core.files.utils import validate_file_name
 from django.utils import timezone
 
 from image_processor_client.clients import Client
+from image_processor_client.django.other_files import OtherFiles
 from image_processor_client.errors import Refused
 from image_processor_client.files import Picture, opened
 from image_processor_client.login import KEY_VARIABLE, key_from_environment
@@ -27,13 +30,18 @@ from image_processor_client.sources import Parameter, SourceUrls
 LONGEST_KEY = 512
 # A visitor waits meanwhile, and Gunicorn ends a request after 30 seconds.
 RETRY_SECONDS = 10
+# The cheapest steps that make a worker decode a picture.
+TRIAL_PROCESSING = "frame:1|resize:64x64|format:png"
+ONLY_PICTURES = 'To store files that are not pictures, set the option "other_storage" to a name in STORAGES.'
+NOT_HANDED_OVER = 'Its name, its first bytes or its field say that it is a picture. The option "other_folders" exempts folders.'
 _CONNECTING = threading.Lock()
 
 
 class Options(TypedDict, total=False):
     """`url`, `login` and `max_seconds` are those of `Client`. `source_url`, `link_key` and `source` are those of `SourceUrls`.
 
-    `key_prefix`: what every key begins with. It must be the source's `key_prefix`."""
+    `key_prefix`: what every key begins with. It must be the source's `key_prefix`.
+    `other_storage`: the name in STORAGES that takes files that aren't pictures. `other_folders`: where it takes pictures too."""
 
     url: str
     login: Login
@@ -42,11 +50,14 @@ class Options(TypedDict, total=False):
     link_key: str | None
     source: str | None
     max_seconds: float
+    other_storage: str
+    other_folders: Sequence[str]
 
 
 class ImageProcessorStorage(Storage):
-    """Keeps pictures in the service. Options that aren't given come from the setting IMAGE_PROCESSOR. Threads may share it.
+    """Keeps pictures in the service, and other files in `other_storage`. Threads may share it.
 
+    Options that aren't given come from the setting IMAGE_PROCESSOR.
     All methods but `url` and `srcset` ask the service, and raise Refused and Unreachable as `Client` does."""
 
     def __init__(self, **options: Unpack[Options]) -> None:
@@ -58,6 +69,9 @@ class ImageProcessorStorage(Storage):
         # As the service reads a source's.
         self._prefix = f"{prefix}/" if prefix[-1:].isalnum() else prefix
         self._clients: dict[int, Client] = {}
+        alias, folders = self._options.get("other_storage", ""), self._options.get("other_folders", ())
+        self._other = OtherFiles(alias, folders) if alias or folders else None
+        self._hands_over = True
 
     def deconstruct(self) -> tuple[str, tuple[()], dict[str, object]]:
         """Leaves the secrets out, because migrations are committed."""
@@ -79,8 +93,23 @@ class ImageProcessorStorage(Storage):
         """The account that the login belongs to. The source needs it as its `owner`."""
         return self.client.account()
 
+    @cached_property
+    def pictures_only(self) -> Self:
+        """The same storage, but `save` sends every file to the service."""
+        storage = copy.copy(self)
+        storage._hands_over = False
+        return storage
+
+    def other_storage_of(self, name: str) -> Storage | None:
+        """Returns the other storage if it has this file. The service may have a picture under any name."""
+        return self._other.storage if self._other and self._other.has(_normal(name)) else None
+
     def url(self, name: str | None, *, expires_in: int | None = None, **parameters: Parameter) -> str:
-        """Returns the source's URL, without a request. The other arguments are those of `SourceUrls.url`."""
+        """Returns the source's URL, without a request. The other arguments are those of `SourceUrls.url`.
+
+        A file in the other storage gets that storage's URL, whatever the arguments are."""
+        if other := self.other_storage_of(name or ""):
+            return other.url(_normal(name or ""))
         return self._urls.url(_normal(name or ""), expires_in=expires_in, **parameters)
 
     def srcset(self, name: str, widths: list[int], *, expires_in: int | None = None, **parameters: Parameter) -> str:
@@ -88,13 +117,30 @@ class ImageProcessorStorage(Storage):
         return self._urls.srcset(_normal(name), widths, expires_in=expires_in, **parameters)
 
     def save(self, name: str | None, content: IO[Any], max_length: int | None = None) -> str:
-        """Stores the original, and returns its name. Never replaces a file. Raises Refused for a file that isn't a picture."""
+        """Stores the original, and returns its name. Never replaces a file. Raises Refused if the service refuses it."""
         name = content.name if name is None else name
         with opened(_picture(content)) as (_, file):
             # Somebody may take a name after Django has chosen it. The second choice has a random part.
             with suppress(FileExistsError):
-                return super().save(name, file, max_length)
-            return super().save(name, file, max_length)
+                return self._save_in_either(name, file, max_length)
+            return self._save_in_either(name, file, max_length)
+
+    def _save_in_either(self, name: str, file: BinaryIO, max_length: int | None) -> str:
+        """Raises FileExistsError if the name was taken meanwhile. No lock spans both storages, so each looks again afterwards."""
+        if self._other and self._hands_over and self._other.takes(_normal(name), file):
+            validate_file_name(name, allow_relative_path=True)
+            name = _normal(self.get_available_name(name, max_length))
+            # A storage would move an upload's temporary file, which a second attempt needs.
+            name = self._other.storage.save(name, File(file, name), max_length)
+            if self._find(name):
+                self._other.storage.delete(name)
+                raise FileExistsError(name)
+            return name
+        name = super().save(name, file, max_length)
+        if self.other_storage_of(name):
+            self._delete_image(name)
+            raise FileExistsError(name)
+        return name
 
     def _save(self, name: str, content: "File[bytes]") -> str:
         name, mark = _normal(name), uuid4().hex
@@ -110,19 +156,38 @@ class ImageProcessorStorage(Storage):
             if error.slug == "key-taken":
                 raise FileExistsError(name) from error
             error.add_note(f"The file {name} was not saved.")
+            if error.slug == "unsupported-media-type":
+                error.add_note(ONLY_PICTURES if self._other is None else NOT_HANDED_OVER)
             raise
         # With the same bytes, the service returns the other image. If two rows shared it, deleting one file would delete both.
         if image["metadata"].get("django_upload") != mark:
             raise FileExistsError(name)
         return name
 
-    def try_upload(self, content: IO[Any]) -> Image:
-        """Raises Refused if `save` would. Only the service knows its limits, so this uploads the file and deletes it again."""
-        image = self.client.upload(_picture(content), processing="none")
-        self.client.delete(image["id"])
+    def try_upload(self, content: IO[Any], *, decode: bool = False) -> Image:
+        """Raises Refused if the service refuses the file. Only it knows its limits, so this uploads the file and deletes it again.
+
+        `decode`: also waits for a worker to read the pixels, and raises ProcessingFailed and NotFinished as `Client.wait` does."""
+        with opened(_picture(content)) as (_, file):
+            try:
+                image = self.client.upload(file, processing=TRIAL_PROCESSING if decode else "none")
+            except Refused as error:
+                # The service's rules for steps say nothing about whether it stores the file.
+                if decode and error.slug == "invalid-processing":
+                    return self.try_upload(file)
+                raise
+        try:
+            if decode:
+                self.client.wait(image["id"], self._options.get("max_seconds") or RETRY_SECONDS)
+        finally:
+            self.client.delete(image["id"])
         return image
 
     def _open(self, name: str, mode: str = "rb") -> "File[bytes]":
+        if other := self.other_storage_of(name):
+            return other.open(_normal(name), mode)
+        if set(mode) & set("wax") and self._other and self._other.may_have(_normal(name)) and not self._find(name):
+            return self._other.storage.open(_normal(name), mode)
         if mode not in ("r", "rb"):
             raise ValueError(f"A stored picture can only be read, not opened with the mode {mode!r}. Use save() to store one.")
         try:
@@ -139,36 +204,62 @@ class ImageProcessorStorage(Storage):
         return image
 
     def exists(self, name: str) -> bool:
-        return self._find(name) is not None
+        return self.other_storage_of(name) is not None or self._find(name) is not None
+
+    def is_name_available(self, name: str, max_length: int | None = None) -> bool:
+        """The other storage may have pictures that were saved there directly."""
+        return super().is_name_available(name, max_length) and not (self._other and self._other.storage.exists(_normal(name)))
 
     def delete(self, name: str) -> None:
+        # An imported file may still be in both.
+        self._delete_image(name)
+        if other := self.other_storage_of(name):
+            other.delete(_normal(name))
+
+    def _delete_image(self, name: str) -> None:
         if image := self._find(name):
             self.client.delete(image["id"])
 
     def size(self, name: str) -> int:
-        return self.image(name)["size_bytes"]
+        other = self.other_storage_of(name)
+        return other.size(_normal(name)) if other else self.image(name)["size_bytes"]
+
+    def path(self, name: str) -> str:
+        other = self.other_storage_of(name)
+        return other.path(_normal(name)) if other else super().path(name)
+
+    def get_accessed_time(self, name: str) -> datetime:
+        other = self.other_storage_of(name)
+        return other.get_accessed_time(_normal(name)) if other else super().get_accessed_time(name)
 
     def get_created_time(self, name: str) -> datetime:
+        if other := self.other_storage_of(name):
+            return other.get_created_time(_normal(name))
         created = datetime.fromisoformat(self.image(name)["created_at"])
         return created if settings.USE_TZ else timezone.make_naive(created, timezone.get_default_timezone())
 
     def get_modified_time(self, name: str) -> datetime:
         """An image's bytes never change."""
-        return self.get_created_time(name)
+        other = self.other_storage_of(name)
+        return other.get_modified_time(_normal(name)) if other else self.get_created_time(name)
 
     def get_available_name(self, name: str, max_length: int | None = None) -> str:
         longest = LONGEST_KEY - len(self._prefix)
         return super().get_available_name(name, min(max_length or longest, longest))
 
     def listdir(self, path: str) -> tuple[list[str], list[str]]:
-        """Returns the names of the folders and of the files in a folder. A folder exists only while it has files."""
-        folder = _normal(path)
+        """Returns the names of the folders and of the files in a folder, from both storages. A missing folder is empty."""
+        folders, files = self._list_images(_normal(path))
+        other_folders, other_files = self._other.listdir(_normal(path)) if self._other else ([], [])
+        return sorted({*folders, *other_folders}), sorted({*files, *other_files})
+
+    def _list_images(self, folder: str) -> tuple[list[str], list[str]]:
         prefix = self._prefix + (f"{folder}/" if folder else "")
         if len(prefix) >= LONGEST_KEY:
             return [], []
         folders = (each["key_prefix"][len(prefix) : -1] for each in self.client.folders(prefix, owner=self.owner))
         files = ((image["key"] or "")[len(prefix) :] for image in self.client.images(owner=self.owner, key_prefix=prefix))
-        return sorted(filter(_is_name, folders)), sorted(filter(_is_name, files))
+        return list(filter(_is_name, folders)), list(filter(_is_name, files))
 
     def _find(self, name: str) -> Image | None:
         # The service takes an empty key for no filter.

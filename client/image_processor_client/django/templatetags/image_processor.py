@@ -37,8 +37,8 @@ def img(
     if not file:
         return ""
     storage, name = getattr(file, "storage", default_storage), str(file)
-    if not isinstance(storage, ImageProcessorStorage):
-        # As in a project's tests, or on a developer's machine.
+    if not isinstance(storage, ImageProcessorStorage) or storage.other_storage_of(name):
+        # As in a project's tests, on a developer's machine, or for a format that the service lacks.
         return _element({"src": storage.url(name), "alt": alt or "", **attributes})
     options: dict[str, Any] = dict(parse_qsl(parameters))
     shape = read_ratio(ratio or options["ar"]) if ratio or options.get("ar") else None
