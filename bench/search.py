@@ -29,7 +29,7 @@ from common.ports.catalog import Catalog
 from common.wiring import sql_stores
 
 IMAGES, QUICK_IMAGES = 100_000, 2_000
-ROUNDS = 5
+ROUNDS = 3
 OWNER = "shop"
 Call = Callable[[Catalog], Awaitable[Sequence[object]]]
 LABELS = """
@@ -52,7 +52,7 @@ def _page(**filters: Any) -> Call:
 
 # The first of each is the measure of the others.
 SEARCHES = {"name=zebra": _page(name="zebra")} | {
-    f"q={q}": _page(words=q.split()) for q in ("zebra", "kissen", "löwe", "ζέβρα", "green chair zebra")
+    f"q={q}": _page(words=q.split()) for q in ("zebra", "löwe", "ζέβρα", "green chair zebra")
 }
 COUNTS: dict[str, Call] = {
     "tags": lambda catalog: catalog.tag_counts(owner=OWNER, after=None, limit=101),

@@ -75,8 +75,7 @@ def _replaced(text: ColumnElement[str], replacements: dict[str, str]) -> ColumnE
 
 
 def _contains_on_postgres(text: ColumnElement[str], words: Sequence[str]) -> ColumnElement[bool]:
-    # The offset keeps PostgreSQL from computing the text again for each use.
-    once = select(text.collate("C").label("text")).correlate(IMAGES).offset(written_out(0)).subquery().c.text
+    once = _once(text.collate("C"))
     compared = case(
         (_is_ascii(once, is_postgres=True), func.upper(once, type_=Text)),
         (~once.regexp_match(f"[^{PLAIN}]"), func.replace(func.upper(once.collate("und-x-icu")).collate("C"), "İ", "I")),
@@ -87,9 +86,13 @@ def _contains_on_postgres(text: ColumnElement[str], words: Sequence[str]) -> Col
 
 
 def _contains_on_sqlite(text: ColumnElement[str], words: Sequence[str]) -> ColumnElement[bool]:
-    # The subquery computes the text once, however many words there are.
-    once = select(_compared(text, is_postgres=False).label("text")).correlate(IMAGES).subquery().c.text
+    once = _once(_compared(_once(text), is_postgres=False))
     return select(and_(*(func.instr(once, word) > written_out(0) for word in words))).scalar_subquery()
+
+
+def _once(text: ColumnElement[str]) -> ColumnElement[str]:
+    """The text as a subquery's column. The offset keeps both databases from computing it again for each use."""
+    return select(text.label("text")).correlate(IMAGES).limit(written_out(1)).offset(written_out(0)).subquery().c.text
 
 
 def _compared(text: ColumnElement[str], *, is_postgres: bool) -> ColumnElement[str]:
