@@ -2,11 +2,12 @@
 
 import { pathOf, patient, service, sources } from "./api.js"
 import { image, onShow, save } from "./detail-state.js"
-import { button, confirmed, find, make, say, sayError } from "./dom.js"
+import { button, find, make, say, sayError } from "./dom.js"
 import { rereadFolders } from "./folders.js"
-import { forget, update } from "./list.js"
+import { update } from "./list.js"
 import { replace, restore } from "./replace.js"
 import { user } from "./session.js"
+import { moveToTrash, restore as restoreFromTrash } from "./trash.js"
 
 const LINKS_IN_GENERAL = "Links with /i/ still show the old picture. Only links by a source's path show the new one, once caches expire."
 
@@ -123,16 +124,14 @@ async function aboutLinks(fresh) {
 
 async function offerToDelete(fresh, old, more = "") {
   const close = () => notify(fresh.id, {})
+  const undo = async () => {
+    await restoreFromTrash([old])
+    if (!(await service.get(old)).trashed) await offerToDelete(fresh, old, more)
+  }
   const remove = async () => {
-    if (!(await confirmed("Delete the old picture? Links that still show it stop working.", "Delete"))) return
-    try {
-      await service.delete(old)
-    } catch (error) {
-      if (error.status !== 404) return sayError(error)
-    }
-    forget(old.id)
-    close()
-    say("The old picture is deleted.")
+    if (!(await moveToTrash([old]))) return say("The old picture wasn't deleted. Close this picture to see why.")
+    // The page's own notice is behind the dialog.
+    notify(fresh.id, { parts: [make("p", {}, "The old picture is in the trash."), button("Undo", () => undo().catch(sayError)), button("OK", close)] })
   }
   const text = make("p", {}, make("b", {}, "Replaced. "), `${await aboutLinks(fresh).catch(() => LINKS_IN_GENERAL)} ${more}`)
   notify(fresh.id, { parts: [text, button("Delete the old picture", remove), button("Keep it", close)] })
@@ -143,7 +142,7 @@ onShow(async (opened, isNew) => {
   // It was replaced before this page was loaded, or by somebody else.
   if (!isNew || user().isReader || !opened.replaces || !opened.key || opened.is_copy || notices.has(opened.id)) return
   const old = await service.get(opened.replaces).catch(() => null)
-  if (old && !old.key) offerToDelete(opened, old)
+  if (old && !old.key && !old.trashed) offerToDelete(opened, old)
 })
 
 find("replace").onclick = () => (refusal() ? say(refusal()) : find("replacement").click())

@@ -100,10 +100,6 @@ async function download(folder) {
 async function remove(folder) {
   const images = await picturesIn(folder)
   if (!images) return
-  if (images.length) {
-    const question = `Delete “${nameOf(folder)}” and its subfolders? This puts ${plural(images.length, "picture")} into the trash.${ownerNote(images)}`
-    if (!(await confirmed(question, "Delete"))) return
-    if (!(await moveToTrash(images))) return
-  }
+  if (images.length && !(await moveToTrash(images))) return
   follow(folder, folderOf(folder.slice(0, -1)))
 }

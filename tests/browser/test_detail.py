@@ -210,8 +210,9 @@ def test_a_shop_sets_the_focus_replaces_the_file_and_copies_the_new_picture(page
     expect(page.locator("#large img")).to_have_attribute("src", re.compile(new["id"]))
     page.reload()
     detail.get_by_role("button", name="Delete the old picture").click()
-    page.locator("#question").get_by_role("button", name="Delete").click()
-    expect(page.get_by_text("The old picture is deleted.")).to_be_visible()
+    detail.locator("#replacing").get_by_role("button", name="Undo").click()
+    detail.get_by_role("button", name="Delete the old picture").click()
+    expect(page.get_by_text("The old picture is in the trash.")).to_be_visible()
     assert [each["id"] for each in listed(shop, ".")] == [new["id"]]
 
 

@@ -127,7 +127,6 @@ def test_a_folder_is_renamed_despite_refusals_then_downloaded_and_deleted(page, 
     with zipfile.ZipFile(download.value.path()) as archive:
         assert len(archive.namelist()) == 3
     choose(page, "Delete the folder")
-    dialog.get_by_role("button", name="Delete").click()
     expect(page.locator("#path a")).to_have_text(["All pictures", "tree"])
     assert keys_below(stack, "tree/") == []
     assert stack.final(stack.as_user(), images[0]["id"])["trashed"]
