@@ -13,6 +13,7 @@ from minio import Minio
 from cli.embedded import folder_settings, only_user_of
 from cli.installation import run_with_ports
 from common.adapters.sql import transfer
+from common.domain.change import Change
 from common.ports.blob_store import Bucket
 from common.ports.event_log import BEGINNING
 from common.usecases.images.delete_image import delete_image
@@ -70,6 +71,7 @@ def data(tmp_path):
 def test_transfer_copies_everything_and_leaves_the_folder(data, stack):
     data.run(lambda _, ports: ports.webhooks.add_webhook(webhook(), 1))
     first, second, unfinished = data.add(b"first"), data.add(b"second"), data.add(b"third", is_processed=False)
+    data.run(lambda _, ports: ports.images.change(second, None, Change(key="c.jpg", sets_key=True, trashed=True)))
     assert run_command("keys", "add", "backend", "--data", str(data.path), cwd=data.path.parent).returncode == 0
     query(data.path, """UPDATE images SET tags = '["red"]', key = 'a/b.jpg' WHERE id = (SELECT min(id) FROM images)""")
     query(data.path, "UPDATE api_keys SET last_used_on = '2027-01-31'")
@@ -94,6 +96,8 @@ def test_transfer_copies_everything_and_leaves_the_folder(data, stack):
     async def compare(_, ports):
         async with opened(stack.url) as stores:
             assert await stores.get(first) == await ports.images.get(first)
+            assert await stores.get(second) == await ports.images.get(second)
+            assert (await stores.get(second)).trashed_key == "c.jpg"
             events = BEGINNING, None, 10, timedelta(days=1)
             assert await stores.events_after(*events) == await ports.events.events_after(*events)
 

@@ -58,6 +58,14 @@ async def test_nothing_new_is_made_of_a_trashed_image(world):
     assert all("in the trash" in each.json()["detail"] for each in refusals)
 
 
+async def test_a_trashed_image_is_no_twin(world):
+    await patch(world, trashed=True)
+
+    for query in (f"key={KEY}", f"sha256={world.image['sha256']}"):
+        assert (await world.get(f"/api/v1/images?{query}")).json()["items"] == []
+    assert (await world.upload(OLD, key=KEY)).json()["id"] != world.image["id"]
+
+
 async def test_a_tickets_holder_does_not_see_the_trash(world):
     url = (await world.http.post("/api/v1/tickets", headers=ALICE)).json()["url"]
     image_id = (await world.http.post(url, files={"file": NEW})).json()["id"]
