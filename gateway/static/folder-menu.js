@@ -15,8 +15,9 @@ import { plural } from "./words.js"
 export function watchFolderMenu() {
   const [opener, menu] = ["open-folder-menu", "folder-menu"].map((id) => /** @type {HTMLElement} */ (find(id)))
   opener.onclick = () => {
-    const { bottom, right } = opener.getBoundingClientRect()
-    menu.style.inset = `${bottom}px ${document.documentElement.clientWidth - right}px auto auto`
+    const { bottom, left } = opener.getBoundingClientRect()
+    menu.style.setProperty("--left", `${left}px`)
+    menu.style.top = `${bottom}px`
   }
   let isAsking = false
   for (const [id, action] of Object.entries({ "rename-folder": rename, "download-folder": download, "delete-folder": remove })) {

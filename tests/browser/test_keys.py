@@ -1,6 +1,7 @@
 """The page at `serve`, where people log in with API keys."""
 
 import os
+import re
 import subprocess
 from contextlib import closing
 
@@ -77,7 +78,7 @@ def test_a_reader_sees_pictures_and_no_control_that_would_fail(page, server):
 
     expect(row(page, "dog.jpg").locator("img.loaded")).to_be_visible()
     page.get_by_label("Select dog.jpg").check()
-    expect(page.get_by_role("button", name="Delete").or_(page.get_by_role("button", name="Upload"))).to_have_count(0)
+    expect(page.get_by_role("button", name=re.compile("Delete|Upload|Move"))).to_have_count(0)
     page.keyboard.press("Escape")
     row(page, "dog.jpg").get_by_role("link").click()
     expect(page.locator("#stage")).to_have_attribute("data-picture", "whole")

@@ -145,3 +145,20 @@ def test_an_admin_renames_the_folder_of_one_owner(page, stack):
 
     expect(page.get_by_role("region", name="Moving")).to_contain_text("moved to theirs")
     assert [now(stack, users)[0], now(stack, admins, "admin-user")[0]] == ["theirs/a.jpg", "both/a.jpg"]
+
+
+def test_a_sources_copy_stays_and_the_menu_fits_a_phone(page, stack):
+    image = stored(stack, "copies/a.jpg")
+    page.route("**/images?*", lambda route: route.fulfill(json={"items": [image | {"is_copy": True}], "next_cursor": None}))
+    page.set_viewport_size({"width": 360, "height": 700})
+    visit(page, f"{stack.url}/?folder=copies")
+
+    page.get_by_role("button", name="This folder").click()
+    expect(page.locator("#folder-menu")).to_be_in_viewport(ratio=1)
+    page.get_by_role("button", name="Rename or move").click()
+    expect(page.get_by_role("dialog")).to_be_in_viewport(ratio=1)
+    type_folder(page, "elsewhere")
+    page.get_by_role("button", name="Merge").click()
+
+    expect(page.get_by_role("region", name="Moving")).to_contain_text("It is a source's copy. Move the file at its origin.")
+    assert now(stack, image)[0] == "copies/a.jpg"
