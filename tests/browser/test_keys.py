@@ -83,5 +83,5 @@ def test_a_reader_sees_pictures_and_no_control_that_would_fail(page, server):
     row(page, "dog.jpg").get_by_role("link").click()
     expect(page.locator("#stage")).to_have_attribute("data-picture", "whole")
     expect(page.locator("#panel button:visible")).to_have_text(["Download"])
-    expect(page.get_by_label("Alt text")).not_to_be_editable()
+    expect(page.get_by_label("Alt text", exact=True)).not_to_be_editable()
     assert refused == []
