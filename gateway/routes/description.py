@@ -23,7 +23,8 @@ _BY_TICKET = "invalid-ticket ticket-expired validation rate-limited unavailable"
 # The problems that only some operations have, by the beginning of their id, which is the name of the route's function.
 OWN = {
     "upload_": "bad-multipart invalid-processing idempotency-mismatch key-taken quota-exceeded",
-    "patch_image_": "precondition-failed",
+    "patch_image_": "precondition-failed key-taken",
+    "delete_api_v1_images": "precondition-failed",
     "upload_api_v1_images": "import-failed",
     "issue_ticket_": _ONE_MORE,
     "upload_by_ticket_": _BY_TICKET,
@@ -170,7 +171,7 @@ def _headers(method: str, operation: Json, status: str) -> Iterator[str]:
         return
     if method == "get" and ("security" in operation or "206" in responses):
         yield from ("Cache-Control", "Vary")
-    if "304" in responses or "412" in responses:
+    if "304" in responses or ("412" in responses and method == "patch"):
         yield "ETag"
     if "206" in responses and status != "304":
         yield from ("Accept-Ranges", "Content-Disposition")

@@ -1,15 +1,15 @@
 """Routes of one image: its resource, status and bytes, and its deletion."""
 
 from functools import partial
-from typing import Any
+from typing import Annotated, Any
 
-from fastapi import APIRouter, Request, Response
+from fastapi import APIRouter, Query, Request, Response
 
 from common.domain import processing
 from common.domain.image import Image
 from common.formats import Format
 from common.resources import IMAGES, ImageResource, StatusResource
-from common.usecases.images.delete_image import delete_image
+from common.usecases.images.delete_image import delete_image, delete_trashed_image
 from common.usecases.images.fetch_content import content_of, find_content, find_original, first_of
 from gateway.auth import Caller, CallerOrReader
 from gateway.http.bodies import describes_json
@@ -31,6 +31,7 @@ from gateway.routes.changes import ImageChange, patch_image
 from gateway.state import InGateway, gateway_of
 
 IMAGE = f"{IMAGES}/{{id}}"
+OnlyIfTrashed = Annotated[bool, Query(description="`true` deletes the image only if it is in the trash, and otherwise gets 412")]
 PICTURE = {kind.value: {"schema": {"type": "string", "format": "binary"}} for kind in Format}
 KNOWN: dict[int | str, dict[str, Any]] = {304: {"description": "The client already has this version (If-None-Match)"}}
 BYTES: dict[int | str, dict[str, Any]] = {
@@ -110,10 +111,10 @@ async def read_original(caller: CallerOrReader, gateway: InGateway, image_id: Im
     return await content_response(request, gateway, caller, content, CACHED)
 
 
-async def delete(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
+async def delete(caller: Caller, gateway: InGateway, image_id: ImageId, trashed: OnlyIfTrashed = False) -> Response:
     """Deletes the image with its original and result, even while it is being processed."""
     async with gateway.limits.changes.slot(caller.subject):
-        await delete_image(gateway.ports, caller, image_id)
+        await (delete_trashed_image if trashed else delete_image)(gateway.ports, caller, image_id)
     return json_response(Deleted(), {"Cache-Control": "no-store"})
 
 

@@ -1,6 +1,6 @@
 // Deletes pictures for good: those in the trash, and sources' copies. Each of these asks first.
 
-import { patient, service, sleep } from "./api.js"
+import { IMAGES, patient, service, sleep } from "./api.js"
 import { each } from "./bulk.js"
 import { confirmed, say, sayError } from "./dom.js"
 import { forget, update } from "./list.js"
@@ -72,13 +72,14 @@ async function deleteIfTrashed(image) {
         return false
       }
       // The patient client would wait for the rate limit and then delete, without another check.
-      await service.delete(image)
+      await service.read(`${IMAGES}/${image.id}`, { method: "DELETE", query: { trashed: true } })
     } catch (/** @type {any} */ error) {
       if (error.status === 429 && attempt < MAX_ATTEMPTS) {
         // The wait has to free room for two requests, which the other pictures compete for.
         await sleep(1000 * (error.retryAfter ?? 1) * attempt)
         continue
       }
+      if (error.status === 412) return false
       if (error.status !== 404) throw error
     }
     forget(image.id)

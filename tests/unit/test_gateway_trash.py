@@ -107,3 +107,25 @@ async def test_refusals(world):
     assert slug(await patch(world, BOB, trashed=True)) == (404, "not-found")
     assert (await world.get(world.address)).json() == world.image
     assert (await patch(world, ADMIN, trashed=True)).json()["trashed_key"] == KEY
+
+
+async def test_emptying_the_trash_spares_an_image_that_was_restored(world):
+    refused = await world.http.delete(f"{world.address}?trashed=true", headers=ALICE)
+    assert slug(refused) == (412, "precondition-failed")
+    assert (await world.get(f"{world.address}/original")).content == OLD
+    await patch(world, trashed=True)
+
+    assert (await world.http.delete(f"{world.address}?trashed=true", headers=BOB)).status_code == 404
+    assert (await world.http.delete(f"{world.address}?trashed=true", headers=ALICE)).status_code == 200
+
+    assert (await world.get(world.address)).status_code == 404
+
+
+async def test_after_a_refused_etag_the_next_read_has_one_that_matches(world):
+    """A link's first rendition gives the image a new version, which the cache isn't told."""
+    await status(world, (await link(world, "resize:9")).json()["url"])
+
+    async def tag():
+        return (await patch(world, ALICE | {"If-Match": (await world.get(world.address)).headers["ETag"]}, tags=["a"])).status_code
+
+    assert 200 in (await tag(), await tag())

@@ -10,16 +10,18 @@ Two things may remain for a moment:
 """
 
 import asyncio
+from datetime import UTC, datetime
 from uuid import UUID
 
 from common.domain.job import Job, image_of
 from common.domain.principal import Principal
-from common.errors import ImageNotFound, Unavailable
+from common.errors import ImageNotFound, PreconditionFailed, Unavailable
 from common.observability.telemetry import DELETED, about, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.rendition_store import DELETION_GRACE
 from common.usecases.images.announce import announce
+from common.usecases.images.get_image import get_image
 
 # How long to wait before trying again to remove what couldn't be removed.
 GRACE = DELETION_GRACE
@@ -27,6 +29,7 @@ GRACE = DELETION_GRACE
 BATCH = 10
 # A caller can retry a rendition without limit. Beyond this many attempts, ask the store which attempts left a result.
 FEW_ATTEMPTS = 3
+_END_OF_TIME = datetime(9999, 1, 1, tzinfo=UTC)
 
 
 async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> None:
@@ -36,6 +39,17 @@ async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> No
     jobs = await ports.images.mark_deleted(image_id, None if principal.is_admin else principal.subject, GRACE)
     if not jobs:
         raise ImageNotFound
+    log.info("image deleted", image_id=str(image_id), status=image_of(jobs).status)
+    await _finish(ports, jobs)
+
+
+async def delete_trashed_image(ports: Ports, principal: Principal, image_id: UUID) -> None:
+    """Does what `delete_image` does, but raises PreconditionFailed unless the image is in the trash. A concurrent restore wins."""
+    await get_image(ports, principal, image_id)
+    if not (jobs := await ports.upkeep.purge(image_id, _END_OF_TIME)):
+        if await ports.images.job(image_id) is None:
+            raise ImageNotFound
+        raise PreconditionFailed("The image is not in the trash, so it wasn't deleted. Somebody may have restored it.")
     log.info("image deleted", image_id=str(image_id), status=image_of(jobs).status)
     await _finish(ports, jobs)
 
