@@ -209,6 +209,14 @@ class Storage(TestCase):
             assert name != "race.jpg"
             assert default_storage.open(name).read() == other
 
+    def test_a_name_in_the_trash_is_not_given_to_another_file(self):
+        trashed = default_storage.client.trash(default_storage.image(default_storage.save("slip.jpg", ContentFile(jpeg())))["id"])
+
+        assert default_storage.save("slip.jpg", ContentFile(jpeg())) != "slip.jpg"
+
+        default_storage.client.restore(trashed["id"])
+        assert default_storage.image("slip.jpg")["id"] == trashed["id"]
+
     def test_only_the_named_file_of_the_own_account_is_deleted(self):
         name = default_storage.save("mine.jpg", ContentFile(jpeg()))
 

@@ -208,7 +208,19 @@ class ImageProcessorStorage(Storage):
 
     def is_name_available(self, name: str, max_length: int | None = None) -> bool:
         """The other storage may have pictures that were saved there directly."""
-        return super().is_name_available(name, max_length) and not (self._other and self._other.storage.exists(_normal(name)))
+        is_free = super().is_name_available(name, max_length) and not self._is_trashed(name)
+        return is_free and not (self._other and self._other.storage.exists(_normal(name)))
+
+    def _is_trashed(self, name: str) -> bool:
+        """A row may still have the name of a picture in the trash, and would show another file of that name."""
+        if not (name := _normal(name)) or len(self._prefix + name) > LONGEST_KEY:
+            return False
+        try:
+            return any(self.client.images(owner=self.owner, key=self._prefix + name, trashed=True))
+        except Refused as error:
+            if error.slug != "validation":  # an earlier release has no trash
+                raise
+            return False
 
     def delete(self, name: str) -> None:
         # An imported file may still be in both.
