@@ -298,6 +298,13 @@ async def test_sqlite_finds_pictures_and_takes_uploads_during_a_slow_search(sqli
             await asyncio.wait([search])
 
 
+async def test_sqlite_lists_images_while_one_account_has_all_the_searches_that_it_may(sqlite_url):
+    async with opened(sqlite_url, 1, 5) as store, store.database.scanning(), store.database.scanning(), store.database.scanning():
+        first = (await store.add(image(), HOUR)).image
+
+        assert [each.id for each in await store.page(owner=None, status=None, before=None, limit=1)] == [first.id]
+
+
 async def test_sqlite_finds_pictures_during_a_slow_write(sqlite_url):
     async with opened(sqlite_url, 1, 5) as store:
         first = (await store.add(image(), HOUR)).image

@@ -27,7 +27,8 @@ from common.adapters.sql.sqlite_calls import SqliteCalls
 from common.domain.job import Job
 
 T = TypeVar("T")
-SQLITE_SCANS_AT_ONCE = 2
+# As many as a gateway allows searches, so that the slot that it reserves for other accounts has a connection.
+SQLITE_SCANS_AT_ONCE = 4
 
 
 class Database:

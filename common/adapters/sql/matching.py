@@ -35,7 +35,11 @@ def has_words(words: Sequence[str], *, is_postgres: bool) -> ColumnElement[bool]
     """See `Catalog.page`. Reading JSON is slow, so it is only done for rows whose stored text may have the words."""
     words = [compared_name(word) for word in words]
     searched = _joined(_C.filename, _ANY_KEY, _tags(), _alt(is_postgres=is_postgres))
-    stored = _joined(_C.filename, _ANY_KEY, _C.tags, _C.metadata_json)
+    metadata: ColumnElement[str] = _C.metadata_json
+    if not is_postgres:
+        # Reading its JSON costs less than passing all of it to Python.
+        metadata = case((~_is_ascii(metadata, is_postgres=False), _alt(is_postgres=False)), else_=metadata)
+    stored = _joined(_C.filename, _ANY_KEY, _C.tags, metadata)
     contains = _contains_on_postgres if is_postgres else _contains_on_sqlite
     return case((contains(stored, [*map(_stored_part, words)]), contains(searched, words)), else_=false())
 
