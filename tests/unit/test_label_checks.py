@@ -83,7 +83,7 @@ async def test_wrong_filters_and_changes(world):
         "tags?cursor=x",
     ):
         assert slug(await world.get(f"/api/v1/{query}")) == (422, "validation")
-    for body in ({"key": "k"}, {"tags": "a"}, {"filename": ""}, {"filename": None}, {"metadata": []}):
+    for body in ({"owner": "k"}, {"key": 1}, {"tags": "a"}, {"filename": ""}, {"filename": None}, {"metadata": []}):
         assert slug(await world.http.patch(f"/api/v1/images/{one}", json=body, headers=ALICE)) == (422, "validation")
 
 
