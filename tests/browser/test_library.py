@@ -106,7 +106,8 @@ def test_a_name_that_is_taken_is_replaced_kept_or_skipped(page, stack):
 
     # Those that were replaced are listed apart, also if the search doesn't find their successors.
     successor = page.get_by_role("link", name="taken-c.jpg").get_attribute("href")[1:]
-    stack.http.patch(f"/api/v1/images/{successor}", headers=stack.as_user(), json={"filename": "renamed.jpg"})
+    renamed = {"filename": "renamed.jpg", "key": "taken/renamed.jpg"}
+    stack.http.patch(f"/api/v1/images/{successor}", headers=stack.as_user(), json=renamed)
     page.goto(stack.url)
     page.get_by_role("searchbox").fill("taken-")
     page.get_by_label("Order").select_option("Oldest first")
@@ -124,7 +125,7 @@ def test_a_name_that_is_taken_is_replaced_kept_or_skipped(page, stack):
     names.first.click()
     page.get_by_role("button", name="Restore this version").click()
     expect(page.get_by_text("taken-c.jpg is restored.")).to_be_visible()
-    restored = stack.http.get("/api/v1/images?key=taken/taken-c.jpg", headers=stack.as_user()).json()["items"]
+    restored = stack.http.get("/api/v1/images?key=taken/renamed.jpg", headers=stack.as_user()).json()["items"]
     assert [image["sha256"] for image in restored] == [old[2]["sha256"]]
 
 
