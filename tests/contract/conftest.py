@@ -4,6 +4,7 @@ import asyncio
 import shutil
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -11,9 +12,11 @@ import pytest
 from common.adapters.sql.migrate import upgrade
 from common.config.settings import Settings
 from common.ports.upkeep import Upkeep
+from gateway.state import Gateway
 from tests.conftest import require_url
 from tests.support.databases import execute, postgres_database
 from tests.support.fake_stores import FakeStores
+from tests.support.gateway import running
 from tests.support.stores import AllStores, SqlStores
 
 # As many connections as the largest number of calls that the suites make at once.
@@ -80,3 +83,12 @@ def upkeep(images: AllStores) -> Upkeep:
         return images
     assert isinstance(images, SqlStores)
     return images
+
+
+@pytest.fixture
+async def world(images):
+    """A gateway on each image store."""
+    async with running() as world:
+        world.images, world.ports = images, replace(world.ports, **images.ports)
+        world.app.state.gateway = Gateway(world.settings, world.ports)
+        yield world

@@ -14,22 +14,13 @@ from common.domain.processing import parse
 from common.domain.rendition import AskedBy
 from common.usecases.images.add_rendition import further_rendition
 from common.usecases.upkeep.sweep import sweep
-from gateway.state import Gateway
 from tests.support.builders import image
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, running, slug
+from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug
 from tests.support.image_stores import HOUR, RESULT
 from tests.support.pictures import photo_jpeg
 
 IMAGES = "/api/v1/images"
 OTHER = photo_jpeg(32, 32)
-
-
-@pytest.fixture
-async def world(images):
-    async with running() as world:
-        world.images, world.ports = images, replace(world.ports, **images.ports)
-        world.app.state.gateway = Gateway(world.settings, world.ports)
-        yield world
 
 
 async def listed(world, who=ALICE, path=IMAGES, **query):

@@ -2,17 +2,13 @@
 
 import json
 import random
-from dataclasses import replace
 from itertools import product
-from uuid import UUID
-
-import pytest
 
 from common.domain.ids import uuid7
 from common.domain.labels import compared_name, folded
-from gateway.state import Gateway
+from tests.contract.test_labels import listed
 from tests.support.builders import image
-from tests.support.gateway import ADMIN, ALICE, running
+from tests.support.gateway import ADMIN, ALICE
 from tests.support.image_stores import HOUR, RESULT
 
 IMAGES, TAGS = "/api/v1/images", "/api/v1/tags"
@@ -26,20 +22,6 @@ PIECES = [
     "\\u0000",
     "alt",
 ]
-
-
-@pytest.fixture
-async def world(images):
-    async with running() as world:
-        world.images, world.ports = images, replace(world.ports, **images.ports)
-        world.app.state.gateway = Gateway(world.settings, world.ports)
-        yield world
-
-
-async def listed(world, who=ALICE, path=IMAGES, **query):
-    page = (await world.http.get(path, params=query, headers=who)).raise_for_status().json()
-    rest = await listed(world, who, path, **query | {"cursor": page["next_cursor"]}) if page["next_cursor"] else []
-    return [UUID(item["id"]) if path == IMAGES else (item["tag"], item["count"]) for item in page["items"]] + rest
 
 
 async def added(images, **fields):
