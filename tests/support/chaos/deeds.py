@@ -23,6 +23,7 @@ from tests.support.chaos.faulty import faulty
 from tests.support.chaos.proxy import Proxy
 from tests.support.chaos.servers import Server
 from tests.support.chaos.system import Program, System
+from tests.support.polling import wait_until
 
 End = Callable[[], None]
 Begin = Callable[[System, random.Random], End]
@@ -62,6 +63,8 @@ def kill(program: Program, dice: random.Random) -> End:
 
 
 def terminate(program: Program, dice: random.Random) -> End:
+    # An earlier fault may have just started it again.
+    wait_until(lambda: not program.is_running() or program.handles(signal.SIGTERM), f"the {program.kind} to start", 60)
     program.send(signal.SIGTERM)
 
     def end() -> None:

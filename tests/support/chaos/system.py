@@ -78,6 +78,11 @@ class Program(Process):
     def resident_bytes(self) -> int:
         return sum(_resident_bytes(process) for process in (self.pid, *self.renderers()))
 
+    def handles(self, number: signal.Signals) -> bool:
+        """Whether it has set its handler yet. Until then, the signal ends it."""
+        status = Path(f"/proc/{self.pid}/status").read_text()
+        return bool(int(status.partition("SigCgt:")[2].split()[0], 16) >> (number - 1) & 1)
+
     def responds(self) -> bool:
         try:
             return httpx.get(f"{self.url}/health", timeout=2, trust_env=False, verify=NO_CERTIFICATES).status_code == 200
