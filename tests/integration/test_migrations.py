@@ -14,9 +14,10 @@ from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
 from sqlalchemy import Connection, column, exc, inspect, select, table
 
+from common.adapters.sql.conversions import new_row
 from common.adapters.sql.engine import open_engine
 from common.adapters.sql.migrate import config_for, current_revision, head_revision, upgrade
-from common.adapters.sql.rows import FOLDERS, IMAGES, METADATA, new_row
+from common.adapters.sql.rows import FOLDERS, IMAGES, METADATA
 from common.config.settings import Settings
 from common.domain.image import IdempotencyKey
 from common.domain.rendition import ImageStatus

@@ -19,10 +19,11 @@ from sqlalchemy import ColumnElement, CursorResult, Executable, Interval, Table,
 from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
+from common.adapters.sql.conversions import to_job
 from common.adapters.sql.engine import connected, open_engine, translated
 from common.adapters.sql.postgres_calls import NOT_DURABLE_TRANSACTION, PostgresCalls
 from common.adapters.sql.prepared import Parameters, PreparedStatement, Script, Statement
-from common.adapters.sql.rows import IMAGES, Row, UtcDateTime, to_job
+from common.adapters.sql.rows import IMAGES, Row, UtcDateTime
 from common.adapters.sql.sqlite_calls import SqliteCalls
 from common.domain.job import Job
 

@@ -8,10 +8,11 @@ from uuid import UUID
 from sqlalchemy import Boolean, ColumnElement, Integer, Select, Text, bindparam, func, or_, select, update
 
 from common.adapters.sql import turns
+from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.published import PublishedBatch
-from common.adapters.sql.rows import IMAGES, to_job
+from common.adapters.sql.rows import IMAGES
 from common.adapters.sql.transitions import (
     FENCE,
     IS_SOURCES_SIZE,

@@ -25,10 +25,11 @@ from sqlalchemy import (
 )
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import locked_image, mark_rows_deleted
 from common.adapters.sql.owners_work import has_owners_work
-from common.adapters.sql.rows import IMAGES, to_job
+from common.adapters.sql.rows import IMAGES
 from common.domain import sentinels
 from common.domain.eviction import MAX_DAYS_AHEAD
 from common.domain.job import Job

@@ -11,8 +11,9 @@ from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.earlier_releases import NEEDS_NEWER_WORKER, NEWER_TYPES, stored_type
+from common.adapters.sql.conversions import new_row, to_job
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import IMAGES, KEYS, LINKED_COPIES, UPLOAD_FIRST, new_row, to_job
+from common.adapters.sql.rows import IMAGES, KEYS, LINKED_COPIES, UPLOAD_FIRST
 from common.adapters.sql.turns import OF_ACCOUNT, account_name, new_turn
 from common.domain.image import Image
 from common.domain.job import Job, image_of

@@ -7,6 +7,7 @@ from sqlalchemy import Executable, bindparam, delete, select, text, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.changes import change_image
+from common.adapters.sql.conversions import completed_stand_in, new_row, to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import (
     ROWS_OF_IMAGE,
@@ -22,7 +23,7 @@ from common.adapters.sql.migrate import current_revision, head_revision
 from common.adapters.sql.new_copies import CopyBatch
 from common.adapters.sql.owners import OwnerLimiter, check_quota
 from common.adapters.sql.published import PublishedBatch
-from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS, completed_stand_in, new_row, to_job
+from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS
 from common.adapters.sql.tickets import use_ticket
 from common.domain import keys
 from common.domain.change import Change

@@ -14,11 +14,12 @@ from sqlalchemy import Boolean, ColumnElement, Update, bindparam, case, func, se
 
 from common.adapters.earlier_releases import stored_type
 from common.adapters.sql import turns
+from common.adapters.sql.conversions import OF_RESULT, to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.keys import IS_PLAIN, end_replacement_job
 from common.adapters.sql.placeholders import PLACEHOLDER_STATE, PlaceholderLender
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES, OF_RESULT, UPLOAD_FIRST, to_job
+from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST
 from common.adapters.sql.transitions import (
     IS_SOURCES_SIZE,
     JOB_ID,

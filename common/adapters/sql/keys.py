@@ -11,12 +11,13 @@ from uuid import UUID
 from sqlalchemy import ARRAY, ColumnElement, Text, Update, bindparam, func, or_, select, text, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.conversions import copy_columns, label_columns, to_job, to_upload
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import discard, locked_image, whole_images
 from common.adapters.sql.listing import joint_status_is
 from common.adapters.sql.owners_work import HAS_OWNERS_WORK, has_owners_work, is_in_use
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES, LINKED_COPIES, copy_columns, label_columns, to_job, to_upload
+from common.adapters.sql.rows import IMAGES, LINKED_COPIES
 from common.domain import keys
 from common.domain.image import Image, OriginCopy, Upload
 from common.domain.rendition import AskedBy, ImageStatus

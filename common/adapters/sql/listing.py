@@ -9,6 +9,7 @@ from uuid import UUID
 from sqlalchemy import ColumnElement, Select, exists, func, or_, select, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.folders import Matches, folders_in, ids_in_folder, matches
 from common.adapters.sql.hidden import IS_EARLIER, counted_tags, trash_page
@@ -17,7 +18,7 @@ from common.adapters.sql.matching import has_words, name_contains
 from common.adapters.sql.owners import usage_of
 from common.adapters.sql.paging import Paging, written_out
 from common.adapters.sql.published import PublishedBatch
-from common.adapters.sql.rows import IMAGES, NOT_COMPLETED, TAGS, to_job
+from common.adapters.sql.rows import IMAGES, NOT_COMPLETED, TAGS
 from common.adapters.sql.tags import is_any_rarer, stored_variants, tagged
 from common.domain.image import Image, Usage
 from common.domain.job import Job, image_of

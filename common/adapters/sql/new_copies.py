@@ -9,11 +9,12 @@ from uuid import UUID
 
 from sqlalchemy import bindparam, case, delete, update
 
+from common.adapters.sql.conversions import completed_stand_in
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import inserting, new_rows
 from common.adapters.sql.keys import LOCKING_KEYS, this_moment
 from common.adapters.sql.prepared import PreparedStatement, Steps
-from common.adapters.sql.rows import IMAGES, completed_stand_in
+from common.adapters.sql.rows import IMAGES
 from common.adapters.sql.transitions import JOB_ID
 from common.domain.image import Image
 from common.domain.job import Job, jobs_of

@@ -5,9 +5,10 @@ from contextlib import suppress
 from sqlalchemy import Boolean, Text, Update, bindparam, literal_column, or_, update
 
 from common.adapters.earlier_releases import NEEDS_NEWER_WORKER
+from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import ROWS_OF_IMAGE
-from common.adapters.sql.rows import IMAGES, to_job
+from common.adapters.sql.rows import IMAGES
 from common.domain import sentinels
 from common.domain.image import NO_PROCESSING, Image
 from common.domain.job import Job, image_of

@@ -10,10 +10,11 @@ from sqlalchemy import bindparam, func, literal, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql import eviction
+from common.adapters.sql.conversions import names_column, to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import inserting, new_rows, newer_marks
 from common.adapters.sql.owners import OwnerLimiter, check_quota
-from common.adapters.sql.rows import IMAGES, Row, names_column, to_job
+from common.adapters.sql.rows import IMAGES, Row
 from common.adapters.sql.sizes import HAS_PROCESSING, IS_THE_RENDITION, SizeAdder
 from common.adapters.sql.transitions import JOB_ID, retrying
 from common.adapters.sql.turns import account_name, new_turn

@@ -7,20 +7,10 @@ from uuid import UUID
 
 from sqlalchemy import ColumnElement, delete, func, or_, select, tuple_, type_coerce
 
+from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import mark_rows_deleted
-from common.adapters.sql.rows import (
-    CHORES,
-    DELIVERIES,
-    IMAGES,
-    IN_TRASH,
-    KEY_LIFE,
-    KEYS,
-    NOT_COMPLETED,
-    WEBHOOKS,
-    UtcDateTime,
-    to_job,
-)
+from common.adapters.sql.rows import CHORES, DELIVERIES, IMAGES, IN_TRASH, KEY_LIFE, KEYS, NOT_COMPLETED, WEBHOOKS, UtcDateTime
 from common.domain.job import Job
 from common.domain.rendition import ImageStatus
 from common.ports.upkeep import Backlog

@@ -1,0 +1,106 @@
+"""Converts between rows of `images` and jobs. Private to this package."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import fields
+from decimal import Decimal
+from typing import Any
+
+from common.adapters.earlier_releases import real_processing, real_type, stored_type
+from common.adapters.sql.rows import IMAGES, Row
+from common.domain import sentinels
+from common.domain.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy, Priority, Upload
+from common.domain.job import AttemptError, Job
+from common.domain.labels import compact
+from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
+
+# The fields of a Job, and of its Upload, whose columns have the same name and content.
+_OF_JOB = [field.name for field in fields(Job) if field.name in IMAGES.c and field.name not in ("first_error", "last_error")]
+OF_RESULT = [(field.name, f"result_{field.name}") for field in fields(Result)]
+_OF_UPLOAD = [name for name in UPLOAD_FIELDS if name not in ("id", "names", "tags", "metadata", "focus", "copy", "content_type")]
+
+
+def new_row(job: Job) -> dict[str, Any]:
+    """Returns the columns of a new job, except `due_at`."""
+    return {
+        **{name: getattr(job.upload, name) for name in _OF_UPLOAD},
+        **{name: getattr(job, name) for name in _OF_JOB},
+        "content_type": stored_type(job.upload.content_type),
+        "deaths": job.crashes,
+        "upload_id": None if job.is_first else job.image_id,
+        "has_more": job.is_first and job.has_others,
+        "status": ImageStatus.UPLOADED,
+        "names": names_column(job.upload.names),
+        "result_size_bytes": job.expected_bytes or None,
+        **label_columns(job.upload),
+        **copy_columns(job.upload.copy),
+    }
+
+
+def copy_columns(copy: OriginCopy | None) -> dict[str, Any]:
+    return {"copy_validator": copy and copy.validator, "copy_checked_at": copy and copy.checked_at}
+
+
+def label_columns(upload: Upload) -> dict[str, str | None]:
+    return {
+        "tags": compact(upload.tags) if upload.tags else None,
+        "metadata_json": compact(upload.metadata) if upload.metadata else None,
+        "focus": "x".join(map(str, upload.focus)) if upload.focus else None,
+    }
+
+
+def completed_stand_in(upload: Upload) -> dict[str, Any]:
+    """Returns the columns that complete an upload without renditions."""
+    return {
+        "status": ImageStatus.COMPLETED,
+        "due_at": None,
+        "result_key": sentinels.empty_result_key(upload.id),
+        "result_content_type": stored_type(upload.content_type),
+        "result_size_bytes": 0,
+        "result_sha256": sentinels.placeholder_mark(is_final=True),
+        "result_width": upload.width,
+        "result_height": upload.height,
+    }
+
+
+def names_column(names: Mapping[str, str]) -> str | None:
+    return json.dumps(names) if names else None
+
+
+def _to_point(column: str) -> tuple[Decimal, Decimal]:
+    x, y = column.split("x")
+    return Decimal(x), Decimal(y)
+
+
+def to_upload(row: Row) -> Upload:
+    return Upload(
+        id=row["upload_id"] or row["id"],
+        content_type=real_type(row["content_type"]),
+        names=json.loads(row["names"]) if row["names"] else {},
+        tags=tuple(json.loads(row["tags"])) if row["tags"] else (),
+        metadata=json.loads(row["metadata_json"]) if row["metadata_json"] else {},
+        focus=_to_point(row["focus"]) if row["focus"] else None,
+        copy=OriginCopy(validator=row["copy_validator"], checked_at=row["copy_checked_at"]) if row["copy_checked_at"] else None,
+        **{name: row[name] for name in _OF_UPLOAD},
+    )
+
+
+def to_job(row: Row) -> Job:
+    values = {name: row[name] for name in _OF_JOB}
+    values |= {"status": ImageStatus(row["status"]), "priority": Priority(row["priority"]), "asked_by": AskedBy(row["asked_by"])}
+    values["processing"] = real_processing(row["processing"])
+    values["by_source"] = row["by_source"] and values["asked_by"] is AskedBy.LINK
+    if row["failure_code"] is not None:
+        values["failure"] = Failure(code=FailureCode(row["failure_code"]), detail=row["failure_detail"])
+    values["is_retried"] = sentinels.is_retried(row["failure_code"], row["failure_detail"])
+    values |= {"crashes": row["deaths"], "has_message": row["queued_at"] is not None, "is_finished": row["due_at"] is None}
+    if row["result_key"] is not None and values["processing"] != NO_PROCESSING:
+        result = {name: row[column] for name, column in OF_RESULT}
+        values["result"] = Result(**result | {"content_type": real_type(result["content_type"])})
+    if values["processing"] == NO_PROCESSING and row["result_color"] is not None:
+        values["kept_placeholder"] = row["result_color"], row["result_thumbhash"]
+    for name in ("first_error", "last_error"):
+        if row[name] is not None:
+            values[name] = AttemptError(detail=row[name], at=row[f"{name}_at"])
+    upload = to_upload(row)
+    return Job(**values, upload=upload, image_id=upload.id, has_others=row["has_more"] or row["upload_id"] is not None)
