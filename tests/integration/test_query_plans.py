@@ -446,6 +446,7 @@ async def test_turns_are_given_and_claimed_without_reading_a_backlog(empty: str,
     many = []
     for name, call in OF_TURNS.items():
         # While its statistics say that no job waits, PostgreSQL may choose any index of waiting jobs for a claim.
+        # That lasts until autovacuum's next visit: see migrations/versions/0015_fresh_statistics.py.
         if is_known or not name.startswith("claim_next"):
             many += [f"{name}: {each.plan}" for each in await explained(empty, call) if each.rows_read > 20]
     [accounts] = await explained(empty, lambda store: store.next_accounts())
