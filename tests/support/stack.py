@@ -9,6 +9,7 @@ import sys
 import threading
 import time
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -188,8 +189,25 @@ class OneServer(Stack):
     def token(self, user: str = "user") -> str:
         with self._adding:
             if user not in self._keys:
-                self._keys[user] = add_key(self.folder / "data", user, "admin" if user == "admin-user" else "user", self.program)
+                data, role = self.folder / "data", "admin" if user == "admin-user" else "user"
+                is_ours = self.gateway is not None and self.program == (PROGRAM,)
+                self._keys[user] = _store_key(data, user, role) if is_ours else add_key(data, user, role, self.program)
             return self._keys[user]
+
+
+def _store_key(data: Path, name: str, role: str) -> str:
+    """Does what `keys add` does beside a running server, without the seconds that a program takes to start."""
+    # Imported here, because small programs use this module too.
+    from cli.installation import run_with_ports, settings_for
+    from common.domain.principal import Role
+    from common.usecases.api_keys.add_api_key import add_api_key
+
+    # In a thread, because the caller may run an event loop.
+    with ThreadPoolExecutor(1) as thread:
+        adding = thread.submit(
+            run_with_ports, settings_for(data), lambda ports: add_api_key(ports.api_keys, name, name, Role(role))
+        )
+        return adding.result()
 
 
 def add_key(data: Path, name: str, role: str = "user", program: Sequence[str] = (PROGRAM,)) -> str:
