@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import sys
 from pathlib import Path
 
 import httpx
@@ -24,8 +25,16 @@ def run(*arguments: str, cwd: Path, **environment: str) -> subprocess.CompletedP
     )
 
 
+@pytest.fixture(autouse=True)
+def _switch_interval_stays():
+    """`standalone` changes it for its process, which is this one in some tests."""
+    before = sys.getswitchinterval()
+    yield
+    sys.setswitchinterval(before)
+
+
 def test_the_quickstart_pushes_pictures_through_and_ends(tmp_path: Path) -> None:
-    (tmp_path / "holiday.jpg").write_bytes(photo_jpeg(4000, 3000))
+    (tmp_path / "holiday.jpg").write_bytes(photo_jpeg(800, 600))
 
     ended = run(
         *(str(ROOT / "scripts/quickstart"), "--once", "--port", str(free_port()), "--out", "results"),
@@ -45,12 +54,10 @@ def test_a_picture_that_does_not_go_through_is_named_and_the_others_do(tmp_path:
     # A proxy can't reach this machine, so it isn't asked.
     proxy = f"http://127.0.0.1:{free_port()}"
 
-    ended = run(
-        *(PROGRAM, "standalone", "--once", "--port", str(free_port()), "bad.jpg", "missing.jpg", "good.jpg"),
+    ended = run_command(
+        *("standalone", "--once", "--port", str(free_port()), "bad.jpg", "missing.jpg", "good.jpg"),
         cwd=tmp_path,
-        HTTP_PROXY=proxy,
-        http_proxy=proxy,
-        NO_PROXY="",
+        environment={"HTTP_PROXY": proxy, "http_proxy": proxy, "NO_PROXY": ""},
     )
 
     assert ended.returncode == 1
@@ -92,10 +99,8 @@ def test_libraries_that_render_wrongly_end_it_with_a_line_that_says_so(tmp_path:
 
 
 def test_two_services_on_one_folder_or_one_port_are_refused(embedded_stack: Stack, tmp_path: Path) -> None:
-    same_folder = run(
-        PROGRAM, "standalone", "--port", str(free_port()), "--data", str(embedded_stack.folder / "data"), cwd=tmp_path
-    )
-    same_port = run(PROGRAM, "standalone", "--port", str(embedded_stack.port), "--data", str(tmp_path / "other"), cwd=tmp_path)
+    same_folder = run_command("standalone", "--port", str(free_port()), "--data", str(embedded_stack.folder / "data"), cwd=tmp_path)
+    same_port = run_command("standalone", "--port", str(embedded_stack.port), "--data", str(tmp_path / "other"), cwd=tmp_path)
 
     assert (same_folder.returncode, same_port.returncode) == (2, 2)
     assert f"is in use by the service at {embedded_stack.url}. Use that one" in same_folder.stderr
@@ -107,8 +112,8 @@ def test_once_works_beside_a_service_on_its_port(embedded_stack, tmp_path, has_s
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(64, 48))
     data = embedded_stack.folder / "data" if has_same_folder else tmp_path / "data"
 
-    ended = run(
-        PROGRAM, "standalone", "--once", "--data", str(data), "cat.jpg", cwd=tmp_path, GATEWAY_PORT=str(embedded_stack.port)
+    ended = run_command(
+        "standalone", "--once", "--data", str(data), "cat.jpg", cwd=tmp_path, environment={"GATEWAY_PORT": str(embedded_stack.port)}
     )
 
     assert ended.returncode == 0, ended.stderr
@@ -169,7 +174,7 @@ def test_push_says_what_is_wrong_with_a_processing(embedded_stack: Stack, tmp_pa
 
 
 def test_the_embedded_mode_listens_on_loopback_only_and_refuses_production(embedded_stack: Stack, tmp_path: Path) -> None:
-    refused = run(PROGRAM, "standalone", "--port", str(free_port()), cwd=tmp_path, ENVIRONMENT="production")
+    refused = run_command("standalone", "--port", str(free_port()), cwd=tmp_path, environment={"ENVIRONMENT": "production"})
 
     assert refused.returncode == 2
     assert refused.stderr.startswith("image-processor: ENVIRONMENT: ")
@@ -177,52 +182,28 @@ def test_the_embedded_mode_listens_on_loopback_only_and_refuses_production(embed
     assert listening.split()[3] == f"127.0.0.1:{embedded_stack.port}"
 
 
-def test_it_serves_although_there_is_no_room_for_the_sample(tmp_path: Path) -> None:
-    arguments = ["standalone", "--port", str(free_port()), str(ROOT / "samples" / "sample.jpg")]
-    service = Process(arguments, {"MAX_STORED_BYTES": "1000"}, tmp_path / "log")
+def test_it_serves_although_its_picture_has_no_room_and_the_lines_that_it_prints_work(tmp_path: Path) -> None:
+    # given room for the sample, but not for the picture that it starts with
+    port, room_bytes = free_port(), 1_000_000
+    (tmp_path / "large.jpg").write_bytes(photo_jpeg(64, 48) + bytes(room_bytes))
+    service = Process(["standalone", "--port", str(port), "large.jpg"], {"MAX_STORED_BYTES": str(room_bytes)}, tmp_path / "log")
     try:
         wait_until(lambda: "Ctrl-C" in service.log.read_text() or not service.is_running(), "the service", 60)
+        said = service.log.read_text()
+        assert "more than you may store at all" in said
+        assert "The service is running." in said
 
-        assert "more than you may store at all" in service.log.read_text()
-        assert "The service is running." in service.log.read_text()
+        # when a person pastes its lines
+        commands = "\n".join(line for line in said.splitlines() if line.startswith("  "))
+        pasted = run("bash", "-euo", "pipefail", "-c", commands.replace("result.jpg", str(tmp_path / "result.jpg")), cwd=ROOT)
     finally:
         service.kill()
-
-
-def test_the_lines_that_it_prints_work_as_they_stand(tmp_path: Path) -> None:
-    # given
-    port = free_port()
-    with subprocess.Popen(
-        [PROGRAM, "standalone", "--port", str(port), "--data", str(tmp_path / "data")], stdout=subprocess.PIPE, text=True, cwd=ROOT
-    ) as service:
-        try:
-            assert service.stdout is not None
-            lines = []
-            for line in service.stdout:
-                lines.append(line)
-                if "Ctrl-C" in line:
-                    break
-            wait_until(lambda: _responds(port), "the service", 30)
-            commands = "".join(line for line in lines if line.startswith("  "))
-
-            # when a person pastes them
-            script = commands.replace("result.jpg", str(tmp_path / "result.jpg"))
-            pasted = run("bash", "-euo", "pipefail", "-c", script, cwd=ROOT)
-        finally:
-            service.terminate()
 
     # then
     assert pasted.returncode == 0, pasted.stderr
     assert f"Everybody can see the picture at http://localhost:{port}/i/" in pasted.stdout
     with Image.open(tmp_path / "result.jpg") as result:
         assert (result.mode, result.width) == ("L", 800)
-
-
-def _responds(port: int) -> bool:
-    try:
-        return httpx.get(f"http://localhost:{port}/health").status_code == 200
-    except httpx.TransportError:
-        return False
 
 
 def test_token_and_push_work_on_the_real_services(services_stack: Stack, keycloak_url: str, tmp_path: Path) -> None:

@@ -3,21 +3,24 @@
 import json
 import os
 import pty
-import subprocess
+import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 from urllib.parse import urlsplit
 
 import pytest
 
+from cli.main import main
 from common.config.settings import Settings
 from tests.e2e.conftest import migrate, own_services
 from tests.support.chaos.proxy import Proxy
 from tests.support.commands import Ended, run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM, Stack, free_port
+from tests.support.stack import Stack, free_port
 
 pytestmark = pytest.mark.slow
 
@@ -30,9 +33,8 @@ QUICK = {"DISPATCH_INTERVAL_SECONDS": "0.2", "WORKER_PROCESSES": "1"}
 class Operator:
     """Somebody at a shell of the service's machine."""
 
-    def __init__(self, stack: Stack, folder: Path) -> None:
+    def __init__(self, stack: Stack) -> None:
         self.stack = stack
-        self.folder = folder
         self.where = ["--data", str(stack.folder / "data")] if stack.embedded else []
 
     def run(self, *arguments: str, **environment: str) -> Ended:
@@ -47,23 +49,25 @@ class Operator:
         return [json.loads(line) for line in self.does("list", *arguments, **environment).splitlines()]
 
     def on_a_terminal(self, *arguments: str, types: str = "") -> str:
-        """Returns what is on the screen in the end, without colours."""
+        """Returns what is on the screen in the end. That must fit into the terminal's buffer, as nobody reads it meanwhile."""
         screen, ours = pty.openpty()
-        environment = os.environ | self.stack.environment | {"COLUMNS": "200", "NO_COLOR": "1", "TERM": "dumb"}
-        with subprocess.Popen(
-            [PROGRAM, "failed", *arguments, *self.where], env=environment, stdin=ours, stdout=ours, stderr=ours, cwd=self.folder
-        ) as process:
-            os.close(ours)
-            os.write(screen, types.encode())
-            shown = b""
-            try:
-                while chunk := os.read(screen, 65_536):
-                    shown += chunk
-            except OSError:
-                pass  # Linux reports EIO once the other end is closed.
-            process.wait(60)
+        os.write(screen, types.encode())
+        with (
+            os.fdopen(ours) as keyboard,
+            os.fdopen(os.dup(ours), "w") as output,
+            patch.dict(os.environ, self.stack.environment),
+            patch.multiple(
+                sys, argv=["image-processor", "failed", *arguments, *self.where], stdin=keyboard, stdout=output, stderr=output
+            ),
+            pytest.raises(SystemExit) as ended,
+        ):
+            main()
+        shown = b""
+        with suppress(OSError):  # Linux reports EIO once the other end is closed.
+            while chunk := os.read(screen, 65_536):
+                shown += chunk
         os.close(screen)
-        assert process.returncode == 0, shown
+        assert not ended.value.code, shown
         return shown.decode()
 
     def upload_corrupt(self) -> dict[str, Any]:
@@ -111,8 +115,12 @@ def services(settings: Settings, way_to_store: Proxy, tmp_path_factory: pytest.T
 
 
 @pytest.fixture
-def operator(services: Stack, tmp_path: Path) -> Operator:
-    return Operator(services, tmp_path)
+def operator(services: Stack) -> Iterator[Operator]:
+    """Leaves no image for the next test to list."""
+    yield Operator(services)
+    user = services.as_user()
+    for image in services.http.get("/api/v1/images", headers=user).json()["items"]:
+        services.http.delete(f"/api/v1/images/{image['id']}", headers=user).raise_for_status()
 
 
 def test_a_corrupt_picture_is_listed_and_shown_and_fails_again_after_a_retry(operator: Operator) -> None:
@@ -176,7 +184,7 @@ def test_an_embedded_service_has_its_failed_images_retried_while_it_runs(tmp_pat
     stack = Stack(tmp_path, QUICK, None)
     try:
         stack.start()
-        operator = Operator(stack, tmp_path)
+        operator = Operator(stack)
         image = operator.upload_corrupt()
 
         assert [row["id"] for row in operator.listed()] == [image["id"]]

@@ -40,26 +40,30 @@ def stack_without(request: pytest.FixtureRequest, settings: Settings, tmp_path: 
         stack.close()
 
 
-@pytest.mark.parametrize("stack_without", ["RABBITMQ_URL", "REDIS_URL"], indirect=True)
-def test_without_broker_or_cache_uploads_and_reads_go_on(stack_without: Stack) -> None:
-    user = stack_without.as_user()
+def upload_and_read(stack: Stack) -> str:
+    """Asserts that both work on a degraded gateway. Returns the image's id."""
+    user = stack.as_user()
 
-    accepted = stack_without.upload(user, photo_jpeg(64, 48))
+    accepted = stack.upload(user, photo_jpeg(64, 48))
 
     assert accepted.status_code == 202, accepted.text
-    assert stack_without.http.get(accepted.json()["links"]["self"], headers=user).status_code == 200
-    ready = stack_without.http.get("/health/ready")
+    assert stack.http.get(accepted.json()["links"]["self"], headers=user).status_code == 200
+    ready = stack.http.get("/health/ready")
     assert (ready.status_code, ready.json()["status"]) == (200, "degraded")
+    return accepted.json()["id"]
+
+
+@pytest.mark.parametrize("stack_without", ["REDIS_URL"], indirect=True)
+def test_without_the_cache_uploads_and_reads_go_on(stack_without: Stack) -> None:
+    upload_and_read(stack_without)
 
 
 @pytest.mark.parametrize("stack_without", ["RABBITMQ_URL"], indirect=True)
-def test_an_upload_during_a_broker_outage_is_processed_later(stack_without: Stack, services_stack: Stack) -> None:
-    # given
-    user = stack_without.as_user()
-    image_id = stack_without.upload(user, photo_jpeg(64, 48)).json()["id"]
+def test_without_the_broker_uploads_and_reads_go_on_and_are_processed_later(stack_without: Stack, services_stack: Stack) -> None:
+    image_id = upload_and_read(stack_without)
 
     # then workers that reach the broker do it
-    assert services_stack.final(user, image_id)["status"] == "completed"
+    assert services_stack.final(stack_without.as_user(), image_id)["status"] == "completed"
 
 
 @pytest.mark.parametrize("stack_without", ["POSTGRES_URL", "MINIO_ENDPOINT"], indirect=True)
