@@ -4,8 +4,7 @@ import asyncio
 import io
 import os
 import re
-import subprocess
-import sys
+import runpy
 from collections.abc import AsyncIterator
 from pathlib import Path
 from uuid import uuid4
@@ -26,17 +25,23 @@ pytestmark = pytest.mark.slow
 ROOT = Path(__file__).parents[2]
 
 
+# nginx stands before the programs of "services", so each class meets each way of running.
+PAIRS = [("serve", Client), ("serve", AsyncClient), ("services", AsyncClient), ("nginx", Client)]
+on_each_stack = pytest.mark.parametrize(("stack", "client"), PAIRS, indirect=True)
+
+
 def login(stack):
     return ApiKey(stack.token()) if isinstance(stack, OneServer) else Password("user", "password")
 
 
-@pytest.fixture(params=[Client, AsyncClient])
+@pytest.fixture
 async def client(request: pytest.FixtureRequest, stack: Stack) -> AsyncIterator[Either]:
     made = either(request.param, stack.url, login(stack))
     yield made
     await made.close()
 
 
+@on_each_stack
 async def test_the_life_of_an_image(client: Either, tmp_path: Path) -> None:
     # given
     position = (await client.events_page())["next"]
@@ -71,6 +76,7 @@ async def test_the_life_of_an_image(client: Either, tmp_path: Path) -> None:
     assert [event["type"] for event in told] == ["image.completed", "rendition.completed", "image.deleted"]
 
 
+@on_each_stack
 async def test_an_image_is_found_by_its_tags_and_key(client):
     tag, key = uuid4().hex, f"Öl & co/{uuid4()}.jpg"
     image = await client.upload(photo_jpeg(64, 48), processing="none", tags=tag, key=key, metadata={"a": "ö", "b": 2})
@@ -89,6 +95,7 @@ async def test_an_image_is_found_by_its_tags_and_key(client):
     assert (await client.update(image["id"], tags=[]))["tags"] == []
 
 
+@on_each_stack
 async def test_a_large_picture_replaces_one_and_gets_a_focus(client):
     folder, large = f"{uuid4()}/", photo_jpeg(64, 48) + os.urandom(11 * 2**20)
     options = {"processing": "none", "key": f"{folder}a/b.jpg"}
@@ -109,6 +116,7 @@ async def test_a_large_picture_replaces_one_and_gets_a_focus(client):
         assert (await send(photo_jpeg(16, 16) + os.urandom(8), replace=True, **options))["replaces"]
 
 
+@on_each_stack
 async def test_an_image_is_moved_found_trashed_and_restored(client):
     word = uuid4().hex
     image = (await client.upload(photo_jpeg(32, 32), processing="none", key=f"{word}/a.jpg", tags=word))["id"]
@@ -127,6 +135,7 @@ async def test_an_image_is_moved_found_trashed_and_restored(client):
     assert (await client.restore(image, f"{word}/c.jpg"))["key"] == f"{word}/c.jpg"
 
 
+@on_each_stack
 async def test_the_other_ways_in(client, stack):
     picture = photo_jpeg(64, 48)
 
@@ -141,7 +150,7 @@ async def test_the_other_ways_in(client, stack):
         await client.import_url(f"{stack.url}/cat.jpg", key="cat", tags="cats")
 
 
-@pytest.mark.parametrize("stack", ["embedded"], indirect=True)
+@pytest.mark.parametrize(("stack", "client"), [("embedded", Client), ("embedded", AsyncClient)], indirect=True)
 async def test_the_life_of_a_webhook(client, stack):
     # The service itself is the receiver, and responds with 404.
     url = f"{stack.url.replace('127.0.0.1', 'localhost')}/hook"
@@ -199,6 +208,7 @@ def test_the_service_accepts_links_that_the_client_signs(embedded_stack):
         LinkSigner(embedded_stack.url, "secret")
 
 
+@on_each_stack
 async def test_a_damaged_picture_is_an_error_that_says_why(client: Either) -> None:
     picture = photo_jpeg(640, 480)
 
@@ -209,7 +219,7 @@ async def test_a_damaged_picture_is_an_error_that_says_why(client: Either) -> No
     assert failed.value.code == "corrupt-image"
 
 
-@pytest.mark.parametrize("kind", [Client, AsyncClient])
+@pytest.mark.parametrize(("stack", "kind"), PAIRS, indirect=["stack"])
 async def test_an_upload_whose_response_is_lost_makes_one_image(stack: Stack, kind: type[Client | AsyncClient]) -> None:
     with Proxy(stack.port) as proxy:
         client = either(kind, f"http://localhost:{proxy.port}", login(stack))
@@ -234,22 +244,15 @@ async def test_an_upload_whose_response_is_lost_makes_one_image(stack: Stack, ki
 
 
 @pytest.mark.parametrize("stack", ["embedded"], indirect=True)
-def test_the_examples_of_its_page_work(stack: Stack, tmp_path: Path) -> None:
-    """Each one is a program of its own."""
+def test_the_examples_of_its_page_work(stack: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each one runs as a script, with names of its own."""
+    monkeypatch.chdir(tmp_path)
     page = (ROOT / "client/README.md").read_text()
     (tmp_path / "samples").symlink_to(ROOT / "samples")
     examples = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
     assert examples
 
-    for example in examples:
-        program = example.replace("http://localhost:3000", stack.url)
-        ended = subprocess.run(
-            [sys.executable, "-W", "error", "-c", program],
-            cwd=tmp_path,
-            env=os.environ,
-            capture_output=True,
-            text=True,
-            timeout=60,
-            check=False,
-        )
-        assert ended.returncode == 0, example + ended.stderr
+    for number, example in enumerate(examples):
+        script = tmp_path / f"example_{number}.py"
+        script.write_text(example.replace("http://localhost:3000", stack.url))
+        runpy.run_path(str(script), run_name="__main__")

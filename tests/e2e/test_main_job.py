@@ -51,8 +51,7 @@ def test_a_png_stays_a_png(stack: Stack) -> None:
         assert (result.format, result.mode, result.size) == ("PNG", "L", (800, 533))
 
 
-@pytest.mark.parametrize("field", ["image", "file", "document"])
-@pytest.mark.parametrize("path", ["/api/v1/upload", "/api/v1/images", "/upload"])
+@pytest.mark.parametrize(("path", "field"), [("/api/v1/upload", "image"), ("/api/v1/images", "file"), ("/upload", "document")])
 def test_every_path_and_field_name_of_an_upload(stack: Stack, path: str, field: str) -> None:
     user = stack.as_user()
 

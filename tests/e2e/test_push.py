@@ -56,7 +56,7 @@ def write(file: Path, content: bytes) -> None:
 def write_photos(folder: Path, count: int) -> None:
     """One of them is the picture that `held_push` holds back."""
     for number, name in enumerate([*(f"{number}.jpg" for number in range(count - 1)), LAST]):
-        write(folder / "photos" / name, photo_jpeg(400, 300, seed=number))
+        write(folder / "photos" / name, photo_jpeg(64, 48, seed=number))
 
 
 def test_a_folder_becomes_one_folder_for_each_rendition(stack: Stack, tmp_path: Path) -> None:
@@ -141,8 +141,8 @@ def test_originals_stay_as_they_are(stack: Stack, tmp_path: Path) -> None:
 
 
 def test_it_goes_on_after_a_kill_and_sends_nothing_twice(stack: Stack, tmp_path: Path) -> None:
-    # given
-    write_photos(tmp_path, 60)
+    # given more than it sends at once, after the first results
+    write_photos(tmp_path, 32)
     before = uploads(stack)
 
     # when
@@ -150,20 +150,22 @@ def test_it_goes_on_after_a_kill_and_sends_nothing_twice(stack: Stack, tmp_path:
         wait_until(lambda: len(files(tmp_path / "out")) > 10, "some results", 90)
         first.kill()
     there = files(tmp_path / "out")
-    assert len(there) < 60
+    assert len(there) < 32
     ended = push(stack, tmp_path, "photos", "--json")
 
     # then
     assert ended.returncode == 0, ended.stderr
     assert json.loads(ended.stdout.splitlines()[-1])["done_before"] >= len(there) - 1
-    assert len(files(tmp_path / "out")) == 60
-    assert uploads(stack) == before + 60
+    assert len(files(tmp_path / "out")) == 32
+    assert uploads(stack) == before + 32
 
 
-def test_ctrl_c_ends_it_with_130(stack: Stack, tmp_path: Path) -> None:
-    write_photos(tmp_path, 60)
+def test_ctrl_c_ends_it_with_130(serve_stack: Stack, tmp_path: Path) -> None:
+    write_photos(tmp_path, 32)
+    # An account of its own, because uploads may still arrive while the next test counts images.
+    environment = {"IMAGE_PROCESSOR_KEY": serve_stack.token("interrupted")}
 
-    with held_push(tmp_path, "--url", stack.url, "photos") as pushing:
+    with held_push(tmp_path, "--url", serve_stack.url, "photos", environment=environment) as pushing:
         wait_until(lambda: files(tmp_path / "processed"), "a result", 90)
         pushing.send(signal.SIGINT)
 
@@ -245,6 +247,7 @@ def test_wrong_options_end_it_with_2(stack: Stack, tmp_path: Path) -> None:
         assert message in ended.stderr
 
 
+@pytest.mark.parametrize("stack", ["serve"], indirect=True)
 def test_two_at_once_do_not_write_to_one_folder(stack: Stack, tmp_path: Path) -> None:
     write_photos(tmp_path, 2)
 
