@@ -21,14 +21,23 @@ def sweep(*arguments: str, **environment: str) -> tuple[int, list[str], str]:
 
 
 @pytest.fixture(scope="module")
-def embedded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    """One for all tests. Whatever they leave there would change what the next one is told, so each tidies up or comes last."""
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     stack = Stack(tmp_path_factory.mktemp("swept"), {}, None)
     try:
         stack.start()
         yield stack
     finally:
         stack.close()
+
+
+@pytest.fixture
+def embedded(shared: Stack) -> Iterator[Stack]:
+    """Empties the service afterwards, because whatever a test leaves would change what the next one is told."""
+    yield shared
+    user = shared.as_user()
+    for image in shared.http.get("/api/v1/images", headers=user).json()["items"]:
+        shared.http.delete(f"/api/v1/images/{image['id']}", headers=user).raise_for_status()
+    (shared.folder / "data/blobs/raw-images/notes.txt").unlink(missing_ok=True)
 
 
 def litter(stack: Stack, key: str) -> Path:
