@@ -7,12 +7,10 @@ import resource
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
-import numpy
 import pytest
 import uvloop
 from PIL import Image
@@ -23,14 +21,13 @@ from common.config.settings import load
 from common.domain import processing
 from common.domain.rendition import FailureCode, Rendered
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
-from common.formats import Format, Limits
+from common.formats import Format
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.profiles import swelling_profile
+from tests.support.scripted_render import obey
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import encode
-from worker.pool.child import memory_bytes
-from worker.pool.files import Files
 from worker.pool.renderer import RenderPool
 
 pytestmark = pytest.mark.slow
@@ -39,89 +36,6 @@ STEPS = processing.parse("resize:80|grayscale")
 OWNER = "alice"
 # For a worker to start, and then its fork server.
 START_SECONDS = 120
-RENDERED = Rendered(content_type="image/png", size_bytes=1, sha256="0" * 64, width=1, height=1)
-
-
-# What the children run. The source's first word says what to do; the target tells the test which process did it.
-
-
-def _obey(files: Files, text: str, limits: Limits) -> Rendered:
-    _tell(files, os.getpid())
-    match files.read_source().decode().partition(":")[0]:
-        case "hang" | "wait":
-            _wait_for_go(files)
-        case "compute":
-            sum(range(10**12))
-        case "pause":
-            time.sleep(1)
-        case "large":
-            bytearray(160 << 20)
-        case "hog":
-            _ = [bytearray(1 << 24) for _ in range(1 << 6)]
-        case "reuse":
-            _tell(files, _page_faults_of_reuse())
-        case "look":
-            _tell(files, _marks_in_new_memory())
-        case "grow":
-            _kept.append(bytearray(b"\1") * (160 << 20))
-        case "hold":
-            _kept.append(bytearray(b"\1") * (40 << 20))
-        case "scatter":
-            _kept.append([bytearray(b"\1") * (8 << 20) for _ in range(20)][-1])
-        case "climb":
-            _tell(files, _take_all_and_keep_the_top())
-        case "weigh":
-            _tell(files, memory_bytes()[1])
-        case "keep":
-            _kept.append(bytearray(files.read_source()))
-        case "exit":
-            os._exit(3)
-        case "bug":
-            raise ValueError("one")
-    return RENDERED
-
-
-def _tell(files: Files, number: int) -> None:
-    files.target.seek(0)
-    files.target.write(b"%20d" % number)
-    files.target.flush()
-
-
-_kept: list[bytearray] = []
-
-
-def _take_all_and_keep_the_top() -> int:
-    """Returns how many bytes there were. The last block stays, so the addresses below it can't be released."""
-    blocks = []
-    with suppress(MemoryError):
-        while True:
-            blocks.append(bytearray(8 << 20))
-    _kept.append(blocks[-1])
-    return len(blocks) * (8 << 20)
-
-
-def _page_faults_of_reuse() -> int:
-    """Of taking 48 MiB, as much as a large picture, for the second time."""
-    for _ in range(2):
-        before = resource.getrusage(resource.RUSAGE_SELF).ru_minflt
-        bytearray(b"\1") * (48 << 20)
-    return resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before
-
-
-def _marks_in_new_memory() -> int:
-    """After as much was filled with them, and freed: a large block, and small ones."""
-    bytearray(b"\xa5") * (1 << 20)
-    marks = int((numpy.empty(1 << 20, numpy.uint8) == 0xA5).sum())
-    glibc = ctypes.CDLL(None)
-    glibc.malloc.restype, glibc.free.argtypes = ctypes.c_void_p, [ctypes.c_void_p]
-    for size in range(100, 1000, 100):
-        block = glibc.malloc(size)
-        ctypes.memset(block, 0xA5, size)
-        glibc.free(block)
-        block = glibc.malloc(size)
-        marks += ctypes.string_at(block, size).count(b"\xa5")
-        glibc.free(block)
-    return marks
 
 
 def _all_memory(pid: int) -> bytes:
@@ -129,12 +43,6 @@ def _all_memory(pid: int) -> bytes:
     writable = [[int(at, 16) for at in span.split("-")] for span, rights in regions if rights.startswith("rw")]
     with Path(f"/proc/{pid}/mem").open("rb", buffering=0) as memory:
         return b"".join(os.pread(memory.fileno(), end - start, start) for start, end in writable)
-
-
-def _wait_for_go(files: Files) -> None:
-    deadline = time.monotonic() + 60
-    while os.pread(files.source.fileno(), 9, 0) != b"go" and time.monotonic() < deadline:
-        time.sleep(0.01)
 
 
 def _order(source: Path) -> Path:
@@ -147,7 +55,7 @@ def _order(source: Path) -> Path:
 async def _open(**changes: object) -> AsyncIterator[Callable[[Path], "asyncio.Task[Rendered]"]]:
     """Returns a function that starts a render of a source; its target is beside it."""
     values = {"worker_processes": 1, "render_seconds": 60, "render_memory_bytes": 1 << 28} | changes
-    async with RenderPool(load(**values), _obey) as pool:
+    async with RenderPool(load(**values), obey) as pool:
         yield lambda source: asyncio.create_task(pool.render(_order(source), _target_of(source), STEPS, OWNER))
 
 
@@ -219,10 +127,10 @@ async def test_a_picture_that_takes_too_much_computing_is_refused_and_the_next_i
 
 
 async def test_a_picture_that_takes_too_long_to_share_is_refused_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("worker.pool.renderer.SHARE", f"{__name__}:_obey")
+    monkeypatch.setattr("worker.pool.renderer.SHARE", f"{obey.__module__}:obey")
     monkeypatch.setattr("worker.pool.renderer.HANG_FACTOR", 200)
 
-    async with RenderPool(load(worker_processes=1, render_seconds=0.3), _obey) as pool:
+    async with RenderPool(load(worker_processes=1, render_seconds=0.3), obey) as pool:
         with pytest.raises(PictureRefused) as refused:
             await pool.share(_order(tmp_path / "compute"), (1600, 1200), [STEPS, processing.parse("resize:100")], OWNER)
 
@@ -371,7 +279,7 @@ async def test_a_child_has_nothing_of_another_owner_and_no_secret(
     monkeypatch.setenv("LINK_KEYS", secret)
     (tmp_path / "keep").write_text(f"keep:{picture}", encoding="ascii")
 
-    async with RenderPool(load(worker_processes=1), _obey) as pool:
+    async with RenderPool(load(worker_processes=1), obey) as pool:
         await pool.render(tmp_path / "keep", tmp_path / name, STEPS, OWNER)
         await pool.render(_order(tmp_path / "next"), tmp_path / "pid", STEPS, searcher)
         memory = _all_memory(_pid_in(tmp_path / "pid"))
@@ -386,7 +294,7 @@ def test_a_child_has_only_its_own_socket_and_keeps_no_file(tmp_path: Path) -> No
     """With its server's sockets, it could take the requests for other children. uvloop leaves a second copy of one open."""
 
     async def open_in_child() -> list[str]:
-        async with RenderPool(load(worker_processes=1), _obey) as pool:
+        async with RenderPool(load(worker_processes=1), obey) as pool:
             _, pid = await _pids_for(pool, tmp_path, "ab")
             return [str(each.readlink()) for each in Path(f"/proc/{pid}/fd").iterdir()]
 
@@ -410,7 +318,7 @@ def _counts() -> list[float]:
 
 
 async def test_owners_keep_their_children_while_there_are_enough(tmp_path: Path) -> None:
-    async with RenderPool(load(worker_processes=2, render_idle_bytes=0), _obey) as pool:
+    async with RenderPool(load(worker_processes=2, render_idle_bytes=0), obey) as pool:
         pids = await _pids_for(pool, tmp_path, "aababcba")
 
     assert [pids.index(pid) for pid in pids] == [0, 0, 2, 0, 2, 5, 2, 7]
@@ -419,7 +327,7 @@ async def test_owners_keep_their_children_while_there_are_enough(tmp_path: Path)
 @pytest.mark.skipif(sys.platform != "linux", reason="only there memory is measured")
 async def test_idle_children_of_recent_owners_are_kept_within_the_bound(tmp_path: Path) -> None:
     before = _counts()
-    async with RenderPool(load(worker_processes=1, render_idle_bytes=75 << 20), _obey) as pool:
+    async with RenderPool(load(worker_processes=1, render_idle_bytes=75 << 20), obey) as pool:
         # given small children, which all fit
         a, b, c, d, *again = await _pids_for(pool, tmp_path, "abcdabcd")
         assert again == [a, b, c, d]
@@ -448,7 +356,7 @@ async def test_an_idle_child_ends_after_its_time(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "mallopt"), reason="it is glibc's")
 async def test_an_idle_child_gives_back_what_it_has_freed(tmp_path: Path) -> None:
-    async with RenderPool(load(worker_processes=1), _obey) as pool:
+    async with RenderPool(load(worker_processes=1), obey) as pool:
         [pid] = await _pids_for(pool, tmp_path, "a", "scatter")
 
         await asyncio.to_thread(wait_until, lambda: _resident_bytes(pid) < 1 << 27, "the child to shrink")
@@ -637,18 +545,19 @@ _WORKER = """
 import asyncio, signal, sys
 from pathlib import Path
 import uvloop
-from tests.integration.test_pool import OWNER, STEPS, _obey
 from common.config.settings import load
+from common.domain.processing import parse
+from tests.support.scripted_render import obey
 from worker.pool.renderer import RenderPool
 
 async def main(folder):
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
-    async with RenderPool(load(worker_processes=2), _obey) as pool:
+    async with RenderPool(load(worker_processes=2), obey) as pool:
         print("started", flush=True)
         folders = folder / "a", folder / "b"
-        renders = [asyncio.create_task(pool.render(each / "wait", each / "target", STEPS, OWNER)) for each in folders]
+        renders = [asyncio.create_task(pool.render(each / "wait", each / "target", parse("flip"), "alice")) for each in folders]
         await stop.wait()
         print("stopping", flush=True)
         await asyncio.gather(*renders)
