@@ -10,9 +10,11 @@ import sys
 from contextlib import closing
 from importlib.util import find_spec
 from pathlib import Path
+from uuid import uuid5
 
 import pytest
 
+from common.domain.demo_accounts import BACKEND, SUBJECTS
 from tests.support.programs import missing
 from tests.support.sockets import free_port
 from tests.support.stack import Stack
@@ -67,18 +69,15 @@ def write_project(folder, url):
 
 
 def test_the_guide_works(tmp_path):
-    project = tmp_path / "django"
-    (tmp_path / "config.yaml").write_text(blocks("yaml")[0])
+    project, owner = tmp_path / "django", str(uuid5(SUBJECTS, f"service-account-{BACKEND}"))
+    (tmp_path / "config.yaml").write_text(f"{blocks('yaml')[0]}  private:\n    owner: {owner}\n")
     with closing(Stack(tmp_path, {}, None)) as stack:
         stack.start()
         write_project(project, stack.url)
         # The guide's part for production: a backend's own account, and a source that isn't public.
         login = "from django.conf import settings; from image_processor_client import ClientCredentials; "
         login += "settings.IMAGE_PROCESSOR['login'] = ClientCredentials('my-backend', 'secret'); "
-        owner = python(project, "manage.py", "shell", "-v", "0", "-c", login + blocks("sh")[1].split('"')[1]).strip()
-        stack.stop()
-        (tmp_path / "config.yaml").write_text(f"{blocks('yaml')[0]}  private:\n    owner: {owner}\n")
-        stack.start()
+        assert python(project, "manage.py", "shell", "-v", "0", "-c", login + blocks("sh")[1].split('"')[1]).strip() == owner
 
         output = python(project, "manage.py", "test", CLOSED_URL=f"http://127.0.0.1:{free_port()}")
 

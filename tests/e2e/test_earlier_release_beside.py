@@ -18,6 +18,11 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 LOGO = b'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="20"><rect width="40" height="20"/></svg>'
 
 
+@pytest.fixture(scope="module")
+def program(tmp_path_factory):
+    return program_of(RELEASES["0.12.0"][0], tmp_path_factory.mktemp("earlier") / "release")
+
+
 def upload_all(stack, user):
     """Returns the processing of each image that needs today's worker, by the image's id."""
     Image.new("RGBA", (16, 16), "red").save(icon := BytesIO(), "ICO")
@@ -33,14 +38,14 @@ def upload_all(stack, user):
     return images | {upload(LOGO, processing="none", key="logo", replace="true"): "none"}
 
 
-def test_no_job_is_lost_and_no_svg_is_shown_without_the_policy(settings, tmp_path):
-    program = program_of(RELEASES["0.12.0"][0], tmp_path / "release")
+def test_no_job_is_lost_and_no_svg_is_shown_without_the_policy(program, settings, tmp_path):
+    (tmp_path / "release").mkdir()
     with (
         own_services(settings) as services,
         closing(Stack(tmp_path, services, settings.issuer)) as today,
         closing(Stack(tmp_path / "release", services, settings.issuer, program)) as earlier,
     ):
-        assert Process(["migrate"], services, tmp_path / "migrate.log").wait(120) == 0
+        migrate(services)
         worker = earlier.start_worker()
         today.start_gateway()
         user = today.as_user()
@@ -69,8 +74,8 @@ def test_no_job_is_lost_and_no_svg_is_shown_without_the_policy(settings, tmp_pat
             assert earlier.http.get(path, headers=user).headers["Content-Type"].startswith("application/octet-stream")
 
 
-def test_a_trashed_image_outlasts_the_earlier_release(settings, tmp_path):
-    program = program_of(RELEASES["0.12.0"][0], tmp_path / "release")
+def test_a_trashed_image_outlasts_the_earlier_release(program, settings, tmp_path):
+    (tmp_path / "release").mkdir()
     # The sweep must not see the objects of other tests.
     folder = {"S3_PREFIX": f"trash-{uuid4().hex}"}
     with (

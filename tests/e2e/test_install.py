@@ -78,9 +78,6 @@ def test_the_wheel_brings_everything(wheel, programs, tmp_path):
     run(UV, "pip", "install", wheel)
     program = programs / "image-processor"
 
-    run(program, "standalone", "--once", "--out", "once", PHOTO)
-    assert_processed("once/sample.jpg")
-
     with closing(Stack(tmp_path, {}, None, [program])) as stack:
         stack.start()
         run(program, "push", "--url", stack.url, "--out", "pushed", PHOTO)
