@@ -6,6 +6,8 @@ import os
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import closing
 from html import unescape
 from pathlib import Path
 from urllib.parse import parse_qs, urlencode, urljoin, urlsplit
@@ -71,14 +73,21 @@ def test_authorize_logs_in_with_code_and_pkce(stack: Stack) -> None:
     assert stack.upload(headers, photo_jpeg(8, 8)).status_code == 202
 
 
+@pytest.fixture
+def fresh_stack(tmp_path: Path) -> Iterator[Stack]:
+    """Schemathesis changes the images that it finds, and leaves webhooks behind, so it shares no service."""
+    with closing(Stack(tmp_path, {}, None)) as stack:
+        stack.start()
+        yield stack
+
+
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("stack", ["embedded"], indirect=True)
-def test_the_description_is_true(stack: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_description_is_true(fresh_stack: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Schemathesis finds nothing: responses to valid and invalid requests made from /openapi.json match that description."""
     # given a token that lasts as long as this test may take
     monkeypatch.setattr("common.adapters.dev_issuer.ACCESS_SECONDS", 600)
-    token = open_dev_issuer(embedded_settings(stack.port, stack.folder / "data")).issue("user")["access_token"]
-    command = [SCHEMATHESIS, "--config-file", str(CONFIGURATION), "run", f"{stack.url}/openapi.json", "--no-color"]
+    token = open_dev_issuer(embedded_settings(fresh_stack.port, fresh_stack.folder / "data")).issue("user")["access_token"]
+    command = [SCHEMATHESIS, "--config-file", str(CONFIGURATION), "run", f"{fresh_stack.url}/openapi.json", "--no-color"]
     environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
     environment |= {"API_TOKEN": token, "SCHEMATHESIS_HOOKS": "tests.support.schemathesis_hooks", "PYTHONPATH": str(ROOT)}
 
