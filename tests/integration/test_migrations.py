@@ -5,6 +5,7 @@ import subprocess
 import sys
 from collections.abc import AsyncIterator, Callable
 from datetime import UTC, datetime, timedelta
+from operator import methodcaller
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -165,13 +166,13 @@ async def test_keys_from_before_get_their_folders_and_few_rows(url: str) -> None
         assert (await store.execute(select(FOLDERS))).all() == []
 
 
-@pytest.mark.parametrize("change", ["deleted = true, due_at = NULL", "status = 'lost'", "status = 'failed'", "size_bytes = 0"])
-async def test_the_checks_hold_after_the_revisions(url: str, change: str) -> None:
+async def test_the_checks_hold_after_the_revisions(url: str) -> None:
     await on(url, lambda connection: command.upgrade(config_for(connection), FIRST))
     await on(url, _insert_images)
     await asyncio.to_thread(upgrade, url)
-    with pytest.raises(exc.IntegrityError, match="images_"):
-        await on(url, lambda connection: connection.exec_driver_sql(f"UPDATE images SET {change} WHERE filename = 'completed'"))  # noqa: S608 - named above
+    for change in ("deleted = true, due_at = NULL", "status = 'lost'", "status = 'failed'", "size_bytes = 0"):
+        with pytest.raises(exc.IntegrityError, match="images_"):
+            await on(url, methodcaller("exec_driver_sql", f"UPDATE images SET {change} WHERE filename = 'completed'"))  # noqa: S608 - named above
 
 
 async def test_upgrades_at_the_same_time_do_it_once(url: str) -> None:

@@ -104,11 +104,11 @@ async def test_waiting_jobs_can_still_be_claimed(url: str) -> None:
         assert (first.id, second.id, none) == (IDS["uploaded"], IDS["waits in the queue"], None)
 
 
-@pytest.mark.parametrize("write", OLD_WRITES.values(), ids=OLD_WRITES)
-async def test_a_write_of_an_old_program_fails_and_changes_nothing(url: str, write: str) -> None:
+async def test_a_write_of_an_old_program_fails_and_changes_nothing(url: str) -> None:
     async with opened(url) as store:
         before = await store.page(owner=None, status=None, before=None, limit=10)
-        async with store._from_pool(store._engine) as connection:
-            with pytest.raises((exc.ProgrammingError, exc.OperationalError), match=r"dispatch_after|last_due|sent_"):
-                await connection.exec_driver_sql(f"UPDATE images {write.format(time=_TIME)}")
-        assert await store.page(owner=None, status=None, before=None, limit=10) == before
+        for name, write in OLD_WRITES.items():
+            async with store._from_pool(store._engine) as connection:
+                with pytest.raises((exc.ProgrammingError, exc.OperationalError), match=r"dispatch_after|last_due|sent_"):
+                    await connection.exec_driver_sql(f"UPDATE images {write.format(time=_TIME)}")
+            assert await store.page(owner=None, status=None, before=None, limit=10) == before, name
