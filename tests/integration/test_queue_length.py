@@ -6,7 +6,7 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import aclosing
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -55,6 +55,15 @@ async def said(where: str, *options: str) -> tuple[int, str, str]:
     return program.returncode, out.decode(), err.decode()
 
 
+async def counted(condition: Callable[[], Awaitable[bool]], what: str) -> None:
+    """Polls slowly: each poll starts a program, and RabbitMQ renews its numbers only every five seconds."""
+
+    async def poll() -> bool:
+        return await condition() or await asyncio.sleep(0.7, False)
+
+    await eventually(poll, what)
+
+
 async def test_it_follows_the_backlog(broker: Broker) -> None:
     queue, where = RabbitMqQueue(broker.url, 30), address(broker.url)
     seen: list[tuple[int, ...]] = []
@@ -70,7 +79,7 @@ async def test_it_follows_the_backlog(broker: Broker) -> None:
             return seen[-1] == expected
 
         try:
-            await eventually(ask, f"{expected}")
+            await counted(ask, f"{expected}")
         except AssertionError as error:
             raise AssertionError(f"{error}; it was {sorted(set(seen))}") from None
 
@@ -118,7 +127,7 @@ async def test_it_asks_for_one_worker_a_so_many_messages(broker: Broker) -> None
     async def is_counted() -> bool:
         return (await replicas())[0] == "241"
 
-    await eventually(is_counted, "the messages to be counted")
+    await counted(is_counted, "the messages to be counted")
 
     # then
     assert await replicas("--value", "20") == ("241", "10")
