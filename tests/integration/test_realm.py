@@ -101,13 +101,23 @@ def set_up(url: str, **environment: str) -> str:
 
 @pytest.fixture(scope="module")
 def spare_realm(http: httpx.Client, keycloak_url: str) -> Iterator[Realm]:
-    """Made once for the tests below, which use it in this order, because Keycloak takes seconds to make one."""
+    """Made once, because Keycloak takes seconds to make one."""
     spare = Realm(http, SPARE_REALM)
     try:
         assert "made the realm" in set_up(keycloak_url)
         yield spare
     finally:
         spare.admin("DELETE", "")
+
+
+@pytest.fixture
+def changed_realm(spare_realm: Realm, keycloak_url: str) -> Iterator[Realm]:
+    """For a test that changes the client or the user `other`. Both are made anew afterwards."""
+    yield spare_realm
+    for kind, query in (("clients", f"clientId={CLIENT}"), ("users", "exact=true&username=other")):
+        for found in spare_realm.admin("GET", f"/{kind}?{query}"):
+            spare_realm.admin("DELETE", f"/{kind}/{found['id']}")
+    set_up(keycloak_url)
 
 
 @pytest.mark.parametrize("username", ROLES)
@@ -199,43 +209,43 @@ def test_a_second_run_changes_nothing(spare_realm: Realm, keycloak_url: str) -> 
     assert spare_realm.contents() == before
 
 
-def test_setup_restores_missing_parts_and_keeps_an_operators_changes(spare_realm: Realm, keycloak_url: str) -> None:
+def test_setup_restores_missing_parts_and_keeps_an_operators_changes(changed_realm: Realm, keycloak_url: str) -> None:
     # given
-    spare_realm.admin("DELETE", f"/users/{spare_realm.user('admin-user')['id']}")
-    spare_realm.admin("DELETE", "/roles/admin")
-    other, client = spare_realm.user("other"), spare_realm.client()
-    spare_realm.admin("PUT", f"/users/{other['id']}", {**other, "enabled": False})
-    spare_realm.admin("PUT", f"/clients/{client['id']}", {**client, "redirectUris": ["https://example.com/*"]})
+    changed_realm.admin("DELETE", f"/users/{changed_realm.user('admin-user')['id']}")
+    changed_realm.admin("DELETE", "/roles/admin")
+    other, client = changed_realm.user("other"), changed_realm.client()
+    changed_realm.admin("PUT", f"/users/{other['id']}", {**other, "enabled": False})
+    changed_realm.admin("PUT", f"/clients/{client['id']}", {**client, "redirectUris": ["https://example.com/*"]})
 
     # when
     set_up(keycloak_url, GATEWAY_PUBLIC_URL=f"{PUBLIC_URL}/")
 
     # then
-    assert "admin" in claims_of(spare_realm.log_in("admin-user")["access_token"])["realm_access"]["roles"]
-    assert spare_realm.user("other")["enabled"] is False
-    client = spare_realm.client()
+    assert "admin" in claims_of(changed_realm.log_in("admin-user")["access_token"])["realm_access"]["roles"]
+    assert changed_realm.user("other")["enabled"] is False
+    client = changed_realm.client()
     assert set(client["redirectUris"]) == {"https://example.com/*", f"{PUBLIC_URL}/*"}
     assert PUBLIC_URL in client["webOrigins"]
 
 
-def test_a_deleted_client_comes_back_and_demo_users_can_be_left_out(spare_realm: Realm, keycloak_url: str) -> None:
-    spare_realm.admin("DELETE", f"/clients/{spare_realm.client()['id']}")
-    spare_realm.admin("DELETE", f"/users/{spare_realm.user('other')['id']}")
+def test_a_deleted_client_comes_back_and_demo_users_can_be_left_out(changed_realm: Realm, keycloak_url: str) -> None:
+    changed_realm.admin("DELETE", f"/clients/{changed_realm.client()['id']}")
+    changed_realm.admin("DELETE", f"/users/{changed_realm.user('other')['id']}")
 
     finished = run_setup(keycloak_url, "--without-demo-users")
 
     assert finished.returncode == 0, finished.stderr
-    assert CLIENT in claims_of(spare_realm.log_in("user")["access_token"])["aud"]
-    assert spare_realm.admin("GET", "/users?exact=true&username=other") == []
+    assert CLIENT in claims_of(changed_realm.log_in("user")["access_token"])["aud"]
+    assert changed_realm.admin("GET", "/users?exact=true&username=other") == []
 
 
-def test_a_realm_in_production_sends_no_login_to_the_users_own_machine(spare_realm: Realm, keycloak_url: str) -> None:
-    assert "http://localhost:3000/*" in spare_realm.client()["redirectUris"]
+def test_a_realm_in_production_sends_no_login_to_the_users_own_machine(changed_realm: Realm, keycloak_url: str) -> None:
+    assert "http://localhost:3000/*" in changed_realm.client()["redirectUris"]
 
     finished = run_setup(keycloak_url, "--without-demo-users", GATEWAY_PUBLIC_URL=PUBLIC_URL)
 
     assert "without those on localhost" in finished.stdout
-    client = spare_realm.client()
+    client = changed_realm.client()
     assert (client["redirectUris"], client["webOrigins"]) == ([f"{PUBLIC_URL}/*"], [PUBLIC_URL])
 
 

@@ -1,9 +1,13 @@
 """A realm of the real Keycloak, and what its administrator can do with it."""
 
-from dataclasses import dataclass
+import time
+from dataclasses import dataclass, field
 from typing import Any
 
 import httpx
+
+# An administrator's token lasts a minute, and Keycloak takes long to check a password.
+TOKEN_SECONDS = 15
 
 
 @dataclass
@@ -12,16 +16,23 @@ class KeycloakRealm:
 
     http: httpx.Client
     name: str
+    _tokens: dict[float, str] = field(default_factory=dict, init=False, repr=False)
 
     def ask_for_token(self, **form: str) -> httpx.Response:
         return self.http.post(f"/realms/{self.name}/protocol/openid-connect/token", data=form)
 
     def admin(self, method: str, path: str, body: Any = None) -> Any:
-        """With a new token for each request, because an administrator's is good for a minute only. Returns the response's content,
-        or the address of what was made."""
-        form = {"grant_type": "password", "client_id": "admin-cli", "username": "admin", "password": "admin"}
-        token = KeycloakRealm(self.http, "master").ask_for_token(**form).raise_for_status().json()["access_token"]
-        headers = {"Authorization": f"Bearer {token}"}
+        """Returns the response's content, or the address of what was made."""
+        headers = {"Authorization": f"Bearer {self._admin_token()}"}
         response = self.http.request(method, f"/admin/realms/{self.name}{path}".rstrip("/"), json=body, headers=headers)
         response.raise_for_status()
         return response.json() if response.content else response.headers.get("Location")
+
+    def _admin_token(self) -> str:
+        period = time.monotonic() // TOKEN_SECONDS
+        if period not in self._tokens:
+            form = {"grant_type": "password", "client_id": "admin-cli", "username": "admin", "password": "admin"}
+            self._tokens[period] = (
+                KeycloakRealm(self.http, "master").ask_for_token(**form).raise_for_status().json()["access_token"]
+            )
+        return self._tokens[period]
