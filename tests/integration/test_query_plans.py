@@ -455,15 +455,12 @@ async def test_turns_are_given_and_claimed_without_reading_a_backlog(empty: str,
     assert accounts.rows_read <= 2 * NEXT_TURNS, accounts.plan
 
 
-@pytest.mark.parametrize("status", [None, ImageStatus.COMPLETED])
-@pytest.mark.parametrize("before", [None, id_of(1000)], ids=["first", "later"])
-async def test_a_page_of_a_large_owner_is_found_without_reading_newer_images(
-    empty: str, status: ImageStatus | None, before: UUID | None
-) -> None:
+async def test_a_page_of_a_large_owner_is_found_without_reading_newer_images(empty: str) -> None:
     await execute(empty, _MANY_ROWS.replace("100000", "20000").replace("n % 200", "(n > 8000)::int"))
     await execute(empty, "VACUUM ANALYZE images")
-    found = await explained(empty, lambda store: store.page(owner="owner-0", status=status, before=before, limit=21))
-    assert sum(each.rows_read for each in found) <= 30, [each.plan for each in found]
+    for status, before in product((None, ImageStatus.COMPLETED), (None, id_of(1000))):
+        found = await explained(empty, methodcaller("page", owner="owner-0", status=status, before=before, limit=21))
+        assert sum(each.rows_read for each in found) <= 30, (status, before, [each.plan for each in found])
 
 
 async def test_an_image_is_found_without_reading_a_backlog_that_the_statistics_do_not_know(empty: str) -> None:
