@@ -1,4 +1,4 @@
-"""`migrate` runs while a release's own gateway and worker serve. Then today's programs take over."""
+"""`migrate` runs while a release's own gateway and worker serve 100,000 images. Then today's programs take over."""
 
 import asyncio
 import subprocess
@@ -22,10 +22,10 @@ from tests.support.stack import Process, Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
+IMAGES = 100_000
 PHOTO = photo_jpeg(96, 64)
-# The last release comes first, with 100,000 images. Its migration is short, so the dump runs beside one that changes `images`.
-# That one needs only enough images for many batches.
-RELEASES = {"0.12.0": ("5206dc02", 100_000, False), "0.7.0 beside a dump": ("cee2e72", 20_000, True)}
+# The last release comes first. Its migration is short, so the dump runs beside one that changes `images`.
+RELEASES = {"0.12.0": ("5206dc02", False), "0.7.0 beside a dump": ("cee2e72", True)}
 
 
 class Traffic:
@@ -100,13 +100,13 @@ async def start_beside_a_dump(url, start, traffic):
     return migration
 
 
-@pytest.mark.parametrize(("commit", "images", "beside_a_dump"), RELEASES.values(), ids=RELEASES)
-def test_no_request_fails_and_no_upload_is_lost(commit, images, beside_a_dump, settings, tmp_path):
+@pytest.mark.parametrize(("commit", "beside_a_dump"), RELEASES.values(), ids=RELEASES)
+def test_no_request_fails_and_no_upload_is_lost(commit, beside_a_dump, settings, tmp_path):
     program = program_of(commit, tmp_path / "release")
     with own_services(settings) as services, closing(Stack(tmp_path, services, settings.issuer, program)) as stack:
         url = services["POSTGRES_URL"]
         assert Process(["migrate"], services, tmp_path / "first.log", program).wait(120) == 0
-        asyncio.run(add_images(url, images))
+        asyncio.run(add_images(url, IMAGES))
         stack.start()
         traffic = Traffic(stack)
 
