@@ -139,15 +139,21 @@ def stack(request: pytest.FixtureRequest) -> Stack:
 @pytest.fixture(params=["serve", "services"])
 def own_stack(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) -> Iterator[Stack]:
     """The same for tests that kill and restart it. Nobody else's workers do its work."""
+    with stack_of_its_own(request.param, settings, tmp_path) as stack:
+        yield stack
+
+
+@contextmanager
+def stack_of_its_own(mode: str, settings: Settings, folder: Path) -> Iterator[Stack]:
     with ExitStack() as services:
-        if request.param == "embedded":
-            stack = Stack(tmp_path, {}, None)
-        elif request.param == "serve":
-            stack = OneServer(tmp_path, {})
+        if mode == "embedded":
+            stack = Stack(folder, {}, None)
+        elif mode == "serve":
+            stack = OneServer(folder, {})
         else:
             environment = services.enter_context(own_services(settings))
             migrate(environment)
-            stack = Stack(tmp_path, environment, settings.issuer)
-        stack.environment |= {"TMPDIR": str(tmp_path), "LEASE_SECONDS": "5"}
+            stack = Stack(folder, environment, settings.issuer)
+        stack.environment |= {"TMPDIR": str(folder), "LEASE_SECONDS": "5"}
         with _running(stack, workers=1):
             yield stack

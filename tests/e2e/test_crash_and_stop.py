@@ -9,12 +9,28 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from common.ports.blob_store import IN_MEMORY_BYTES
+from tests.e2e.conftest import stack_of_its_own
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
 
 # Long enough to be interrupted, with a small upload.
 LONG = "resize:2000|blur:3|resize:100"
+
+
+@pytest.fixture(scope="module", params=["serve", "services"])
+def shared_stack(request, settings, tmp_path_factory):
+    with stack_of_its_own(request.param, settings, tmp_path_factory.mktemp(request.param)) as stack:
+        yield stack
+
+
+@pytest.fixture
+def own_stack(shared_stack):
+    """A test goes on with the programs that the one before it has restarted."""
+    if not (shared_stack.gateway and all(process.is_running() for process in shared_stack.processes())):
+        shared_stack.kill()
+        shared_stack.start()
+    return shared_stack
 
 
 def test_what_was_accepted_is_finished_after_kill_9(own_stack: Stack) -> None:
@@ -34,10 +50,10 @@ def test_what_was_accepted_is_finished_after_kill_9(own_stack: Stack) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("own_stack", ["embedded", "serve", "services"], indirect=True)
+@pytest.mark.parametrize("shared_stack", ["serve", "services", "embedded"], indirect=True)
 def test_sigterm_finishes_what_runs_and_the_next_start_finds_everything_as_it_was(own_stack: Stack) -> None:
     # given a busy service
-    user = own_stack.as_user()
+    user, earlier_tracebacks = own_stack.as_user(), own_stack.log().count("Traceback")
     done_id = own_stack.upload(user, photo_jpeg(400, 300)).json()["id"]
     done = own_stack.final(user, done_id)
     ids = [own_stack.upload(user, photo_jpeg(64, 48), processing=LONG).json()["id"] for _ in range(8)]
@@ -48,7 +64,7 @@ def test_sigterm_finishes_what_runs_and_the_next_start_finds_everything_as_it_wa
 
     # then
     assert set(codes) == {0}, own_stack.log()
-    assert "Traceback" not in own_stack.log()
+    assert own_stack.log().count("Traceback") == earlier_tracebacks, own_stack.log()
 
     # and the token is still good, because its key was kept
     own_stack.start()

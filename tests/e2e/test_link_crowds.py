@@ -22,11 +22,10 @@ pytestmark = pytest.mark.slow
 CLIENTS = 1000
 # Takes about a second, so that the whole crowd waits.
 STEPS = "resize:4000|blur:2|blur:3|blur:4|blur:5|resize:300"
-OF_THE_LINK = "FROM images WHERE upload_id IS NOT NULL"
 
 
-@pytest.fixture
-def stacks(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Stack]]:
+@pytest.fixture(scope="module")
+def shared_stacks(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Stack]]:
     """Two gateways of one service. The first has the worker."""
     allow_open_files()
     with own_services(settings) as environment, ExitStack() as running:
@@ -37,6 +36,14 @@ def stacks(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iter
             running.enter_context(closing(stack)).start(workers)
             stacks.append(stack)
         yield stacks
+
+
+@pytest.fixture
+def stacks(shared_stacks: list[Stack]) -> list[Stack]:
+    """Starts the second gateway again if a test has killed it."""
+    if shared_stacks[1].gateway is None:
+        shared_stacks[1].start_gateway()
+    return shared_stacks
 
 
 @contextmanager
@@ -67,26 +74,28 @@ async def ask(stack: Stack, path: str) -> bytes | None:
     return response.partition(b"\r\n\r\n")[2] or None
 
 
-@pytest.mark.parametrize("killed", ["nobody", "gateway", "worker"])
+@pytest.mark.parametrize("killed", ["nobody", "worker", "gateway"])
 async def test_all_get_the_picture_and_it_is_made_once(stacks: list[Stack], killed: str) -> None:
     # given
     first, second = stacks
+    worker = first.workers[-1]
     user, database = first.as_user(), first.environment["POSTGRES_URL"]
     image = first.final(user, first.upload(user, photo_jpeg(640, 480)).json()["id"])
     link = first.http.post(f"/api/v1/images/{image['id']}/links", headers=user, json={"processing": STEPS})
     path = urlsplit(link.json()["url"]).path
+    of_the_link = f"FROM images WHERE upload_id = '{image['id']}'"
 
     # when the worker begins only after the crowd has come
-    first.workers[0].send(signal.SIGSTOP)
+    worker.send(signal.SIGSTOP)
     crowd = asyncio.gather(*(ask(stacks[number % 2], path) for number in range(CLIENTS)))
-    await poll(database, f"SELECT count(*) {OF_THE_LINK} AND status = 'queued'", 1)
-    with renders_held(first.workers[0].pid):
-        first.workers[0].send(signal.SIGCONT)
-        await poll(database, f"SELECT sum(attempts) {OF_THE_LINK}", 1)
+    await poll(database, f"SELECT count(*) {of_the_link} AND status = 'queued'", 1)
+    with renders_held(worker.pid):
+        worker.send(signal.SIGCONT)
+        await poll(database, f"SELECT sum(attempts) {of_the_link}", 1)
         if killed == "gateway":
             second.kill()
         elif killed == "worker":
-            first.workers[0].kill()
+            worker.kill()
             first.start_worker()
     pictures = await crowd
 
@@ -95,4 +104,4 @@ async def test_all_get_the_picture_and_it_is_made_once(stacks: list[Stack], kill
     [picture] = {each or await ask(first, path) for each in pictures}
     assert picture is not None
     assert picture.startswith(b"\xff\xd8")
-    await poll(database, f"SELECT sum(attempts) {OF_THE_LINK}", 2 if killed == "worker" else 1)
+    await poll(database, f"SELECT sum(attempts) {of_the_link}", 2 if killed == "worker" else 1)

@@ -1,11 +1,12 @@
 """More than can be done now: uploads are taken or told to come back, in bounded time and memory.
 
-On the real services, with a database and queues of each test's own."""
+On the real services, with a database and queues of their own."""
 
 import asyncio
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -40,12 +41,23 @@ class Overload:
         self.settings = settings
         self.database = stack.environment["POSTGRES_URL"]
         self.vhost = urlsplit(stack.environment["RABBITMQ_URL"]).path[1:]
-        stack.start_gateway()
+        self._loop = asyncio.Runner(loop_factory=asyncio.new_event_loop)
+        self._connection = self._loop.run(asyncpg.connect(self.database))
         assert stack.gateway is not None
         self.gateway: Process = stack.gateway
         self.user = stack.as_user()
+        self._earlier_ids = [row["id"] for row in self._loop.run(self._connection.fetch("SELECT id FROM images"))]
         assert stack.upload(self.user, SMALL, priority="low").status_code == 202  # connects everything
         self._at_first = resident_bytes(self.gateway)
+
+    def close(self) -> None:
+        """Leaves the gateway without a worker, as the next test expects it."""
+        self._loop.run(self._connection.close())
+        self._loop.close()
+        while self.stack.workers:
+            worker = self.stack.workers.pop()
+            worker.stop()
+            worker.log.rename(worker.log.with_stem(f"worker-ended-{worker.pid}"))
 
     @property
     def gateway_grew_bytes(self) -> int:
@@ -74,17 +86,8 @@ class Overload:
         management(self.settings, "DELETE", f"policies/{self.vhost}/full")
 
     def rows(self) -> list[asyncpg.Record]:
-        """The status of each image."""
-
-        async def ask() -> list[asyncpg.Record]:
-            connection = await asyncpg.connect(self.database)
-            try:
-                rows: list[asyncpg.Record] = await connection.fetch("SELECT status FROM images")
-            finally:
-                await connection.close()
-            return rows
-
-        return asyncio.run(ask())
+        """The status of each of this test's images."""
+        return self._loop.run(self._connection.fetch("SELECT status FROM images WHERE id <> ALL($1)", self._earlier_ids))
 
     def wait_until_done(self, seconds: float) -> None:
         wait_until(lambda: {row["status"] for row in self.rows()} == {"completed"}, "all images to be completed", seconds)
@@ -104,20 +107,26 @@ def resident_bytes(process: Process) -> int:
     return int(line.split()[1]) * 1024
 
 
-@pytest.fixture
-def environment(settings: Settings) -> Iterator[dict[str, str]]:
+@contextmanager
+def running_gateway(settings: Settings, folder: Path, **more: str) -> Iterator[Stack]:
     with own_services(settings) as environment:
         migrate(environment)
-        yield environment | {"RATE_LIMIT": "off", "WORKER_PROCESSES": "1", "DISPATCH_INTERVAL_SECONDS": "0.2"}
+        environment |= {"RATE_LIMIT": "off", "WORKER_PROCESSES": "1", "DISPATCH_INTERVAL_SECONDS": "0.2"}
+        with closing(Stack(folder, environment | more, settings.issuer)) as stack:
+            stack.start_gateway()
+            yield stack
+
+
+@pytest.fixture(scope="module")
+def shared_gateway(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
+    with running_gateway(settings, tmp_path_factory.mktemp("overload")) as stack:
+        yield stack
 
 
 @pytest.fixture
-def overload(environment: dict[str, str], settings: Settings, tmp_path: Path) -> Iterator[Overload]:
-    stack = Stack(tmp_path, environment, settings.issuer)
-    try:
-        yield Overload(stack, settings)
-    finally:
-        stack.close()
+def overload(shared_gateway: Stack, settings: Settings) -> Iterator[Overload]:
+    with closing(Overload(shared_gateway, settings)) as overload:
+        yield overload
 
 
 def test_a_full_queue_keeps_nobody_from_uploading_and_nothing_else_from_going_on(overload: Overload) -> None:
@@ -155,7 +164,7 @@ def test_images_without_a_message_do_not_wait_beside_an_idle_worker(overload: Ov
 
 def test_hundreds_of_waiting_images(overload: Overload) -> None:
     # when
-    responses = overload.upload(300)
+    responses = overload.upload(300, processing="flip")
     # then
     assert {response.status_code for response, _ in responses} == {202}
     assert max(seconds for _, seconds in responses) < BOUND_SECONDS
@@ -175,13 +184,11 @@ def test_hundreds_of_waiting_images(overload: Overload) -> None:
     assert overload.gateway_grew_bytes < MAY_GROW_BYTES
 
 
-def test_a_store_that_stops_responding(environment: dict[str, str], settings: Settings, tmp_path: Path) -> None:
+def test_a_store_that_stops_responding(settings: Settings, tmp_path: Path) -> None:
     store = urlsplit(f"//{settings.minio_endpoint.rpartition('/')[2]}")
     with Proxy(store.port or 9000, store.hostname or "127.0.0.1") as proxy:
         slow = {"MINIO_ENDPOINT": f"127.0.0.1:{proxy.port}", "SERVICE_TIMEOUT_SECONDS": "4", "MAX_CONCURRENT_UPLOADS": "6"}
-        stack = Stack(tmp_path, environment | slow, settings.issuer)
-        try:
-            overload = Overload(stack, settings)
+        with running_gateway(settings, tmp_path, **slow) as stack, closing(Overload(stack, settings)) as overload:
             # given
             proxy.freeze()
             # when
@@ -209,5 +216,3 @@ def test_a_store_that_stops_responding(environment: dict[str, str], settings: Se
             stack.start_worker()
             overload.wait_until_done(60)
             assert len(overload.rows()) == 1 + taken
-        finally:
-            stack.close()
