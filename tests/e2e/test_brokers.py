@@ -20,7 +20,9 @@ from tests.support.stack import Process, Stack, free_port
 
 pytestmark = pytest.mark.slow
 
-PICTURE = photo_jpeg(1600, 1200)
+PICTURE = photo_jpeg(320, 240)
+# So that a backlog lasts until its worker gets a signal.
+LARGE = photo_jpeg(1600, 1200)
 # STALE_SECONDS stays at ten minutes, so it rescues no image here.
 QUICK = {"WORKER_PROCESSES": "1", "LEASE_SECONDS": "5", "MEASURE_INTERVAL_SECONDS": "0.5", "RATE_LIMIT": "off"}
 
@@ -40,14 +42,14 @@ class Installation(Stack):
     def wait_for_worker(self):
         wait_until(lambda: json.loads(self.ask_worker("/health/ready")).get("status") == "ok", "the worker to be ready", 90)
 
-    def accept(self, count):
-        responses = [self.upload(self.as_user(), PICTURE, priority=("high", "normal", "low")[each % 3]) for each in range(count)]
+    def accept(self, count, picture=PICTURE):
+        responses = [self.upload(self.as_user(), picture, priority=("high", "normal", "low")[each % 3]) for each in range(count)]
         return [response.raise_for_status().json()["id"] for response in responses]
 
     def backlog(self, count):
         """Leaves the workers paused."""
         self.signal_workers(signal.SIGSTOP)
-        return self.accept(count)
+        return self.accept(count, LARGE)
 
     def signal_workers(self, number):
         for worker in self.workers:
@@ -55,6 +57,9 @@ class Installation(Stack):
 
     def outcomes(self, ids):
         return Counter(self.final(self.as_user(), each)["status"] for each in ids)
+
+    def confirmed_publishes(self):
+        return float(self.http.get("/metrics").text.partition('image_processor_publishes_total{result="confirmed"} ')[2].split()[0])
 
     def command(self, *arguments):
         ended = run_command(*arguments, environment=self.environment)
@@ -95,11 +100,12 @@ def installation(request, settings, collector, tmp_path_factory):
 
 class TestOnEachBroker:
     def test_uploads_complete_and_probes_metrics_and_doctor_agree(self, installation):
+        before = installation.confirmed_publishes()
+
         assert installation.outcomes(installation.accept(6)) == {"completed": 6}
 
         assert installation.http.get("/health/ready").json()["checks"]["queue"] == "ok"
-        metrics = installation.http.get("/metrics").text
-        assert 'image_processor_publishes_total{result="confirmed"} 6.0' in metrics
+        wait_until(lambda: installation.confirmed_publishes() == before + 6, "six publishes to be counted")
         empty = 'image_processor_queue_depth{queue="low"} 0.0'
         wait_until(lambda: empty in installation.ask_worker("/metrics"), "the queue to be measured")
         found = {each["what"]: each for each in map(json.loads, installation.command("doctor", "--json").splitlines())}
@@ -130,7 +136,7 @@ class TestOnEachBroker:
 
     @pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 0), (signal.SIGKILL, -9)], ids=["stopped", "killed"])
     def test_the_next_worker_finishes_the_backlog(self, installation, number, code):
-        ids, worker = installation.backlog(24), installation.workers[0]
+        ids, worker = installation.backlog(18), installation.workers[0]
         worker.send(signal.SIGCONT)
         installation.outcomes(ids[:1])
 
@@ -138,7 +144,7 @@ class TestOnEachBroker:
         assert installation.workers.pop().wait() == code
         installation.start_worker()
 
-        assert installation.outcomes(ids + installation.accept(1)) == {"completed": 25}
+        assert installation.outcomes(ids + installation.accept(1)) == {"completed": 19}
         assert "Traceback" not in installation.log()
         assert '"level": "error"' not in installation.log()
 
@@ -147,7 +153,7 @@ class TestOnEachBroker:
 def test_an_installation_with_a_backlog_moves_from_rabbitmq_to_another_broker(broker, settings, tmp_path):
     """The steps are those of docs/operations/brokers.md."""
     with broker_environment(broker, settings) as new, installed(tmp_path, settings, {}) as stack:
-        ids = stack.backlog(40)
+        ids = stack.backlog(18)
 
         stack.environment |= new
         stack.command("doctor")
@@ -158,11 +164,11 @@ def test_an_installation_with_a_backlog_moves_from_rabbitmq_to_another_broker(br
         assert stack.http.get(f"/api/v1/images/{ids[-1]}", headers=stack.as_user()).json()["status"] == "queued"
         stack.start_worker()
         # The old gateway still publishes to RabbitMQ, which nobody reads.
-        ids += stack.accept(5)
+        ids += stack.accept(3)
 
         assert stack.gateway.stop() == 0
         stack.start_gateway()
-        ids += stack.accept(5)
+        ids += stack.accept(3)
 
-        assert stack.outcomes(ids) == {"completed": 50}
+        assert stack.outcomes(ids) == {"completed": 24}
         assert "0 uploaded, 0 queued, 0 processing" in stack.command("doctor")

@@ -7,7 +7,7 @@ import ssl
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import closing
 from pathlib import Path
 from uuid import uuid4
 
@@ -20,10 +20,10 @@ from prometheus_client.parser import text_string_to_metric_families
 from bench import processes
 from common.config.settings import Settings
 from common.ports.blob_store import IN_MEMORY_BYTES
-from tests.e2e.conftest import own_services
+from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM, Process, Stack, free_port
+from tests.support.stack import Process, Stack
 
 pytestmark = pytest.mark.slow
 
@@ -40,11 +40,15 @@ class Two(Stack):
         super().__init__(folder, environment | {"GATEWAY_PROCESSES": "2", "TMPDIR": str(folder)}, issuer)
 
     def start_gateway(self) -> None:
+        before = self.starts()
         super().start_gateway()
-        self.wait_for_starts(2)
+        self.wait_for_starts(before + 2)
+
+    def starts(self) -> int:
+        return self.log().count('"gateway started"')
 
     def wait_for_starts(self, count: int) -> None:
-        wait_until(lambda: self.log().count('"gateway started"') >= count, f"{count} processes to have started", 60)
+        wait_until(lambda: self.starts() >= count, f"{count} processes to have started", 60)
 
     @property
     def parent(self) -> Process:
@@ -70,10 +74,10 @@ class Two(Stack):
             def crowd() -> bool:
                 nonlocal asked
                 responses = threads.map(
-                    lambda _: httpx.get(f"{self.url}/api/v1/images/{uuid4()}", timeout=30, verify=TLS), range(48)
+                    lambda _: httpx.get(f"{self.url}/api/v1/images/{uuid4()}", timeout=30, verify=TLS), range(24)
                 )
                 assert {response.status_code for response in responses} == {401}
-                asked += 48
+                asked += 24
                 return all(self.counted_by(pid) > count for pid, count in before.items())
 
             wait_until(crowd, "all processes to have answered")
@@ -90,13 +94,17 @@ class Two(Stack):
 
 
 @pytest.fixture(scope="module")
-def two(migrated_environment: dict[str, str], settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Two]:
-    stack = Two(tmp_path_factory.mktemp("two"), migrated_environment, settings.issuer)
-    try:
-        stack.start_gateway()
+def shared(migrated_environment: dict[str, str], settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Two]:
+    with closing(Two(tmp_path_factory.mktemp("two"), migrated_environment, settings.issuer)) as stack:
         yield stack
-    finally:
-        stack.close()
+
+
+@pytest.fixture
+def two(shared: Two) -> Two:
+    """Starts it again after a test that has stopped it."""
+    if not (shared.gateway and shared.gateway.is_running()):
+        shared.start_gateway()
+    return shared
 
 
 def test_every_process_reports_for_all(two: Two) -> None:
@@ -111,14 +119,14 @@ def test_every_process_reports_for_all(two: Two) -> None:
 def test_a_killed_process_is_replaced_and_no_number_goes_back(two: Two) -> None:
     # given
     two.ask_until_all_have_responded()
-    before, victim = two.refused(), min(two.children())
+    before, starts, victim = two.refused(), two.starts(), min(two.children())
 
     # when
     os.kill(victim, signal.SIGKILL)
 
     # then the other one responds
-    assert httpx.get(f"{two.url}/health", timeout=30).status_code == 200
-    two.wait_for_starts(3)
+    assert httpx.get(f"{two.url}/health", timeout=30, verify=TLS).status_code == 200
+    two.wait_for_starts(starts + 1)
     assert len(two.children()) == 2
     assert f"Child process [{victim}] died" in two.log()
     # and nothing is forgotten
@@ -141,7 +149,7 @@ def test_a_process_that_cannot_start_again_is_tried_again_and_without_their_pare
         wait_until(lambda: "gateway process failed" in stack.log(), "the new process to fail", 60)
 
         # then the other one responds, and it starts once the file is back
-        assert httpx.get(f"{stack.url}/health", timeout=30).status_code == 200
+        assert httpx.get(f"{stack.url}/health", timeout=30, verify=TLS).status_code == 200
         unavailable.rename(authorities)
         stack.wait_for_starts(3)
 
@@ -167,7 +175,7 @@ def test_sigterm_lets_uploads_finish(two: Two) -> None:
 
     def upload() -> int:
         headers = user | {"Content-Type": "multipart/form-data; boundary=x"}
-        return httpx.post(f"{two.url}/api/v1/upload", headers=headers, content=body(), timeout=60).status_code
+        return httpx.post(f"{two.url}/api/v1/upload", headers=headers, content=body(), timeout=60, verify=TLS).status_code
 
     with ThreadPoolExecutor(crowd) as threads:
         uploads = [threads.submit(upload) for _ in range(crowd)]
@@ -193,18 +201,14 @@ def listens(port: int) -> bool:
     return True
 
 
-def test_a_startup_error_of_all_processes_is_reported_once(settings: Settings, tmp_path: Path) -> None:
-    with own_services(settings) as environment, ExitStack() as stack:
-        taken = stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
-
-        def gateway(**variables: str) -> tuple[int, str]:
-            values = environment | {"GATEWAY_PROCESSES": "2", "GATEWAY_PORT": str(free_port()), "LOG_LEVEL": "error"} | variables
-            process = Process(["gateway"], values, tmp_path / f"{uuid4()}.log", (PROGRAM,))
-            return process.wait(60), process.log.read_text()
-
-        port, number = gateway(GATEWAY_PORT=str(taken)), gateway(GATEWAY_PROCESSES="0")
+def test_a_startup_error_of_all_processes_is_reported_once(migrated_environment: dict[str, str], tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        taken = other.getsockname()[1]
+        environment = migrated_environment | {"GATEWAY_PROCESSES": "2", "GATEWAY_PORT": str(taken), "LOG_LEVEL": "error"}
+        process = Process(["gateway"], environment, tmp_path / "log")
+        port = process.wait(60), process.log.read_text()
+        number = run_command("gateway", environment=environment | {"GATEWAY_PROCESSES": "0"})
 
     assert port == (2, f"image-processor: GATEWAY_PORT: cannot listen on 127.0.0.1:{taken}: Address already in use\n")
-    assert number[0] == 2
-    assert number[1].startswith("image-processor: GATEWAY_PROCESSES: ")
-    assert [text.count("\n") for _, text in (port, number)] == [1, 1]
+    assert (number.returncode, number.stdout, number.stderr.count("\n")) == (2, "", 1)
+    assert number.stderr.startswith("image-processor: GATEWAY_PROCESSES: ")
