@@ -1,8 +1,6 @@
 """A client of one embedded service that remembers what it was promised, and the audit of the five promises."""
 
 import json
-import os
-import subprocess
 from collections.abc import Callable
 from functools import cache
 from hashlib import sha256
@@ -13,10 +11,11 @@ from pathlib import Path
 import httpx
 from PIL import Image
 
+from tests.support.commands import run_command
 from tests.support.pictures import jpeg, photo
 from tests.support.polling import wait_until
 from tests.support.receivers import Message
-from tests.support.stack import PROGRAM, Stack
+from tests.support.stack import Stack
 
 # Each upload has a gray corner of its own, which its result still shows.
 GRAY_STEP = 10
@@ -87,8 +86,9 @@ class Embedded:
         assert {image["id"] for image in self.images()} == set(self.accepted)
         self._check_events()
         self.stack.stop()
-        command = [PROGRAM, "sweep", "--data", str(self.data), "--grace", "0", "--however-many"]
-        subprocess.run(command, cwd=self.stack.folder, env=os.environ | self.stack.environment, check=True, timeout=60)
+        command = ["sweep", "--data", str(self.data), "--grace", "0", "--however-many"]
+        swept = run_command(*command, environment=self.stack.environment, cwd=self.stack.folder)
+        assert swept.returncode == 0, swept.stderr
         assert self._objects() == 2 * len(self.accepted)
 
     def _check_picture(self, image_id: str) -> None:
