@@ -15,6 +15,7 @@ from typing import Any
 
 import httpx
 
+from tests.support.chaos.connections import Connections
 from tests.support.chaos.ledger import FINAL, Accepted, Ledger
 from tests.support.chaos.samples import CORRUPT, GOOD, Sample, choose
 from tests.support.chaos.ways import SECOND, WAYS
@@ -245,8 +246,6 @@ class Load:
 
 
 @asynccontextmanager
-async def open_load(urls: list[str], ledger: Ledger, **options: Any) -> AsyncIterator[Load]:
-    """`options`: of the HTTP client."""
-    limits = httpx.Limits(max_connections=400, max_keepalive_connections=100)
-    async with httpx.AsyncClient(timeout=TIME_LIMIT_SECONDS, limits=limits, trust_env=False, **options) as http:
+async def open_load(urls: list[str], ledger: Ledger) -> AsyncIterator[Load]:
+    async with httpx.AsyncClient(timeout=TIME_LIMIT_SECONDS, transport=Connections(), trust_env=False) as http:
         yield Load(urls, ledger, http)
