@@ -16,9 +16,9 @@ SEED = 2921
 
 @pytest.mark.timeout(300)
 def test_a_minute_of_faults_and_nothing_is_lost_stuck_or_wrong(servers: Servers, keycloak_url: str, tmp_path: Path) -> None:
-    output = io.StringIO()
+    options, output = Options(minutes=1, seed=SEED, rate=6, workers=2, ends_holds=True), io.StringIO()
 
-    report = chaos(Options(minutes=1, seed=SEED, rate=6, workers=2), servers, tmp_path, Console(file=output, width=180))
+    report = chaos(options, servers, tmp_path, Console(file=output, width=180))
 
     report.print_to(Console(file=output, width=180))
     assert report.exit_code == 0, output.getvalue()

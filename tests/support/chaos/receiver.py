@@ -12,12 +12,14 @@ import httpx
 from common.ports import Ports
 from tests.support.chaos.ledger import FINAL, Accepted, Row
 from tests.support.chaos.system import System
+from tests.support.databases import execute
 from tests.support.polling import eventually, wait_until
 from tests.support.receivers import Receiver
 from tests.support.sockets import Server
 
 # Longer than a delivery is held for a worker that was killed.
 DELIVERED_SECONDS = 120.0
+HOLDS_ENDED = "UPDATE deliveries SET due_at = now() WHERE attempts > 0 AND due_at < now() + interval '1 minute'"
 # The first responses are errors, so some events are sent again.
 REFUSED = 5
 RECONNECT_SECONDS = 0.2
@@ -91,6 +93,11 @@ async def judge_followed(ids: Collection[str], receiver: Receiver) -> list[str]:
     wrong = [f"the stream didn't tell the event {event_id}" for event_id in expected - set(ids)]
     wrong += [f"only the stream told the event {event_id}" for event_id in set(ids) - expected]
     return wrong + [f"the stream told the event {event_id} {times} times" for event_id, times in Counter(ids).items() if times > 1]
+
+
+def end_holds(system: System) -> None:
+    """Saves the minute for which a delivery is held if a fault has interrupted it. One that is held for longer stays so."""
+    asyncio.run(execute(system.settings.postgres_url.get_secret_value(), HOLDS_ENDED))
 
 
 def wait_until_delivered(system: System) -> None:

@@ -27,7 +27,7 @@ from tests.support.chaos.load import Load, make_orders, open_load
 from tests.support.chaos.newcomers import Newcomers
 from tests.support.chaos.one_server import running_serve
 from tests.support.chaos.origin import Origin, running_origin
-from tests.support.chaos.receiver import following, judge_followed, judge_told, receiving, summary, wait_until_delivered
+from tests.support.chaos.receiver import end_holds, following, judge_followed, judge_told, receiving, summary, wait_until_delivered
 from tests.support.chaos.report import Report, Times
 from tests.support.chaos.samples import RENDER_MEMORY_BYTES, make_samples
 from tests.support.chaos.servers import ROOT, Servers, running_servers
@@ -54,6 +54,7 @@ class Options:
     workers: int
     only_broker: bool = False
     serve: str | None = None
+    ends_holds: bool = False
 
     @property
     def seconds(self) -> float:
@@ -133,6 +134,8 @@ class Run:
         """Returns the rows of uploads, once their results are fetched and their events delivered."""
         rows = await asyncio.to_thread(wait_until_idle, self.system, DRAIN_SECONDS)
         await self._fetch_all(load, rows)
+        if self.options.ends_holds:
+            await asyncio.to_thread(end_holds, self.system)
         await asyncio.to_thread(wait_until_delivered, self.system)
         return {image_id: row for image_id, row in rows.items() if row.owner != OWNER}
 
