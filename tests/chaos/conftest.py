@@ -1,11 +1,11 @@
-"""The services that chaos tests break, once for the session; and a system on them, for each test."""
+"""The services that chaos tests break, once for the session; and a system on them, which the tests of a file share."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
+from tests.support.chaos.reuse import renew
 from tests.support.chaos.servers import Servers, running_servers
 from tests.support.chaos.system import System, running_system
 from tests.support.programs import missing
@@ -21,8 +21,21 @@ def servers() -> Iterator[Servers]:
         yield running
 
 
-@pytest.fixture
-def system(tmp_path: Path, servers: Servers, keycloak_url: str) -> Iterator[System]:
-    """One gateway and one worker; their names in the services are their own."""
-    with running_system(tmp_path, servers) as system:
+@pytest.fixture(scope="module")
+def shared_system(tmp_path_factory: pytest.TempPathFactory, servers: Servers, keycloak_url: str) -> Iterator[System]:
+    with running_system(tmp_path_factory.mktemp("system"), servers, workers=0) as system:
         yield system
+
+
+@pytest.fixture
+def system(shared_system: System) -> System:
+    """One gateway and one worker, both ready, and no image."""
+    renew(shared_system, with_worker=True)
+    return shared_system
+
+
+@pytest.fixture
+def idle_system(shared_system: System) -> System:
+    """A gateway and no worker yet."""
+    renew(shared_system, with_worker=False)
+    return shared_system

@@ -4,7 +4,6 @@ import asyncio
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from pathlib import Path
 
 import asyncpg
 import httpx
@@ -12,8 +11,7 @@ import httpx
 from tests.support.chaos import moody
 from tests.support.chaos.moody import SLOW, SLOW_SECONDS, with_mood
 from tests.support.chaos.samples import GOOD, make_samples, rendered
-from tests.support.chaos.servers import Servers
-from tests.support.chaos.system import System, running_system
+from tests.support.chaos.system import System
 from tests.support.polling import wait_until
 
 SAMPLES = make_samples(4)[GOOD]
@@ -39,7 +37,7 @@ def refused_in_time(system: System) -> httpx.Response:
 
 def accepts_again(system: System) -> None:
     """An operator would see it by /health/ready; a client by its next try."""
-    wait_until(lambda: httpx.get(f"{system.gateways[0].url}/health/ready").status_code == 200, "the gateway to be ready", 30)
+    wait_until(lambda: system.read("/health/ready").status_code == 200, "the gateway to be ready", 30)
     accept_some(system, 2)
 
 
@@ -57,7 +55,7 @@ def test_killed(system: System) -> None:
     accept_some(system)
     system.servers.postgres.kill()
     refused_in_time(system)
-    assert httpx.get(f"{system.gateways[0].url}/health/ready").status_code == 503
+    assert system.read("/health/ready").status_code == 503
 
     system.servers.postgres.start()
 
@@ -118,21 +116,21 @@ def test_a_table_that_is_locked(system: System) -> None:
     assert "refused.jpg" not in {row.filename for row in system.inventory.rows().values() if not row.deleted}
 
 
-def test_a_commit_that_arrives_when_the_gateway_has_given_up_already(tmp_path: Path, servers: Servers, keycloak_url: str) -> None:
+def test_a_commit_that_arrives_when_the_gateway_has_given_up_already(idle_system: System) -> None:
     """What was refused is kept from ever being there, also where the statement was only late."""
-    with running_system(tmp_path, servers, workers=0) as system:
-        accept_some(system, 3)
-        way = system.proxies["postgres"]
-        way.hold(b"refused.jpg")
-        refused_in_time(system)
+    system = idle_system
+    accept_some(system, 3)
+    way = system.proxies["postgres"]
+    way.hold(b"refused.jpg")
+    refused_in_time(system)
 
-        conflicts = servers.postgres.log.read_text().count(CONFLICT)
-        way.heal()
-        wait_until(lambda: servers.postgres.log.read_text().count(CONFLICT) > conflicts, "the late statement to fail")
+    conflicts = system.servers.postgres.log.read_text().count(CONFLICT)
+    way.heal()
+    wait_until(lambda: system.servers.postgres.log.read_text().count(CONFLICT) > conflicts, "the late statement to fail")
 
-        system.start_worker()
-        system.audit(within_seconds=60)
-        assert "refused.jpg" not in {row.filename for row in system.inventory.rows().values() if not row.deleted}
+    system.start_worker()
+    system.audit(within_seconds=60)
+    assert "refused.jpg" not in {row.filename for row in system.inventory.rows().values() if not row.deleted}
 
 
 def test_a_lost_response_to_a_commit(system: System) -> None:
@@ -142,7 +140,7 @@ def test_a_lost_response_to_a_commit(system: System) -> None:
     assert response.status_code == 503, response.text
     system.proxies["postgres"].heal()
     system.proxies["postgres"].reset()
-    wait_until(lambda: httpx.get(f"{system.gateways[0].url}/health/ready").status_code == 200, "the gateway to be ready", 30)
+    wait_until(lambda: system.read("/health/ready").status_code == 200, "the gateway to be ready", 30)
 
     again = system.upload(SAMPLES[0].content, name="in doubt.jpg", key="in doubt")
 
@@ -152,14 +150,14 @@ def test_a_lost_response_to_a_commit(system: System) -> None:
     assert [row.filename for row in system.inventory.rows().values() if not row.deleted] == ["in doubt.jpg"]
 
 
-def test_restarted_while_a_picture_is_rendered_costs_it_no_attempt(tmp_path: Path, servers: Servers, keycloak_url: str) -> None:
-    with running_system(tmp_path, servers, workers=0, MAX_ATTEMPTS="1", LEASE_SECONDS="60") as system:
-        worker = system.start_worker(moody.PROGRAM)
-        system.accept(rendered("slow", GOOD, with_mood(SLOW), ""))
-        wait_until(lambda: system.metric(worker, "image_processor_in_progress") > 0, "the render", 30)
+def test_restarted_while_a_picture_is_rendered_costs_it_no_attempt(idle_system: System) -> None:
+    system = idle_system
+    worker = system.start_worker(moody.PROGRAM, MAX_ATTEMPTS="1", LEASE_SECONDS="60")
+    system.accept(rendered("slow", GOOD, with_mood(SLOW), ""))
+    wait_until(lambda: system.metric(worker, "image_processor_in_progress") > 0, "the render", 30)
 
-        system.servers.postgres.stop()
-        time.sleep(SLOW_SECONDS)
-        system.servers.postgres.start()
+    system.servers.postgres.stop()
+    time.sleep(SLOW_SECONDS)
+    system.servers.postgres.start()
 
-        system.audit(within_seconds=60)
+    system.audit(within_seconds=60)

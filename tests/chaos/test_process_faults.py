@@ -1,7 +1,6 @@
 """Programs of ours that are killed or paused, or lose their renderers: every accepted image ends all the same, once."""
 
 import signal
-from collections.abc import Iterator
 from pathlib import Path
 
 import httpx
@@ -11,8 +10,7 @@ from tests.support.chaos import moody
 from tests.support.chaos.faulty import faulty
 from tests.support.chaos.moody import DEADLY, with_mood
 from tests.support.chaos.samples import GOOD, Sample, make_samples
-from tests.support.chaos.servers import Servers
-from tests.support.chaos.system import Program, System, running_system
+from tests.support.chaos.system import Program, System
 from tests.support.polling import wait_until
 
 SAMPLES = make_samples(4)[GOOD]
@@ -20,13 +18,8 @@ SIGKILLED = -signal.SIGKILL
 # The calls to the ports that change something, in their order. A test fails if one of them isn't made.
 CALLS_OF_AN_UPLOAD = ["blobs.put", "images.add", "queue.publish", "dispatch.mark_published"]
 CALLS_OF_A_JOB = ["jobs.claim_next", "blobs.read", "blobs.put", "jobs.complete"]
-
-
-@pytest.fixture
-def idle_system(tmp_path: Path, servers: Servers, keycloak_url: str) -> Iterator[System]:
-    """A gateway and no worker yet; pictures have as many attempts as it takes."""
-    with running_system(tmp_path, servers, workers=0, MAX_ATTEMPTS="100") as system:
-        yield system
+# Pictures have as many attempts as it takes.
+MANY_ATTEMPTS = {"MAX_ATTEMPTS": "100"}
 
 
 def attempts(system: System) -> dict[str, int]:
@@ -57,14 +50,14 @@ def test_a_gateway_killed_between_any_two_steps_of_an_upload(system: System) -> 
 def test_a_worker_killed_at_any_step_of_a_job(idle_system: System) -> None:
     # given workers of which each dies at one step, whichever image it has
     system = idle_system
-    system.start(workers=[faulty(call, after=True) for call in CALLS_OF_A_JOB])
+    system.start(workers=[faulty(call, after=True) for call in CALLS_OF_A_JOB], **MANY_ATTEMPTS)
     for _ in CALLS_OF_A_JOB:
         system.accept(SAMPLES[0])
     for call, doomed in zip(CALLS_OF_A_JOB, system.workers, strict=True):
         assert doomed.wait() == SIGKILLED, call
 
     # when
-    system.start_worker()
+    system.start_worker(**MANY_ATTEMPTS)
 
     # then
     system.audit(within_seconds=60)
@@ -74,11 +67,11 @@ def test_a_worker_killed_at_any_step_of_a_job(idle_system: System) -> None:
 def test_a_worker_that_sleeps_longer_than_its_lease_cannot_finish_over_another(idle_system: System) -> None:
     # given a worker that falls asleep with its result in hand
     system = idle_system
-    sleeper = system.start_worker(faulty("blobs.put", do="stop"))
+    sleeper = system.start_worker(faulty("blobs.put", do="stop"), **MANY_ATTEMPTS)
     accepted = system.accept(SAMPLES[0])
     wait_until(lambda: is_stopped(sleeper), "the worker to fall asleep", 30)
     # while another takes over
-    other = system.start_worker()
+    other = system.start_worker(LEASE_SECONDS="60", **MANY_ATTEMPTS)
     wait_until(lambda: system.metric(other, "image_processor_processed_total", outcome="completed") == 1, "the other", 30)
 
     # when it wakes
@@ -95,22 +88,20 @@ def is_stopped(program: Program) -> bool:
     return Path(f"/proc/{program.pid}/stat").read_text().rpartition(") ")[2].split()[0] == "T"
 
 
-def test_a_picture_that_kills_its_renderer_each_time_ends_with_the_dead_letters_and_alone(
-    tmp_path: Path, servers: Servers, keycloak_url: str
-) -> None:
-    with running_system(tmp_path, servers, workers=0, MAX_ATTEMPTS="3") as system:
-        # given, among its neighbours
-        deadly = Sample(name="deadly", kind="corrupt", content=with_mood(DEADLY), codes=frozenset({"attempts-exhausted"}))
-        for number in range(9):
-            system.accept(deadly if number == 4 else SAMPLES[number % len(SAMPLES)])
+def test_a_picture_that_kills_its_renderer_each_time_ends_with_the_dead_letters_and_alone(idle_system: System) -> None:
+    system = idle_system
+    # given, among its neighbours
+    deadly = Sample(name="deadly", kind="corrupt", content=with_mood(DEADLY), codes=frozenset({"attempts-exhausted"}))
+    for number in range(9):
+        system.accept(deadly if number == 4 else SAMPLES[number % len(SAMPLES)])
 
-        worker = system.start_worker(moody.PROGRAM)
+    worker = system.start_worker(moody.PROGRAM, MAX_ATTEMPTS="3", LEASE_SECONDS="60")
 
-        system.audit(within_seconds=60)
-        rows = system.inventory.rows()
-        assert sorted(row.attempts for row in rows.values())[-1] == 3
-        assert sum(row.status == "completed" for row in rows.values()) == 8
-        assert system.inventory.messages()["images.dead"] == 1
-        assert system.metric(worker, "image_processor_dead_letters_total", code="attempts-exhausted") == 1
-        assert system.metric(worker, "image_processor_retries_total", reason="attempts-exhausted") == 2
-        assert worker.is_running()
+    system.audit(within_seconds=60)
+    rows = system.inventory.rows()
+    assert sorted(row.attempts for row in rows.values())[-1] == 3
+    assert sum(row.status == "completed" for row in rows.values()) == 8
+    assert system.inventory.messages()["images.dead"] == 1
+    assert system.metric(worker, "image_processor_dead_letters_total", code="attempts-exhausted") == 1
+    assert system.metric(worker, "image_processor_retries_total", reason="attempts-exhausted") == 2
+    assert worker.is_running()

@@ -5,8 +5,6 @@ What the queue's adapter does about each fault is tested with less around it, in
 
 import time
 
-import httpx
-
 from tests.support.chaos.samples import GOOD, make_samples
 from tests.support.chaos.system import System
 from tests.support.polling import wait_until
@@ -23,7 +21,7 @@ def accept_some(system: System, count: int = 6) -> None:
 
 def ready(system: System) -> tuple[int, str, str]:
     """Returns the HTTP status, what it says of the gateway and what of the queue."""
-    response = httpx.get(f"{system.gateways[0].url}/health/ready", timeout=20, trust_env=False)
+    response = system.read("/health/ready")
     said = response.json()
     return response.status_code, said["status"], said["checks"]["queue"]
 
@@ -32,9 +30,9 @@ def publishes(system: System, result: str) -> float:
     return system.metric(system.gateways[0], "image_processor_publishes_total", result=result)
 
 
-def test_stopped_with_messages_in_the_queues_and_during_uploads(system: System) -> None:
+def test_stopped_with_messages_in_the_queues_and_during_uploads(idle_system: System) -> None:
     # given messages that wait for a worker
-    system.workers[0].kill()
+    system = idle_system
     accept_some(system)
 
     system.servers.rabbitmq.stop()
@@ -46,7 +44,7 @@ def test_stopped_with_messages_in_the_queues_and_during_uploads(system: System) 
     assert ready(system) == (200, "degraded", "unavailable")
 
     system.servers.rabbitmq.start()
-    system.restart(system.workers[0])
+    system.start_worker()
     system.audit(within_seconds=60)
 
 
@@ -78,9 +76,9 @@ def test_the_alarm_of_its_disk(system: System) -> None:
     system.audit(within_seconds=60)
 
 
-def test_its_data_wiped(system: System) -> None:
+def test_its_data_wiped(idle_system: System) -> None:
     """Queues and messages are gone."""
-    system.workers[0].kill()
+    system = idle_system
     accept_some(system)
     rabbitmq = system.servers.rabbitmq
     rabbitmq.kill()
@@ -89,7 +87,7 @@ def test_its_data_wiped(system: System) -> None:
     system.add_vhost()
     accept_some(system, 3)
 
-    system.restart(system.workers[0])
+    system.start_worker()
 
     system.audit(within_seconds=60)
 
@@ -109,8 +107,11 @@ def test_confirms_that_never_come(system: System) -> None:
     system.audit(within_seconds=60)
 
 
-def test_connections_cut_again_and_again(system: System) -> None:
+def test_connections_cut_again_and_again(idle_system: System) -> None:
     """Some are gone while pictures are being rendered: what was done is not acknowledged, and comes again."""
+    # given a worker that loses no attempt to a busy machine
+    system = idle_system
+    system.start_worker(LEASE_SECONDS="60", SERVICE_TIMEOUT_SECONDS="10")
     accept_some(system, 3)
     system.audit(within_seconds=30)
     before = system.inventory.connections()["rabbitmq"]

@@ -2,17 +2,13 @@
 
 import math
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 import httpx
-import pytest
 
 from tests.support.chaos.samples import GOOD, make_samples
-from tests.support.chaos.servers import Servers
-from tests.support.chaos.system import Program, System, running_system
+from tests.support.chaos.system import Program, System
 from tests.support.polling import wait_until
 
 PROBERS = 10
@@ -27,13 +23,6 @@ SERVICES = {
     "rabbitmq": ("queue", "degraded"),
     "redis": ("cache", "degraded"),
 }
-
-
-@pytest.fixture
-def measuring(tmp_path: Path, servers: Servers, keycloak_url: str) -> Iterator[System]:
-    """One that measures all the time."""
-    with running_system(tmp_path, servers, MEASURE_INTERVAL_SECONDS="0.3") as system:
-        yield system
 
 
 def ready(program: Program) -> dict[str, Any]:
@@ -76,7 +65,7 @@ def test_services_that_have_gone_silent(system: System) -> None:
             assert said["http"] == (503 if status == "unavailable" else 200)
             assert said["checks"][name] == "unavailable"
             assert {other for other, word in said["checks"].items() if word != "ok"} <= {name, "consumer"}
-            assert httpx.get(f"{program.url}/health", timeout=5, trust_env=False).status_code == 200
+            assert httpx.get(f"{program.url}/health", timeout=5, trust_env=False, verify=TRUST).status_code == 200
         # and when it speaks again
         system.proxies[service].heal()
         for program in programs:
@@ -85,22 +74,23 @@ def test_services_that_have_gone_silent(system: System) -> None:
     system.audit(within_seconds=40)
 
 
-def test_a_gauge_is_nan_while_it_cannot_be_measured(measuring: System) -> None:
-    worker = measuring.workers[0]
+def test_a_gauge_is_nan_while_it_cannot_be_measured(idle_system: System) -> None:
+    system = idle_system
+    worker = system.start_worker(MEASURE_INTERVAL_SECONDS="0.3")
 
     def lag() -> float:
-        return measuring.metric(worker, "image_processor_dispatch_lag_seconds")
+        return system.metric(worker, "image_processor_dispatch_lag_seconds")
 
     def waiting() -> float:
-        return measuring.metric(worker, "image_processor_queue_depth", queue="dead")
+        return system.metric(worker, "image_processor_queue_depth", queue="dead")
 
     wait_until(lambda: (lag(), waiting()) == (0, 0), "everything to be measured")
-    measuring.proxies["postgres"].cut()
+    system.proxies["postgres"].cut()
     wait_until(lambda: math.isnan(lag()), "the database to be missed")
     assert waiting() == 0
-    measuring.proxies["postgres"].heal()
-    measuring.proxies["rabbitmq"].cut()
+    system.proxies["postgres"].heal()
+    system.proxies["rabbitmq"].cut()
     wait_until(lambda: math.isnan(waiting()) and lag() == 0, "the queue to be missed")
-    measuring.proxies["rabbitmq"].heal()
+    system.proxies["rabbitmq"].heal()
     wait_until(lambda: (lag(), waiting()) == (0, 0), "everything to be measured again")
-    assert math.isnan(measuring.metric(measuring.gateways[0], "image_processor_dispatch_lag_seconds"))
+    assert math.isnan(system.metric(system.gateways[0], "image_processor_dispatch_lag_seconds"))

@@ -42,7 +42,7 @@ def is_completed(system: System, image_id: str) -> bool:
 
 
 def check_of(system: System, name: str) -> str:
-    return str(httpx.get(f"{system.gateways[0].url}/health/ready", trust_env=False, timeout=20).json()["checks"][name])
+    return str(system.read("/health/ready").json()["checks"][name])
 
 
 def cache_reads(system: System, result: str) -> float:
@@ -54,7 +54,7 @@ def waiting_reader(system: System, image_id: str) -> Iterator[Future[httpx.Respo
     """Who has begun to wait for a final state, for longer than anything here should take."""
     with ThreadPoolExecutor(1) as thread:
         waiting = thread.submit(status_of, system, image_id, wait_seconds=25)
-        wait_until(lambda: subscribers(system) > 0, "the reader to wait", 10)
+        wait_until(lambda: subscribers(system) > 0, "the reader to wait")
         yield waiting
 
 
@@ -98,7 +98,7 @@ def test_a_waiting_reader_gets_a_response_though_redis_is_silent(system: System)
         assert time.monotonic() - started < 20
     # the worker waits for Redis in vain before it knows, and the reader may have looked meanwhile
     lost = partial(system.metric, system.workers[0], "image_processor_lost_notifications_total")
-    wait_until(lambda: lost() == 1, "the worker to give up", 10)
+    wait_until(lambda: lost() == 1, "the worker to give up")
 
     system.proxies["redis"].heal()
     system.proxies["redis"].reset()
@@ -117,8 +117,16 @@ def test_an_image_deleted_while_redis_is_unavailable_is_shown_for_a_few_seconds_
     user = system.as_user()
     deleted = in_time(lambda: httpx.delete(system.gateways[0].url + path, headers=user, trust_env=False, timeout=30))
     assert deleted.status_code == 200
+    expired_at = time.monotonic() + CACHED_SECONDS
     system.proxies["redis"].heal()
 
-    # then
-    wait_until(lambda: system.read(f"{path}/status").status_code == 404, "the cache to forget it", CACHED_SECONDS + 1)
+    # then no request that begins after that time sees it, however long its response takes
+    def is_forgotten() -> bool:
+        may_be_cached = time.monotonic() < expired_at
+        status = system.read(f"{path}/status").status_code
+        assert status == 404 or may_be_cached
+        # An earlier 404 proves nothing, because the gateway leaves Redis alone for a moment after a failure.
+        return not may_be_cached
+
+    wait_until(is_forgotten, "the cache to forget it")
     assert system.metric(system.gateways[0], "image_processor_cache_lost_invalidations_total") == 1

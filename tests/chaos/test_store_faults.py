@@ -5,7 +5,6 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from pathlib import Path
 
 import httpx
 import pytest
@@ -13,9 +12,9 @@ from minio import MinioAdmin
 from minio.credentials.providers import StaticProvider
 
 from common.ports.blob_store import Bucket
+from tests.support.chaos.proxy import Direction
 from tests.support.chaos.samples import GOOD, LARGE, make_samples
-from tests.support.chaos.servers import Servers
-from tests.support.chaos.system import System, running_system
+from tests.support.chaos.system import System
 from tests.support.polling import wait_until
 
 SAMPLES = make_samples(4)
@@ -24,13 +23,10 @@ GOOD_SAMPLES, LARGEST = SAMPLES[GOOD], SAMPLES[LARGE][1]
 BOUND_SECONDS = 8.0
 # Pieces of 64 KB, so that none takes longer than the silence that a caller bears.
 SLOWLY = 150_000.0
-
-
-@pytest.fixture
-def long_timeout_system(tmp_path: Path, servers: Servers, keycloak_url: str) -> Iterator[System]:
-    """A gateway and no worker yet. Pictures have one attempt, so none may be spent on an outage."""
-    with running_system(tmp_path, servers, workers=0, MAX_ATTEMPTS="1") as system:
-        yield system
+# More than requests and headers come to, and far less than the largest picture.
+UNDER_WAY_BYTES = 50_000
+# No attempt may be spent on an outage, and none is lost because a busy machine lets a lease end.
+ONE_ATTEMPT = {"MAX_ATTEMPTS": "1", "LEASE_SECONDS": "60"}
 
 
 def accept_some(system: System, count: int = 4) -> list[str]:
@@ -44,13 +40,18 @@ def in_time(call: Callable[[], httpx.Response]) -> httpx.Response:
     return response
 
 
+def wait_for_a_transfer(system: System, direction: Direction) -> None:
+    passed = system.proxies["minio"].passed_bytes
+    before = passed[direction]
+    wait_until(lambda: passed[direction] > before + UNDER_WAY_BYTES, "a picture to be under way")
+
+
 def test_minio_cut_off_in_the_middle_of_an_upload_and_a_download(system: System) -> None:
     system.as_user()
     system.proxies["minio"].throttle(SLOWLY)
     with ThreadPoolExecutor(1) as thread:
         upload = thread.submit(system.upload, LARGEST.content, key="once", processing=LARGEST.processing)
-        wait_until(lambda: system.proxies["minio"].connections > 0, "the put to begin", 20)
-        time.sleep(0.5)
+        wait_for_a_transfer(system, "to_server")
         system.proxies["minio"].cut()
         refused = upload.result(BOUND_SECONDS)
     assert_unavailable(refused)
@@ -88,16 +89,15 @@ def assert_unavailable(response: httpx.Response) -> None:
     assert int(response.headers["Retry-After"]) > 0
 
 
-def test_minio_cut_off_in_the_middle_of_a_workers_fetch(long_timeout_system: System) -> None:
-    system = long_timeout_system
+def test_minio_cut_off_in_the_middle_of_a_workers_fetch(idle_system: System) -> None:
+    system = idle_system
     for _ in range(2):
         system.accept(LARGEST)
     system.proxies["minio"].throttle(SLOWLY)
     system.proxies["minio"].reset()
-    worker = system.start_worker()
-    wait_until(lambda: system.metric(worker, "image_processor_in_progress") > 0, "a fetch", 20)
+    system.start_worker(**ONE_ATTEMPT)
     for _ in range(3):
-        time.sleep(0.4)
+        wait_for_a_transfer(system, "from_server")
         system.proxies["minio"].reset()
     wait_until(lambda: outages(system) >= 1, "the fetch to be given up", 20)
 
@@ -110,13 +110,13 @@ def outages(system: System) -> float:
     return system.metric(system.workers[0], "image_processor_retries_total", reason="object store")
 
 
-def test_minio_paused(long_timeout_system: System) -> None:
+def test_minio_paused(idle_system: System) -> None:
     """What is put when it wakes, for nobody any more, is swept."""
-    system = long_timeout_system
+    system = idle_system
     accept_some(system)
     system.servers.minio.pause()
     try:
-        system.start_worker()
+        system.start_worker(**ONE_ATTEMPT)
         for _ in range(3):
             assert_unavailable(in_time(lambda: system.upload(GOOD_SAMPLES[0].content)))
         wait_until(lambda: outages(system) >= 1, "an attempt that ends for it", 40)
@@ -126,14 +126,14 @@ def test_minio_paused(long_timeout_system: System) -> None:
     system.audit(within_seconds=60)
 
 
-def test_minio_full(long_timeout_system: System) -> None:
+def test_minio_full(idle_system: System) -> None:
     """Its quota stands for its disk: MinIO refuses what it would have to write."""
-    system = long_timeout_system
+    system = idle_system
     accept_some(system)
     with full(system, Bucket.RAW):
         assert_unavailable(in_time(lambda: system.upload(GOOD_SAMPLES[0].content)))
     with full(system, Bucket.PROCESSED):
-        system.start_worker()
+        system.start_worker(**ONE_ATTEMPT)
         accept_some(system, 2)
         wait_until(lambda: outages(system) >= 6, "results that find no room", 40)
 

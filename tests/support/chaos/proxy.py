@@ -8,6 +8,7 @@ import asyncio
 import socket
 import struct
 import threading
+from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from types import TracebackType
@@ -21,7 +22,7 @@ UNAVAILABLE_RESPONSE = b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r
 
 
 class Proxy:
-    """A context manager: listens on a free port of loopback while it is open."""
+    """A context manager: listens on a free port of loopback while it is open. `passed_bytes`: by direction."""
 
     def __init__(self, upstream_port: int, host: str = "127.0.0.1") -> None:
         self._upstream = (host, upstream_port)
@@ -31,6 +32,7 @@ class Proxy:
         self._connections: set[asyncio.Task[None]] = set()
         self._writers: set[asyncio.StreamWriter] = set()
         self.port = 0
+        self.passed_bytes: Counter[Direction] = Counter()
         self._passing: asyncio.Event | None = None
         self._refuses = self._is_unavailable = False
         self._lost: Direction | None = None
@@ -210,6 +212,7 @@ class Proxy:
                 await self._passing.wait()
             if self._lost != direction:
                 target.write(self._passed(chunk))
+                self.passed_bytes[direction] += len(chunk)
                 await target.drain()
         if self._passing is not None:
             await self._passing.wait()

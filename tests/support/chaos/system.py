@@ -53,7 +53,9 @@ NO_CERTIFICATES = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 class Program(Process):
     """A gateway or a worker on a port of its own, on which it can be started again. Its log goes on in the same file.
 
-    `command`: what starts it, if that isn't its kind."""
+    `command`: what starts it, if that isn't its kind. `is_usual`: it is the real program, with its system's settings."""
+
+    is_usual = False
 
     def __init__(
         self, kind: str, environment: dict[str, str], log: Path, program: Sequence[str] = (PROGRAM,), command: str | None = None
@@ -91,7 +93,9 @@ class Program(Process):
 
 
 class System:
-    """`proxies`: by service, `keycloak` too. `gateways` and `workers` stay the same ones when they are started again."""
+    """`proxies`: by service, `keycloak` too. `gateways` and `workers` stay the same ones when they are started again.
+
+    `earlier_metrics`: what each program reported before this test, by process id."""
 
     def __init__(
         self, folder: Path, servers: Servers, proxies: dict[str, Proxy], environment: dict[str, str], settings: Settings
@@ -106,41 +110,35 @@ class System:
         self.gateways: list[Program] = []
         self.workers: list[Program] = []
         self.ledger = Ledger(folder / "accepted.jsonl")
-        self._http = httpx.Client(timeout=30, trust_env=False)
+        self.http = httpx.Client(timeout=30, trust_env=False)
+        self.earlier_metrics: dict[int, str] = {}
         self._tokens: dict[str, tuple[float, str]] = {}
 
     @property
     def urls(self) -> list[str]:
         return [gateway.url for gateway in self.gateways]
 
-    def start_gateway(self, program: Sequence[str] = (PROGRAM,)) -> Program:
-        self.start(gateways=[program])
+    def start_gateway(self, program: Sequence[str] = (PROGRAM,), **settings: str) -> Program:
+        self.start(gateways=[program], **settings)
         return self.gateways[-1]
 
-    def start_worker(self, program: Sequence[str] = (PROGRAM,)) -> Program:
-        self.start(workers=[program])
+    def start_worker(self, program: Sequence[str] = (PROGRAM,), **settings: str) -> Program:
+        self.start(workers=[program], **settings)
         return self.workers[-1]
 
-    def start(self, gateways: Sequence[Sequence[str]] = (), workers: Sequence[Sequence[str]] = ()) -> None:
-        """Starts all of these programs at once, and waits until each responds."""
-        started = [self._begin("gateway", self.gateways, program) for program in gateways]
-        started += [self._begin("worker", self.workers, program) for program in workers]
+    def start(self, gateways: Sequence[Sequence[str]] = (), workers: Sequence[Sequence[str]] = (), **settings: str) -> None:
+        """Starts all of these programs at once, and waits until each responds. `settings`: for these programs only."""
+        started = [self._begin("gateway", self.gateways, program, settings) for program in gateways]
+        started += [self._begin("worker", self.workers, program, settings) for program in workers]
         for program in started:
             self.wait_for(program)
 
-    def _begin(self, kind: str, among: list[Program], program: Sequence[str]) -> Program:
+    def _begin(self, kind: str, among: list[Program], program: Sequence[str], settings: dict[str, str]) -> Program:
         port = lasting_port(self.servers, {each.port for each in (*self.gateways, *self.workers)})
-        own = self.environment | {f"{kind.upper()}_PORT": str(port)}
+        own = self.environment | settings | {f"{kind.upper()}_PORT": str(port)}
         among.append(Program(kind, own, self.folder / f"{kind}-{len(among)}.log", program))
+        among[-1].is_usual = program == (PROGRAM,) and not settings
         return among[-1]
-
-    def restart(self, program: Program) -> None:
-        """Afterwards the program runs and responds, whatever its state was."""
-        if program.is_running():
-            program.send(signal.SIGCONT)
-        program.kill()
-        program.start_again()
-        self.wait_for(program)
 
     def wait_for(self, program: Program) -> None:
         def responses() -> bool:
@@ -155,7 +153,7 @@ class System:
         now = time.monotonic()
         if username not in self._tokens or now - self._tokens[username][0] > TOKEN_SECONDS:
             form = {"grant_type": "password", "client_id": "api-gateway-client", "username": username, "password": "password"}
-            response = self._http.post(f"{self.settings.issuer}/protocol/openid-connect/token", data=form)
+            response = self.http.post(f"{self.settings.issuer}/protocol/openid-connect/token", data=form)
             assert response.status_code == 200, response.text
             self._tokens[username] = (now, response.json()["access_token"])
         return {"Authorization": f"Bearer {self._tokens[username][1]}"}
@@ -164,7 +162,7 @@ class System:
         self, picture: bytes, *, gateway: int = 0, key: str | None = None, name: str = "cat.jpg", **form: str
     ) -> httpx.Response:
         headers = self.as_user() | ({"Idempotency-Key": key} if key else {})
-        return self._http.post(
+        return self.http.post(
             f"{self.gateways[gateway].url}/api/v1/upload", headers=headers, files={"image": (name, picture)}, data=form
         )
 
@@ -176,17 +174,12 @@ class System:
         return self.ledger.accept(response.json()["id"], name, sample)
 
     def read(self, path: str, *, gateway: int = 0, **headers: str) -> httpx.Response:
-        return self._http.get(self.gateways[gateway].url + path, headers=self.as_user() | headers)
+        return self.http.get(self.gateways[gateway].url + path, headers=self.as_user() | headers)
 
     def metric(self, program: Program, name: str, **labels: str) -> float:
-        """The sum of the samples of that name which have these labels among theirs."""
-        text = self._http.get(f"{program.url}/metrics").text
-        return sum(
-            sample.value
-            for family in text_string_to_metric_families(text)
-            for sample in family.samples
-            if sample.name == name and labels.items() <= sample.labels.items()
-        )
+        """The sum of the samples of that name which have these labels among theirs. A counter has only this test's share."""
+        earlier = self.earlier_metrics.get(program.pid, "") if name.endswith("_total") else ""
+        return _sum_of(self.http.get(f"{program.url}/metrics").text, name, labels) - _sum_of(earlier, name, labels)
 
     def audit(self, within_seconds: float) -> None:
         """Everything accepted is final in that time, and as its picture demands; and nothing is left that should not be."""
@@ -207,7 +200,7 @@ class System:
 
         def added() -> bool:
             try:
-                return self._http.put(url, auth=("guest", "guest")).is_success
+                return self.http.put(url, auth=("guest", "guest")).is_success
             except httpx.TransportError:
                 return False  # a broker that has just started responds here last
 
@@ -223,7 +216,14 @@ class System:
                 program.send(signal.SIGCONT)
             program.kill()
         self.ledger.close()
-        self._http.close()
+        self.http.close()
+
+
+def _sum_of(metrics: str, name: str, labels: dict[str, str]) -> float:
+    # Tests poll this, and parsing the other lines would take most of the time.
+    lines = "\n".join(line for line in metrics.splitlines() if line.startswith(name))
+    samples = (sample for family in text_string_to_metric_families(lines) for sample in family.samples)
+    return sum(sample.value for sample in samples if sample.name == name and labels.items() <= sample.labels.items())
 
 
 def wait_until_idle(system: System, seconds: float) -> dict[str, Row]:
