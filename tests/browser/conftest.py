@@ -1,5 +1,6 @@
 """The web page in a real browser. Any error on its console fails the test, such as one about the content security policy."""
 
+import json
 import os
 import re
 import shutil
@@ -10,6 +11,7 @@ from functools import partial
 import pytest
 from playwright.sync_api import Browser, ConsoleMessage, Error, Page, ViewportSize, expect, sync_playwright
 
+from tests.browser.services import embedded, emptied
 from tests.support.programs import missing
 from tests.support.stack import Stack
 
@@ -48,14 +50,28 @@ def started_browser() -> Iterator[Browser]:
 
 
 @pytest.fixture(scope="session")
-def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    """The embedded mode."""
-    stack = Stack(tmp_path_factory.mktemp("page"), {}, None)
-    try:
-        stack.start()
+def plain_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
+    with embedded(tmp_path_factory.mktemp("page")) as stack:
         yield stack
-    finally:
-        stack.close()
+
+
+@pytest.fixture
+def stack(plain_server: Stack) -> Stack:
+    """The embedded mode, without any image."""
+    return emptied(plain_server)
+
+
+@pytest.fixture(scope="package")
+def server_with_sources(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
+    sources = {"shop": {"owner": "user", "public": True}, "signed": {"owner": "user"}}
+    with embedded(tmp_path_factory.mktemp("sourced"), SOURCES=json.dumps(sources)) as stack:
+        yield stack
+
+
+@pytest.fixture
+def shop(server_with_sources: Stack) -> Stack:
+    """Like `stack`, with the public source `shop` and the source `signed`."""
+    return emptied(server_with_sources)
 
 
 @pytest.fixture

@@ -10,11 +10,11 @@ import pytest
 from PIL import Image
 from playwright.sync_api import expect
 
+from tests.browser.services import embedded, emptied
 from tests.browser.test_looks import assert_accessible
 from tests.browser.test_page import CUT_OFF, LARGE, PHOTO, file, visit
 from tests.support import pictures
 from tests.support.polling import wait_until
-from tests.support.stack import Stack
 
 SMALL = pictures.photo_jpeg(400, 200)
 MARKUP = '<img src=x onerror="alert(1)">&amp;'
@@ -73,27 +73,20 @@ def colour_in_a_shop(page, markup):
     return ["red", "green", "blue"][pixel.index(max(pixel))]
 
 
-def started(folder, **settings):
-    stack = Stack(folder, settings, None)
-    try:
-        stack.start()
-        yield stack
-    finally:
-        stack.close()
-
-
-@pytest.fixture
-def shop(tmp_path):
-    yield from started(tmp_path, SOURCES=json.dumps({"shop": {"owner": "user", "public": True}}))
-
-
-@pytest.fixture
-def strict(tmp_path):
-    (tmp_path / "origin").mkdir()
-    (tmp_path / "origin/fetched.jpg").write_bytes(PHOTO)
-    sources = {"shop": {"owner": "user", "public": True, "origin": str(tmp_path / "origin")}}
+@pytest.fixture(scope="module")
+def strict_server(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("strict")
+    (folder / "origin").mkdir()
+    (folder / "origin/fetched.jpg").write_bytes(PHOTO)
+    sources = {"shop": {"owner": "user", "public": True, "origin": str(folder / "origin")}}
     presets = {"thumb": "resize:50x50:fill", "web": "Resize:300:down | format:WEBP"}
-    yield from started(tmp_path, SOURCES=json.dumps(sources), PRESETS=json.dumps(presets), PRESETS_ONLY="true")
+    with embedded(folder, SOURCES=json.dumps(sources), PRESETS=json.dumps(presets), PRESETS_ONLY="true") as stack:
+        yield stack
+
+
+@pytest.fixture
+def strict(strict_server):
+    return emptied(strict_server)
 
 
 def test_the_picture_comes_first_and_the_original_only_for_a_comparison(page, stack):

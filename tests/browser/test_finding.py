@@ -1,13 +1,11 @@
 """Searching and tagging on the page, and what its tiles and copied links show."""
 
 import io
-import json
 
-import pytest
 from PIL import Image
 from playwright.sync_api import expect
 
-from tests.browser.test_detail import copied, opened, read, started, stored
+from tests.browser.test_detail import copied, opened, read, stored
 from tests.browser.test_library import retag
 from tests.browser.test_looks import assert_accessible
 from tests.browser.test_page import file, row, send
@@ -34,12 +32,6 @@ def logo(width, height, kind, ground="white"):
 def shows_both_ends(element):
     colours = [colour for _, colour in Image.open(io.BytesIO(element.screenshot())).convert("RGB").getcolors(2**24)]
     return all(any(max(abs(a - b) for a, b in zip(each, end, strict=True)) < 40 for each in colours) for end in (RED, BLUE))
-
-
-@pytest.fixture(scope="module")
-def sourced(tmp_path_factory):
-    sources = {"shop": {"owner": "user", "public": True}, "signed": {"owner": "user"}}
-    yield from started(tmp_path_factory.mktemp("sourced"), SOURCES=json.dumps(sources))
 
 
 def test_commas_separate_tags(page, stack):
@@ -160,18 +152,18 @@ def test_the_list_copies_the_link_that_the_opened_picture_does(page, stack):
     assert (page.evaluate("navigator.clipboard.readText()"), link.endswith("/format:auto")) == (link, True)
 
 
-def test_a_copied_img_takes_the_shape_of_a_replacement(page, sourced):
-    opened(page, sourced, stored(sourced, "shape.jpg", "resize:400", key="shop/shape.jpg"))
+def test_a_copied_img_takes_the_shape_of_a_replacement(page, shop):
+    opened(page, shop, stored(shop, "shape.jpg", "resize:400", key="shop/shape.jpg"))
     markup = copied(page, "<img>")
-    stored(sourced, "shape.jpg", content=photo_jpeg(400, 600), key="shop/shape.jpg", replace="true")
+    stored(shop, "shape.jpg", content=photo_jpeg(400, 600), key="shop/shape.jpg", replace="true")
 
-    page.goto(f"{sourced.url}/health")
+    page.goto(f"{shop.url}/health")
     page.set_content(markup)
 
     assert page.locator("img").evaluate("(img) => [img.width, img.height]") == [400, 600]
 
 
-def test_the_notice_says_which_links_follow_a_replacement(page, sourced):
+def test_the_notice_says_which_links_follow_a_replacement(page, shop):
     for key, words in (
         (
             "shop/notice.jpg",
@@ -180,9 +172,9 @@ def test_the_notice_says_which_links_follow_a_replacement(page, sourced):
         ("signed/notice.jpg", ["with /s/signed/, show the new picture", "move the picture into the folder “shop”"]),
         ("notice.jpg", ["Links that were copied earlier still show the old picture", "move the picture into the folder “shop”"]),
     ):
-        stored(sourced, key.replace("/", "-"), "resize:400", key=key)
-        new = stored(sourced, key.replace("/", "-"), "resize:300", photo_jpeg(300, 200), key=key, replace="true")
-        notice = opened(page, sourced, new).locator("#replacing")
+        stored(shop, key.replace("/", "-"), "resize:400", key=key)
+        new = stored(shop, key.replace("/", "-"), "resize:300", photo_jpeg(300, 200), key=key, replace="true")
+        notice = opened(page, shop, new).locator("#replacing")
         for each in words:
             expect(notice).to_contain_text(each)
         assert ("show the new picture" in notice.inner_text()) == ("/" in key)

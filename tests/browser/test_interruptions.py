@@ -8,6 +8,7 @@ from uuid import uuid4
 import pytest
 from playwright.sync_api import Page, Route, expect
 
+from tests.browser.services import embedded
 from tests.browser.test_page import PHOTO, expect_done, file, row, send, visit
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
@@ -18,12 +19,8 @@ TOKENS = "**/protocol/openid-connect/token"
 
 @pytest.fixture
 def own_stack(tmp_path: Path) -> Iterator[Stack]:
-    stack = Stack(tmp_path, {}, None)
-    try:
-        stack.start()
+    with embedded(tmp_path) as stack:
         yield stack
-    finally:
-        stack.close()
 
 
 def refuse_once(page: Page, address: re.Pattern[str]) -> None:

@@ -20,14 +20,6 @@ def state(stack, image):
     return "gone" if response.status_code == 404 else "trashed" if response.json()["trashed"] else "kept"
 
 
-def empty_trash(stack):
-    """Other tests leave a hundred pictures there, which the page would delete one by one."""
-    user = stack.as_user()
-    while images := stack.http.get("/api/v1/images", params={"trashed": True, "limit": 100}, headers=user).json()["items"]:
-        for image in images:
-            stack.http.delete(image["links"]["self"], headers=user).raise_for_status()
-
-
 def test_the_keyboard_selects_deletes_and_undoes(page, stack):
     images = in_folder(stack, "keys", "dcba")
     visit(page, f"{stack.url}/?folder=keys/")
@@ -71,7 +63,6 @@ def test_the_keyboard_selects_deletes_and_undoes(page, stack):
 
 
 def test_the_trash_restores_and_deletes_only_what_it_named(page, stack):
-    empty_trash(stack)
     taken, single, rescued, slow, late = images = in_folder(stack, "bin", ["taken", "long" * 30, "rescued", "slow", "late"])
     for image in images[:4]:
         change(stack, image, trashed=True)
