@@ -1,15 +1,16 @@
 """The page at `serve`, where people log in with API keys."""
 
-import os
+import html
 import re
-import subprocess
 from contextlib import closing
 
 import pytest
 from playwright.sync_api import expect
 
+from tests.browser.services import run_in_thread
 from tests.browser.test_page import PHOTO, expect_done, file, row, send
-from tests.support.stack import PROGRAM, OneServer
+from tests.support.polling import wait_until
+from tests.support.stack import OneServer
 
 
 @pytest.fixture(scope="module")
@@ -20,7 +21,23 @@ def server(tmp_path_factory):
 
 
 def keys(server, *arguments):
-    return subprocess.check_output([PROGRAM, "keys", *arguments, "--data", server.folder / "data"], text=True).strip()
+    ended = run_in_thread("keys", *arguments, "--data", str(server.folder / "data"), cwd=server.folder)
+    assert ended.returncode == 0, ended.stderr
+    return ended.stdout.strip()
+
+
+@pytest.fixture
+def add_key(server):
+    """Keys last for one test, because the page looks different while the service has none."""
+    names = []
+
+    def add(name, *options):
+        names.append(name)
+        return keys(server, "add", name, *options)
+
+    yield add
+    for name in names:
+        keys(server, "revoke", name)
 
 
 def enter(page, key):
@@ -28,7 +45,8 @@ def enter(page, key):
     page.keyboard.press("Enter")
 
 
-def test_a_key_works_until_it_is_revoked_and_logging_out_forgets_it(page, server):
+def test_a_key_works_until_it_is_revoked_and_logging_out_forgets_it(page, server, add_key):
+    wait_until(lambda: '"has_keys": false' in html.unescape(server.http.get("/").text), "the service to forget other tests' keys")
     page.goto(server.url)
     expect(page.get_by_text("image-processor keys add")).to_be_visible()
     expect(page.get_by_role("button", name="Log in")).to_be_hidden()
@@ -45,7 +63,7 @@ def test_a_key_works_until_it_is_revoked_and_logging_out_forgets_it(page, server
     keys(server, "revoke", "shop")
     expect(page.get_by_text("Your key has expired or was revoked")).to_be_visible()
     expect(row(page, "cat.jpg")).to_be_hidden()
-    enter(page, server.token("admin-user"))
+    enter(page, add_key("boss", "--role", "admin"))
     row(page, "cat.jpg").get_by_role("link").click()
     expect(page.locator("#facts")).to_contain_text("Ownershop")
 
@@ -56,25 +74,24 @@ def test_a_key_works_until_it_is_revoked_and_logging_out_forgets_it(page, server
     assert "ipk_" not in page.evaluate("JSON.stringify([sessionStorage, localStorage])")
 
 
-def test_the_command_token_finds_the_server_and_says_to_use_a_key(server):
-    environment = os.environ | {"GATEWAY_PORT": str(server.port)}
-    environment.pop("KEYCLOAK_URL", None)
+def test_the_command_token_finds_the_server_and_says_to_use_a_key(server, monkeypatch):
+    monkeypatch.delenv("KEYCLOAK_URL", raising=False)
 
-    ended = subprocess.run([PROGRAM, "token"], cwd=server.folder, env=environment, capture_output=True, text=True, check=False)
+    ended = run_in_thread("token", environment={"GATEWAY_PORT": str(server.port)}, cwd=server.folder)
 
     assert ended.returncode == 1
     assert "takes only API keys" in ended.stderr
 
 
-def test_a_reader_sees_pictures_and_no_control_that_would_fail(page, server):
-    headers = {"Authorization": f"Bearer {server.token('team')}"}
+def test_a_reader_sees_pictures_and_no_control_that_would_fail(page, server, add_key):
+    headers = {"Authorization": f"Bearer {add_key('team')}"}
     server.http.post(
         "/api/v1/images", headers=headers, files={"image": ("dog.jpg", PHOTO)}, data={"processing": "none", "tag": "pets"}
     )
     refused = []
     page.on("response", lambda response: response.status == 403 and refused.append(response.url))
     page.goto(server.url)
-    enter(page, keys(server, "add", "guest", "--account", "team", "--role", "reader"))
+    enter(page, add_key("guest", "--account", "team", "--role", "reader"))
 
     expect(row(page, "dog.jpg").locator("img.loaded")).to_be_visible()
     page.get_by_label("Select dog.jpg").check()

@@ -1,16 +1,15 @@
 """The page, /docs and the commands at a gateway with OIDC_ISSUER."""
 
 import json
-import subprocess
 from contextlib import closing
 
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.services import migrated_services
+from tests.browser.services import migrated_services, run_in_thread
 from tests.browser.test_page import file, send
 from tests.support.oidc_issuer import API, mint, running_issuer
-from tests.support.stack import PROGRAM, Stack
+from tests.support.stack import Stack
 
 ROLES = "urn:zitadel:iam:org:project:roles"
 
@@ -72,9 +71,9 @@ def test_authorize_in_the_docs_gets_a_token_that_the_gateway_takes(page, gateway
 
 
 def test_a_backend_needs_only_the_gateways_address_and_its_secret(gateway, issuer):
-    command = [PROGRAM, "token", "--url", gateway.url, "--client-id", "shop", "--client-secret", "s3cret"]
+    ended = run_in_thread("token", "--url", gateway.url, "--client-id", "shop", "--client-secret", "s3cret")
 
-    token = subprocess.check_output(command, text=True).strip()
-
+    assert ended.returncode == 0, ended.stderr
+    token = ended.stdout.strip()
     assert issuer.asked["/token"]["scope"] == "images/use"
     assert gateway.http.get("/api/v1/images", headers={"Authorization": f"Bearer {token}"}).status_code == 200
