@@ -133,31 +133,33 @@ def test_one_search_finds_names_tags_and_keys_and_all_are_selected(page, stack):
     user = stack.as_user()
     # Several pages, and some have the word more than once.
     ways = [("a-Teapot.jpg", "", ""), ("b.jpg", "teapot", ""), ("c.jpg", "", "teapot/"), ("d-teapot.jpg", "teapot", "teapot/")]
-    for number in range(104):
+    for number in range(48):
         name, tag, folder = ways[number % 4]
         stack.upload(user, PHOTO, name, processing="none", key=f"{folder}{number}", **({"tag": tag} if tag else {}))
     other = stored(stack, "kettle.jpg")
     page.route("**/links", lambda route: route.abort())
-    page.route("**/images?*", lambda route: route.continue_(url=route.request.url.replace("limit=100", "limit=20")))
+    page.route("**/images?*", lambda route: route.continue_(url=route.request.url.replace("limit=100", "limit=10")))
+    # The page reads only what is near the window, so a small one needs fewer pictures.
+    page.set_viewport_size({"width": 800, "height": 600})
     page.goto(stack.url)
     expect_done(page, "kettle.jpg")
     page.get_by_role("searchbox").fill("teapot")
     expect(page.locator(".row .name").first).to_have_text("d-teapot.jpg")
     assert page.locator(".row .name").all_text_contents()[:8] == [name for name, _, _ in ways[::-1]] * 2
-    assert page.locator(".row").count() < 104
+    assert page.locator(".row").count() < 48
 
     page.locator("#bar").get_by_role("button", name="Select all").click()
     selection = page.get_by_role("region", name="Selection", exact=True)
-    expect(selection).to_contain_text("104 selected")
+    expect(selection).to_contain_text("48 selected")
     refused = page.locator(".pick").first.get_attribute("value")
     page.route(f"**/images/{refused}", lambda route: route.fulfill(status=403, json={"detail": "Not this one."}))
     selection.get_by_role("button", name="Delete").click()
 
     report = page.get_by_role("region", name="Work on the selection")
-    expect(report).to_contain_text("103 of 104 moved to the trash", timeout=120_000)
-    expect(report.get_by_role("listitem")).to_have_text(["teapot/103Not this one."])
+    expect(report).to_contain_text("47 of 48 moved to the trash", timeout=120_000)
+    expect(report.get_by_role("listitem")).to_have_text(["teapot/47Not this one."])
     expect(selection).to_contain_text("1 selected")
-    assert keys_below(stack, "teapot/") == ["103"]
+    assert keys_below(stack, "teapot/") == ["47"]
     assert stack.http.get(other["links"]["self"], headers=user).status_code == 200
 
 

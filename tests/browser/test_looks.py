@@ -12,18 +12,26 @@ from playwright.sync_api import Page, Route, expect
 from tests.browser.test_page import CUT_OFF, LARGE, PHOTO, expect_done, file, row, send
 from tests.support.stack import Stack
 
-RULES = {"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]}
+RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]
 
 
 def assert_accessible(page: Page) -> None:
     # A button whose colour is still changing has less contrast.
     page.evaluate("document.getAnimations().filter((each) => each instanceof CSSTransition).forEach((each) => each.finish())")
-    found = Axe().run(page, options=RULES)
+    # By default, axe also describes every element that passes, which takes as long as the check.
+    found = Axe().run(page, options={"runOnly": RULES, "resultTypes": ["violations"]})
     assert found.violations_count == 0, found.generate_report()
+
+
+def add_folder_and_tag(stack: Stack) -> None:
+    """The page shows their controls only if a picture has them."""
+    user, long = stack.as_user(), "long" * 15
+    stack.final(user, stack.upload(user, PHOTO, processing="resize:200", key=f"{long}/cat.jpg", tag=long).json()["id"])
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_accessible(page: Page, stack: Stack, scheme: Any) -> None:
+    add_folder_and_tag(stack)
     page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
     page.goto(stack.url)
     send(page, file(f"good-{scheme}.jpg"), file(f"bad-{scheme}.jpg", CUT_OFF))
@@ -43,6 +51,7 @@ def test_accessible(page: Page, stack: Stack, scheme: Any) -> None:
 
 @pytest.mark.parametrize("width", [320, 1280, 3840])
 def test_nothing_is_cut_off(page: Page, stack: Stack, width: int) -> None:
+    add_folder_and_tag(stack)
     page.set_viewport_size({"width": width, "height": 800})
     page.goto(stack.url)
     send(

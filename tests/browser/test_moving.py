@@ -38,7 +38,7 @@ def test_an_upload_asks_only_about_a_tile_with_its_name(page, stack):
     visit(page, f"{stack.url}/?folder=bugs#{poster['id']}")
     page.get_by_label("Name", exact=True).fill("Poster")
     page.keyboard.press("Enter")
-    expect(page.get_by_text("Its path stays bugs/LadyBird.jpg")).to_be_visible(timeout=5000)
+    expect(page.get_by_text("Its path stays bugs/LadyBird.jpg")).to_be_visible()
     page.keyboard.press("Escape")
     names, report, dialog = page.locator(".row .name"), page.get_by_role("region", name="Uploads"), page.get_by_role("dialog")
 
