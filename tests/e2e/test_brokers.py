@@ -133,6 +133,9 @@ class TestOnEachBroker:
         installation.command("failed", "retry", "--yes", image_id)
 
         wait_until(lambda: f"{counted} 2.0" in installation.ask_worker("/metrics"), "the image to fail again")
+        if installation.environment["BROKER"] == "rabbitmq":
+            # `doctor` would warn of the dead letters in another test.
+            installation.command("dead", "purge", "--all", "--yes")
 
     @pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 0), (signal.SIGKILL, -9)], ids=["stopped", "killed"])
     def test_the_next_worker_finishes_the_backlog(self, installation, number, code):
