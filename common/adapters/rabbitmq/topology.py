@@ -44,7 +44,7 @@ async def declare(connection: Connection, *, passive: bool) -> None:
     """Declares the dead-letter exchange first, so that a rejected message always has somewhere to go. With `passive`, this only
     checks that the exchanges and queues exist; their arguments and bindings can't be read.
 
-    Uses a channel of its own, because a refusal closes it. Raises WrongConfiguration."""
+    Uses a channel of its own, because a refusal closes it. Raises WrongConfiguration, and aio-pika's errors in an outage."""
     try:
         async with connection.channel() as channel:
             dead_letters = await channel.declare_exchange(DEAD_LETTERS, ExchangeType.FANOUT, durable=True, passive=passive)
@@ -58,6 +58,9 @@ async def declare(connection: Connection, *, passive: bool) -> None:
                 if not passive:
                     await queue.bind(jobs, priority)
     except (ChannelAccessRefused, ChannelNotFoundEntity, ChannelPreconditionFailed) as error:
+        # NOT_FOUND is also the reply for a queue whose node is down, or which another program is declaring at this moment.
+        if isinstance(error, ChannelNotFoundEntity) and not (passive and "NOT_FOUND - no " in str(error)):
+            raise
         raise WrongConfiguration(
             "RABBITMQ_URL",
             f"the broker refuses an exchange or queue: {error}. Delete it if it has other arguments, "
