@@ -15,6 +15,7 @@ from common.usecases.jobs import process_job
 from tests.support.gateway import ALICE, running
 from tests.support.gateway import World as GatewayWorld
 from tests.support.world import BOB, World
+from tests.unit.virtual_time import in_virtual_time
 
 
 def sampled(name: str, **labels: str) -> float:
@@ -95,6 +96,7 @@ async def test_an_image_that_fails_again_has_its_time_once(world: World) -> None
     assert sampled("turnaround_seconds_count", status="failed") == before
 
 
+@in_virtual_time
 async def test_renditions_that_gave_way_are_measured(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     def counts():
         return sampled("queue_seconds_count", priority="high"), sampled("turnaround_seconds_count", status="completed")

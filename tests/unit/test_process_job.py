@@ -256,6 +256,7 @@ async def test_a_worker_that_stops_gives_all_renditions_back(world: World) -> No
     assert len(await world.images.take_due(10, HOLD)) == 3
 
 
+@in_virtual_time
 async def test_renditions_that_take_long_are_left_while_others_wait(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process, "TURN_SECONDS", 0)
     alone = await world.process(await submitted_several(world))
@@ -271,6 +272,7 @@ async def test_renditions_that_take_long_are_left_while_others_wait(world: World
 
 
 @pytest.mark.parametrize("is_left_by", ["a worker", "a gateway"])
+@in_virtual_time
 async def test_links_and_their_owners_renditions_get_a_message_each(
     world: World, monkeypatch: pytest.MonkeyPatch, is_left_by: str
 ) -> None:
@@ -293,6 +295,7 @@ async def test_links_and_their_owners_renditions_get_a_message_each(
     assert sorted(row.asked_by for row in rows if row.id in sent) == [AskedBy.LINK, AskedBy.NAME]
 
 
+@in_virtual_time
 async def test_renditions_that_were_left_do_not_wait_for_the_dispatcher(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process, "TURN_SECONDS", 0)
     image = await submitted_several(world)
@@ -305,6 +308,7 @@ async def test_renditions_that_were_left_do_not_wait_for_the_dispatcher(world: W
 
 
 @pytest.mark.parametrize(("asked_by", "made"), [(AskedBy.NAME, 3), (AskedBy.LINK, 1)])
+@in_virtual_time
 async def test_renditions_for_links_give_way_to_their_owners_other_images(
     world: World, monkeypatch: pytest.MonkeyPatch, asked_by: AskedBy, made: int
 ) -> None:
@@ -323,6 +327,7 @@ async def test_renditions_for_links_give_way_to_their_owners_other_images(
     assert sum(world.images.rows[row.id].job.status.is_final for row in rows) == made
 
 
+@in_virtual_time
 async def test_an_images_links_give_way_to_a_newer_link(world, monkeypatch):
     monkeypatch.setattr(process, "TURN_SECONDS", 0)
     upload = await world.process_it()
