@@ -20,6 +20,7 @@ from tests.support.docker_engine import ROOT, ProductionStack, docker
 from tests.support.logins import code_after, cookies_of, login_page
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.readme import paste_upload
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -291,6 +292,13 @@ def test_there_are_no_demo_users_until_somebody_makes_them(stack: ProductionStac
 
     assert stack.token("ImageProcessor", "api-gateway-client", "user", "password")
     assert stack.as_user()
+
+
+def test_the_readmes_upload_comes_back_gray_and_800_pixels_wide(stack, tmp_path):
+    addresses = {"localhost:8080/": f"localhost:{stack.ports['KEYCLOAK_PORT']}/"}
+    addresses |= {"localhost:3000/": f"localhost:{stack.ports['GATEWAY_PORT']}/"}
+
+    assert paste_upload(tmp_path, addresses, stack.environment | {"COMPOSE_FILE": "docker-compose.prod.yml"}) == ("L", 800)
 
 
 def test_one_command_adds_a_user_to_the_stack(stack):

@@ -12,6 +12,7 @@ from PIL import Image
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.readme import paste_upload
 from tests.support.stack import PROGRAM, Process, Stack, free_port
 
 pytestmark = pytest.mark.slow
@@ -144,6 +145,17 @@ def test_token_and_push_work_on_an_embedded_service(embedded_stack: Stack, tmp_p
     assert (nobody.returncode, not_ours.returncode) == (1, 1)
     assert "does not respond" in nobody.stderr
     assert not_ours.stderr.endswith("is not an image processor. Check the address and its port.\n")
+
+
+def test_the_readmes_upload_comes_back_gray_and_800_pixels_wide(embedded_stack: Stack, tmp_path: Path) -> None:
+    replacements = {
+        "docker compose run --rm -T secrets show administrator_password": "echo password",
+        "username=administrator": "username=user",
+        "http://localhost:8080/": f"{embedded_stack.url}/",
+        "http://localhost:3000/": f"{embedded_stack.url}/",
+    }
+
+    assert paste_upload(tmp_path, replacements, {}) == ("L", 800)
 
 
 def test_push_replaces_no_picture(embedded_stack: Stack, tmp_path: Path) -> None:
