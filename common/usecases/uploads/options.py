@@ -21,7 +21,7 @@ _NAME = re.compile(NAME)
 class UploadOptions:
     """What an upload asks for. `renditions`: by name, in their order. `copy`: set if a source has fetched the file.
     `replace`: the image may take its key from one with other bytes.
-    `takes_svg`, `takes_pdf`: false for most tickets."""
+    `takes_svg`, `takes_pdf`: false for most tickets. `lists_pdf`: false where the caller's `measure` refuses every PDF."""
 
     renditions: dict[str, Processing]
     priority: Priority
@@ -32,6 +32,13 @@ class UploadOptions:
     copy: OriginCopy | None = None
     takes_svg: bool = True
     takes_pdf: bool = True
+    lists_pdf: bool = True
+
+    @property
+    def allowed_formats(self) -> list[Format]:
+        """The formats that the refusal of another one lists."""
+        taken = (kind for kind in Format if not kind.traits.is_opt_in or self.takes(kind))
+        return [kind for kind in taken if self.lists_pdf or kind is not Format.PDF]
 
     def takes(self, kind: Format) -> bool:
         """Whether a file of this format, which is opt-in, may come in."""
