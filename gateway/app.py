@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from functools import wraps
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
@@ -98,6 +99,9 @@ def create_app(
     `issuer`: the embedded mode's token issuer, which serves Keycloak's addresses. `stopping`: set when the server stops.
     `guard`: says whether the database may be served, unless the caller has made sure of that."""
     routes = [route for make in ROUTERS for route in make().routes]
+    for route in routes:
+        if isinstance(route, APIRoute):  # Starlette's `{name:path}` stops at a line break, which a text in a URL may have
+            route.path_regex = re.compile(route.path_regex.pattern, re.DOTALL)
     pictures = [
         route
         for route in routes

@@ -277,9 +277,6 @@ def install_problems(app: FastAPI) -> None:
         return problem_of(request.scope, error)
 
     def on_http_exception(request: Request, error: HTTPException) -> Response:
-        if error.status_code == 404 and request.scope["path"].startswith(PREFIX):
-            # No route takes a line break. A cache would keep the 404, and for a path with /../ it keeps it for another link.
-            return problem_of(request.scope, InvalidLink("A link can't contain a line break."))
         headers = dict(error.headers or {})
         detail = str(error.detail)
         if error.status_code == 404:

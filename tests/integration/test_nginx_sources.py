@@ -86,7 +86,7 @@ def ask(port, host, path, method="GET", **headers):
 
 @pytest.mark.parametrize(("host", "prefix"), PLACES)
 def test_path_query_and_host_arrive_as_they_were_sent(nginx, host, prefix):
-    for rest in ("/a=/rs:fit:9/plain/https://b.test//c%2Fd%2fe%20%25.jpg@webp?f=%41+|&&s=", "//a/./b(c)?", "/" + "a" * 8000):
+    for rest in ("/a=/rs:fit:9/plain/https://b.test//c%2Fd%2fe%0D%0A%20%25.jpg@webp?f=%41+|&&s=", "//a/./b(c)?", "/" + "a" * 8000):
         said = ask(nginx.port, host, prefix + rest, Authorization="Bearer a").json()
         assert (said["path"], said["Host"], said["Authorization"]) == (prefix + rest, host, None)
 
