@@ -12,7 +12,7 @@ from common.domain.steps import Text
 from common.errors import PictureRefused
 from common.formats import Limits
 from worker.imaging.rendering import render
-from worker.imaging.text import drawing, fonts
+from worker.imaging.text import drawing, fonts, layout
 from worker.imaging.text.direction import from_the_left, levels_of
 from worker.imaging.text.layout import laid_out
 from worker.pool.files import Files
@@ -183,12 +183,29 @@ def test_any_text_fits_any_picture():
         ("AB cd (ef)", "cd (ef) BA"),
         ("AB (cd) 7", "7 )cd( BA"),
         ("ع 1-2", "2-1 ع"),
+        ("AB \u202a+972 3 555\u202c", "+972 3 555 BA"),
+        ("AB \u2066+972 3 555\u2069 CD", "DC +972 3 555 BA"),
+        ("\u2068AB!\u2069 1 cd", "!BA 1 cd"),
+        ("ab \u202bCD ef \u2067GH!\u2069 ij\u202c", "ab ef !HG ij DC"),
+        ("ab \u202ecd 12\u202c", "ab 21 dc"),
+        ("🎉🎉 AB cd", "cd BA 🎉🎉"),
     ],
 )
 def test_directions(written, seen):
     """Capitals stand for Hebrew letters. Brackets are mirrored later, when they are shaped."""
-    levels = levels_of(["א" if letter.isupper() else letter for letter in written])
-    assert "".join(from_the_left(list(zip(levels, written, strict=True)))) == seen
+    levels = levels_of("".join("א" if letter.isupper() else letter for letter in written))
+    assert "".join(filter(str.isprintable, from_the_left(list(zip(levels, written, strict=True))))) == seen
+
+
+@pytest.mark.parametrize(
+    "words",
+    [("เศรษฐกิจ", "สำหรับ", "ประชาชน"), ("ພາສາ", "ລາວ"), ("ខ្ញុំ", "ចូលចិត្ត"), ("ကျွန်တော်", "ထမင်း"), ("🎉", "🎉 ", "sale")],
+    ids=["Thai", "Lao", "Khmer", "Burmese", "two code units"],
+)
+def test_words_are_found_without_spaces(monkeypatch, words):
+    monkeypatch.setattr(layout, "font_for", lambda *_, **__: "any font")
+    letters = layout._letters("".join(words), [], False)
+    assert "".join("|" * letter.starts_word + letter.text for letter in letters) == "|".join(words)
 
 
 @pytest.mark.slow
@@ -196,6 +213,12 @@ def test_directions(written, seen):
 class TestWithTheSystemsFonts:
     def test_japanese_wraps_but_not_before_a_full_stop(self):
         assert lines("日本語。日本", 35) == each_alone("日本", "語。日", "本")
+
+    def test_thai_wraps_between_words(self):
+        assert lines("เศรษฐกิจสำหรับ", 55) == each_alone("เศรษฐกิจ", "สำหรับ")
+
+    def test_an_embedded_number_keeps_its_order_and_its_marks_take_no_room(self):
+        assert drawn('"ש \u202a+972 3 555\u202c"') == drawn('"\u200e+972 3 555 ש"')
 
     def test_arabic_is_joined(self):
         assert len(set(lines("ععع", 500)[0]) - set(lines("ع", 500)[0])) == 3

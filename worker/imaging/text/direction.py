@@ -1,75 +1,52 @@
-"""Says which parts of a paragraph run from the right. Source: Unicode Standard Annex 9, whose rules the comments name.
+"""Says which parts of a paragraph run from the right, by ICU's implementation of Unicode Standard Annex 9.
 
-The marks U+200E and U+200F count. Characters that embed, override or isolate a direction are ignored.
+icu4py brings ICU along, but doesn't wrap these functions. So they are called through ICU's C interface. Source: ubidi.h.
 """
 
-import unicodedata
 from collections.abc import Sequence
-from itertools import groupby
-from typing import TypeVar
+from ctypes import CDLL, POINTER, byref, c_char_p, c_int, c_int32, c_uint8, c_void_p
+from itertools import accumulate
+from typing import Any, TypeVar
+
+from icu4py import breakers, icu_version_info
 
 Item = TypeVar("Item")
 
-_CLOSING = dict(zip("([{（［｛「『【〈《", ")]}）］｝」』】〉》", strict=True))  # the wide brackets are meant
-# How each kind of character counts for its neighbours.
-_SIDES = {"L": "L", "R": "R", "EN": "R", "AN": "R"}
+# UBIDI_DEFAULT_LTR: the first letter with a direction gives the paragraph's.
+_BY_FIRST_LETTER = 0xFE
 
 
-def levels_of(letters: Sequence[str]) -> list[int]:
-    """Returns each letter's level. Odd levels run from the right. The first letter with a direction gives the paragraph's."""
-    kinds = [unicodedata.bidirectional(letter[0]) for letter in letters]
-    base = "L" if next((kind for kind in kinds if kind in ("L", "R", "AL")), "L") == "L" else "R"
-    _resolve_numbers(kinds, base)
-    _resolve_brackets(letters, kinds, base)
-    sides = [base, *(_SIDES.get(kind) for kind in kinds), base]
-    for start, end in _spans([side is None for side in sides[1:-1]]):  # N1, N2
-        kinds[start:end] = [(sides[start] == sides[end + 1] and sides[start]) or base] * (end - start)
-    return [1 if kind == "R" else 0 if kind == base == "L" else 2 for kind in kinds]
+def _function(name: str, result: Any, *arguments: Any) -> Any:
+    """An extension's handle also finds the functions of the libraries that it loads. ICU's names end with its version."""
+    function = CDLL(breakers.__file__)[f"ubidi_{name}_{icu_version_info[0]}"]
+    function.restype, function.argtypes = result, arguments
+    return function
+
+
+_open = _function("open", c_void_p)
+_close = _function("close", None, c_void_p)
+_set_paragraph = _function("setPara", None, c_void_p, c_char_p, c_int32, c_uint8, c_void_p, POINTER(c_int))
+_level_at = _function("getLevelAt", c_uint8, c_void_p, c_int32)
+_reorder = _function("reorderVisual", None, c_char_p, c_int32, POINTER(c_int32))
+
+
+def levels_of(paragraph: str) -> list[int]:
+    """Returns each character's level. Odd levels run from the right."""
+    # ICU counts in UTF-16, in the machine's byte order and without its mark.
+    units = paragraph.encode("utf-16")[2:]
+    *starts, length = accumulate((1 + (character > "\uffff") for character in paragraph), initial=0)
+    bidi, error = _open(), c_int()
+    try:
+        _set_paragraph(bidi, units, length, _BY_FIRST_LETTER, None, byref(error))
+        if error.value > 0:  # any text is valid, so only an allocation can fail
+            raise MemoryError
+        return [_level_at(bidi, start) for start in starts]
+    finally:
+        _close(bidi)
 
 
 def from_the_left(runs: Sequence[tuple[int, Item]]) -> list[Item]:
-    """Returns the items of a line, each given with its level, in the order in which they are seen (L2)."""
-    ordered = list(runs)
-    for level in (2, 1):
-        for start, end in _spans([own >= level for own, _ in ordered]):
-            ordered[start:end] = reversed(ordered[start:end])
-    return [item for _, item in ordered]
-
-
-def _spans(flags: Sequence[bool]) -> list[tuple[int, int]]:
-    """Returns where each run of true flags starts and ends."""
-    rows = (list(indices) for flag, indices in groupby(range(len(flags)), flags.__getitem__) if flag)
-    return [(row[0], row[-1] + 1) for row in rows]
-
-
-def _resolve_numbers(kinds: list[str], base: str) -> None:
-    strong = base
-    for index, kind in enumerate(kinds):  # W2, W3
-        strong = kind if kind in ("L", "R", "AL") else strong
-        kinds[index] = "AN" if (kind, strong) == ("EN", "AL") else "R" if kind == "AL" else kind
-    for index in range(1, len(kinds) - 1):  # W4
-        if kinds[index - 1] == kinds[index + 1] and (kinds[index], kinds[index - 1]) in (("ES", "EN"), ("CS", "EN"), ("CS", "AN")):
-            kinds[index] = kinds[index - 1]
-    for start, end in _spans([kind == "ET" for kind in kinds]):  # W5
-        if "EN" in kinds[max(start - 1, 0) : end + 1]:
-            kinds[start:end] = ["EN"] * (end - start)
-    strong = base
-    for index, kind in enumerate(kinds):  # W7
-        strong = kind if kind in ("L", "R") else strong
-        kinds[index] = "L" if (kind, strong) == ("EN", "L") else kind
-
-
-def _resolve_brackets(letters: Sequence[str], kinds: list[str], base: str) -> None:
-    """Gives both brackets of a pair the same direction (N0)."""
-    opened: list[tuple[str, int]] = []
-    pairs = []
-    for index, letter in enumerate(letters):
-        if letter in _CLOSING:
-            opened.append((_CLOSING[letter], index))
-        elif depths := [depth for depth, (closing, _) in enumerate(opened) if closing == letter]:
-            pairs.append((opened[depths[-1]][1], index))
-            del opened[depths[-1] :]
-    for start, end in sorted(pairs):
-        if inside := {_SIDES[kind] for kind in kinds[start:end] if kind in _SIDES}:
-            before = next((_SIDES[kind] for kind in reversed(kinds[:start]) if kind in _SIDES), base)
-            kinds[start] = kinds[end] = base if base in inside else before
+    """Returns the items of a line, each given with its level, in the order in which they are seen."""
+    order = (c_int32 * len(runs))()
+    _reorder(bytes(level for level, _ in runs), len(runs), order)
+    return [runs[index][1] for index in order]

@@ -7,7 +7,7 @@ from itertools import accumulate, groupby
 from typing import NamedTuple
 
 import uharfbuzz as hb
-from unicode_segmentation_rs import graphemes, line_break_units
+from icu4py.breakers import CharacterBreaker, LineBreaker
 
 from common.domain.rendition import FailureCode
 from common.domain.steps.text import Text
@@ -50,7 +50,7 @@ class _Letter:
     font: Font
     starts_word: bool
     script: str
-    level: int = 0
+    level: int
     width: float = 0
 
 
@@ -97,20 +97,20 @@ def laid_out(step: Text, size: float, room: tuple[float, float]) -> Block:
 
 
 def _letters(paragraph: str, preferred: list[Font], bold: bool) -> list[_Letter]:
-    word_starts = set(accumulate(map(len, line_break_units(paragraph))))
+    # ICU has dictionaries for the scripts without spaces. No language has a say, not even the machine's.
+    word_starts = set(accumulate(map(len, LineBreaker(paragraph, "und"))))
+    levels = levels_of(paragraph)
     letters: list[_Letter] = []
     offset, script = 0, ""
-    for cluster in graphemes(paragraph, True):
+    for cluster in CharacterBreaker(paragraph, "und"):
         script = script_of(cluster[0]) if cluster[0].isalpha() else script
         whole = font_for(cluster, preferred, bold=bold)
         # A letter and its marks may be in different fonts.
         for text in [cluster] if whole else cluster:
             if not (font := whole or font_for(text, preferred, bold=bold)):
                 raise _missing(text)
-            letters.append(_Letter(text, font, offset in word_starts, script))
+            letters.append(_Letter(text, font, offset in word_starts, script, levels[offset]))
             offset += len(text)
-    for letter, level in zip(letters, levels_of([letter.text for letter in letters]), strict=True):
-        letter.level = level
     return letters
 
 
