@@ -311,7 +311,7 @@ def _scaled(stage: list[Step], exact: list[Exact], size: Size, scale: Fraction) 
         match step:
             case Resize():
                 fit = Fit.FILL if step.fit is Fit.FILL else Fit.STRETCH
-                steps.append(Resize(width=width, height=height, fit=fit, focus=step.focus, zoom=step.zoom))
+                steps.append(replace(step, width=width, height=height, fit=fit, down=False))
             case Crop():
                 width, height = min(width, size[0]), min(height, size[1])
                 x, y = min(round(step.x * scale), size[0] - width), min(round(step.y * scale), size[1] - height)

@@ -106,7 +106,7 @@ def _resize(step: Resize, before: Size, after: Size) -> Resize:
     if step.fit is Fit.FILL and across != down:
         kept = min(Fraction(1), across / down), min(Fraction(1), down / across)
         focus = step.focus and (_clamped_focus(step.focus[0], kept[0]), _clamped_focus(step.focus[1], kept[1]))
-        return Resize(width=width, height=height, fit=Fit.FILL, focus=focus)
+        return Resize(width=width, height=height, fit=Fit.FILL, focus=focus, keeps_faces=step.keeps_faces)
     shortest = (each for each in (Resize(width=width), Resize(height=height)) if each.size_after(before) == after)
     return next(shortest, Resize(width=width, height=height, fit=Fit.STRETCH))
 

@@ -94,7 +94,7 @@ def read_focus(text: str) -> Point | None:
     try:
         return None if text == "auto" else read_position(text, "fill")
     except InvalidProcessing as error:
-        raise InvalidProcessing(f"{error.detail} Or use auto, which finds the subject, or face.") from None
+        raise InvalidProcessing(f"{error.detail} Or use auto, which finds the subject, face or faces.") from None
 
 
 def position_text(point: Point) -> str:

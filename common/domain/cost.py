@@ -109,7 +109,7 @@ def _milliseconds(processing: Processing, given: Format, size: Size, frames: int
         milliseconds[f"max-bytes:{processing.max_bytes}"] = max_retries(processing.output_quality(output)) * retry
     total = {name: output_frames * each for name, each in milliseconds.items()}
     for step in processing.steps:
-        if isinstance(step, Resize) and step.zoom:  # one frame may be decoded once more for the search
+        if isinstance(step, Resize) and step.needs_faces:  # one frame may be decoded once more for the search
             total[step.canonical] += FINDING_A_FACE + decoding
     return total
 

@@ -116,12 +116,12 @@ class Processing:
 
     @property
     def needs_faces(self) -> bool:
-        """Whether a step has `fill:face`, which needs the detector's files."""
-        return any(isinstance(step, Resize) and step.zoom for step in self.steps)
+        """Whether a step has `fill:face` or `fill:faces`, which need the detector's files."""
+        return any(isinstance(step, Resize) and step.needs_faces for step in self.steps)
 
     def without_faces(self) -> "Processing":
-        """Returns the processing with `fill:auto` in place of each `fill:face`."""
-        return replace(self, steps=tuple(replace(step, zoom=None) if isinstance(step, Resize) else step for step in self.steps))
+        """Returns the processing with `fill:auto` in place of each `fill:face` and `fill:faces`."""
+        return replace(self, steps=tuple(step.without_faces() if isinstance(step, Resize) else step for step in self.steps))
 
     def applied_to(self, given: Format) -> "Processing":
         """Returns what is done with an upload of the given format: `:down` doesn't limit a vector, which is sharp at any size."""

@@ -90,7 +90,7 @@ function pointOf({ label }, set, image) {
       /** @type {(start: string, end: string) => number} */
       const side = (start, end) => (own.includes(start) ? 0 : own.includes(end) ? 1 : 0.5)
       point = /^[\d.]+x[\d.]+$/.test(own) ? own.split("x").map(Number) : [side("left", "right"), side("top", "bottom")]
-      frame.hidden = own === "auto" || own === "face"
+      frame.hidden = own === "auto" || own === "face" || own === "faces"
       for (const [name, part] of Object.entries(cropOf(image, Number(width) / Number(height), point))) frame.style[name] = `${part * 100}%`
     },
   }

@@ -50,6 +50,10 @@ def test_it_finds_the_larger_face(detector, mode):
     assert detector.largest(_two_people().convert(mode)) == pytest.approx((380, 140, 90), abs=10)
 
 
+def test_it_finds_both_faces(detector):
+    assert detector.group(_two_people()) == [pytest.approx(face, abs=10) for face in ((380, 140, 90), (80, 200, 45))]
+
+
 def test_it_does_not_see_what_is_transparent(detector):
     picture = _two_people().convert("RGBA")
     picture.putalpha(Image.frombytes("L", (2, 1), b"\xff\0").resize(picture.size, Image.Resampling.NEAREST))
@@ -61,6 +65,7 @@ def test_it_does_not_see_what_is_transparent(detector):
 def test_it_finds_none_in_a_picture_without_people(detector, size):
     with Image.open(SAMPLE) as sample:
         assert detector.largest(sample.resize(size)) is None
+        assert detector.group(sample.resize(size)) == []
 
 
 def test_a_file_that_is_not_the_published_one_is_not_run(tmp_path):

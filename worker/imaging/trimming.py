@@ -37,7 +37,7 @@ def with_cuts(requested: Processing, size: Size, frames: Callable[[], Iterator[F
         if isinstance(step, Trim):
             step = _crop(drawn_so_far(frames()), size_now, step)
         elif isinstance(step, Resize) and step.focus is None and count > 1:
-            found = _on_face(drawn_so_far(unsearched()), size_now, step) if step.zoom else step
+            found = _on_face(drawn_so_far(unsearched()), size_now, step) if step.needs_faces else step
             step = replace(found, focus=found.focus or focus_of(drawn_so_far(unsearched()), step.size_after(size_now)))
         elif isinstance(step, Crop):
             step = _clipped(step, size_now)
@@ -61,11 +61,11 @@ def _resuming(frames: Callable[[], Iterator[Frame]]) -> Callable[[], Iterator[Fr
 
 
 def _on_face(images: Iterator[Image.Image], size: Size, step: Resize) -> Resize:
-    """Frames the largest face like `framed`, using the first picture that has more than one colour."""
+    """Frames the faces like `framed`, using the first picture that has more than one colour."""
     for image in images:
         if any(len(band.getcolors() or ()) > 1 for band in image.split()):
             return framed(step, image, size)
-    return replace(step, zoom=None)
+    return step.without_faces()
 
 
 def _crop(images: Iterator[Image.Image], size: Size, step: Trim) -> Crop:

@@ -1,6 +1,6 @@
 """Turns a transformation's crop mode, size and gravity into steps."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from decimal import Decimal
 from fractions import Fraction
 
@@ -24,6 +24,8 @@ COMPASS = {
 _FILLS, _PADS = ("fill", "lfill", "thumb", "auto"), ("pad", "lpad", "mpad")
 MODES = ("scale", "fit", "limit", "mfit", "crop", *_FILLS, *_PADS)
 _FACES = ("face", "faces", "adv_face", "adv_faces")
+# The gravities whose place only the worker finds.
+_SEARCHED = ("auto", "face", "faces")
 # The zoom that keeps the most around a face.
 _WIDEST_ZOOM = Fraction(10)
 _NO_OFFSET = Length(Fraction(0))
@@ -33,7 +35,7 @@ _NO_OFFSET = Length(Fraction(0))
 class Sizing:
     """The resize, crop or pad of one transformation.
 
-    `gravity`: a compass point, `xy_center`, `auto`, `face`, or empty. `zoom`: that of `fill:face`.
+    `gravity`: a compass point, `xy_center`, `auto`, `face`, `faces`, or empty. `zoom`: that of `fill:face`.
     `dpr`: the factor for pixels. `multiple`: the factor for lengths that are fractions of the picture."""
 
     mode: str
@@ -60,9 +62,10 @@ class Sizing:
         down = self.mode in ("limit", "lfill", "lpad")
         fitted = Resize(width=width, height=height, down=down)
         whole = (width, height) if width and height else Resize(width=width, height=height).size_after(size)
-        if self.mode == "crop" and self.gravity in ("auto", "face"):
+        filled = Resize(fit=Fit.FILL, focus=None, zoom=self.zoom, keeps_faces=self.gravity == "faces", down=down)
+        if self.mode == "crop" and self.gravity in _SEARCHED:
             # Only the worker finds the subject, and only for a resize.
-            return [Resize(width=min(whole[0], size[0]), height=min(whole[1], size[1]), fit=Fit.FILL, focus=None, zoom=self.zoom)]
+            return [replace(filled, width=min(whole[0], size[0]), height=min(whole[1], size[1]))]
         if self.mode == "crop":
             (x, width), (y, height) = (self._span(axis, size[axis], whole[axis]) for axis in (0, 1))
             return [Crop(width=width, height=height, x=x, y=y)]
@@ -72,7 +75,7 @@ class Sizing:
             pad = Pad(width=whole[0], height=whole[1], position=COMPASS.get(self.gravity, CENTER))
             return [pad] if self.mode == "mpad" else [fitted, pad]
         if width and height and self.mode in _FILLS:
-            return [Resize(width=width, height=height, fit=Fit.FILL, focus=self._focus(size, focus), zoom=self.zoom, down=down)]
+            return [replace(filled, width=width, height=height, focus=self._focus(size, focus))]
         return [Resize(width=width, height=height, fit=Fit.STRETCH) if width and height and self.mode == "scale" else fitted]
 
     def _pixels(self, length: Length, side: int) -> Fraction:
@@ -122,7 +125,7 @@ def read_sizing(given: Parameters, dpr: Fraction, applied_dpr: Fraction) -> Sizi
     if gravity == "face":
         closer = mode in ("thumb", "auto", "crop") and (given.number("z", 0, 100) or Fraction(1))
         zoom = thousandths(min(max(Fraction(DEFAULT_ZOOM) / closer, Fraction(1)), _WIDEST_ZOOM) if closer else _WIDEST_ZOOM)
-    if mode == "crop" and gravity in ("auto", "face"):
+    if mode == "crop" and gravity in _SEARCHED:
         given.ignored.append(f"c_crop with g_{gravity}, which also scales")
     # A crop counts the pixels that the picture has at that point.
     own_dpr = applied_dpr if mode in ("crop", "mpad") else dpr
@@ -144,7 +147,7 @@ def _gravity(given: Parameters) -> str:
     if word in ("", "auto", "xy_center", *COMPASS):
         return word
     if word in _FACES:
-        return "face"
+        return word.removeprefix("adv_")
     if word != "custom":
         raise InvalidParameter("g", f"takes auto, face, faces, xy_center or one of {', '.join(COMPASS)}")
     given.ignored.append("g_custom")

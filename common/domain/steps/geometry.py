@@ -1,7 +1,7 @@
 """The steps that scale, cut and turn a picture."""
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from decimal import Decimal
 from enum import StrEnum
 from fractions import Fraction
@@ -39,8 +39,8 @@ class Fit(StrEnum):
 class Resize(Step):
     """Resizes to `width`, to `height`, or into a box of both. A side that isn't given follows from the aspect ratio. With `down`,
     pictures are never enlarged. `focus`: what stays as near to the middle as possible when `fill` cuts something off. It is
-    None for `fill:auto`, where the worker finds it in the pixels, and for `fill:face`, which has a `zoom` too: how many times the
-    face's side the crop's shorter side is."""
+    None where the worker finds it in the pixels: for `fill:auto`, for `fill:faces`, which `keeps_faces`, and for `fill:face`,
+    which has a `zoom`: how many times the face's side the crop's shorter side is."""
 
     name = "resize"
     examples = "resize:50", "resize:7x5:fill", "resize:5x7:fill:auto", "resize:3000"
@@ -52,6 +52,7 @@ class Resize(Step):
     fit: Fit = Fit.FIT
     focus: Point | None = CENTER
     zoom: Decimal | None = None
+    keeps_faces: bool = False
     down: bool = False
 
     @classmethod
@@ -69,6 +70,8 @@ class Resize(Step):
         if modes[:2] == [Fit.FILL, "face"]:
             zoom = read_decimal(":".join(modes[2:]), "after face a zoom", "1", "10") if modes[2:] else DEFAULT_ZOOM
             return cls(width=width, height=height, fit=Fit.FILL, focus=None, zoom=zoom, down=down)
+        if modes == [Fit.FILL, "faces"]:
+            return cls(width=width, height=height, fit=Fit.FILL, focus=None, keeps_faces=True, down=down)
         focus = read_focus(modes.pop()) if len(modes) == 2 and modes[0] == Fit.FILL else CENTER
         if len(modes) > 1 or (modes and modes[0] not in tuple(Fit)):
             raise InvalidProcessing(
@@ -84,7 +87,17 @@ class Resize(Step):
         focus = "auto" if self.focus is None else "" if self.focus == CENTER else position_text(self.focus)
         if self.zoom:
             focus = "face" if self.zoom == DEFAULT_ZOOM else f"face:{plain(self.zoom)}"
+        elif self.keeps_faces:
+            focus = "faces"
         return ":".join(part for part in (self.name, box, fit, focus, "down" if self.down else "") if part)
+
+    @property
+    def needs_faces(self) -> bool:
+        return self.keeps_faces or self.zoom is not None
+
+    def without_faces(self) -> Self:
+        """Returns `fill:auto` in place of `fill:face` or `fill:faces`. Any other resize stays."""
+        return replace(self, zoom=None, keeps_faces=False)
 
     def size_after(self, size: Size) -> Size:
         width, height = size

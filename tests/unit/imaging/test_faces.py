@@ -1,6 +1,7 @@
-"""`fill:face`. A fake detector takes a red square for the face; `scripts/bench faces` measures the real one on photos."""
+"""`fill:face` and `fill:faces`. A fake detector takes red squares for faces; `scripts/bench faces` measures the real one on photos."""
 
 import io
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -28,6 +29,12 @@ def _red_box(picture):
     return Image.fromarray((np.asarray(red) > 170) & (np.asarray(green) < 110)).getbbox()
 
 
+def _red_columns(picture):
+    """Returns where each red square begins and ends, from the left."""
+    red, green, _ = np.asarray(picture.convert("RGB"))[picture.height // 2].T
+    return np.flatnonzero(np.diff((red > 170) & (green < 110), prepend=False, append=False)).reshape(-1, 2).tolist()
+
+
 @pytest.fixture(autouse=True)
 def searched(monkeypatch):
     """The sizes of the pictures that the detector got."""
@@ -38,7 +45,10 @@ def searched(monkeypatch):
         box = _red_box(picture)
         return box and faces.Face((box[0] + box[2]) / 2, (box[1] + box[3]) / 2, box[2] - box[0])
 
-    monkeypatch.setattr(faces, "_detector", detect)
+    def detect_all(picture):
+        return [faces.Face((left + right) / 2, picture.height / 2, right - left) for left, right in _red_columns(picture)]
+
+    monkeypatch.setattr(faces, "_detector", SimpleNamespace(largest=detect, group=detect_all))
     return sizes
 
 
@@ -48,7 +58,10 @@ def _face(x=400, y=120, side=40, size=(600, 400)):
     return picture
 
 
-@pytest.mark.parametrize(("given", "expected"), [("FACE", "face"), ("face:2.0", "face"), ("face: 1.50 :down", "face:1.5:down")])
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [("FACE", "face"), ("face:2.0", "face"), ("face: 1.50 :down", "face:1.5:down"), ("Faces:down", "faces:down")],
+)
 def test_the_zoom_has_one_form(given, expected):
     processing = parse(f"resize:9x9:fill:{given}")
 
@@ -59,7 +72,7 @@ def test_the_zoom_has_one_form(given, expected):
 
 
 @pytest.mark.parametrize(
-    "text", ["fill:face:0.9", "fill:face:11", "fill:face:2:3", "fill:face:", "fill:auto:2", "fit:face", "face"]
+    "text", ["fill:face:0.9", "fill:face:11", "fill:face:2:3", "fill:face:", "fill:auto:2", "fill:faces:2", "fit:face", "face"]
 )
 def test_other_zooms_are_refused(text):
     with pytest.raises(InvalidProcessing):
@@ -84,6 +97,35 @@ def test_other_zooms_are_refused(text):
 @pytest.mark.parametrize("stored", [png, lambda picture: jpeg(picture.convert("RGB"))], ids=["png", "jpeg"])
 def test_it_centres_the_face_and_zooms_as_far_as_the_picture_allows(tmp_path, stored, picture, steps, expected):
     assert is_near(_red_box(image(tmp_path, stored(picture), f"{steps}|format:png")), expected, 3)
+
+
+@pytest.mark.parametrize(
+    ("columns", "expected"),
+    [
+        ([(300, 360), (400, 420), (460, 480)], [(10, 70), (110, 130), (170, 190)]),
+        ([(20, 100), (400, 420), (460, 480)], [(60, 80), (120, 140)]),
+        ([(20, 40), (400, 480)], [(60, 140)]),
+        ([(20, 40), (570, 600)], [(170, 200)]),
+        ([(300, 560)], [(0, 200)]),
+    ],
+    ids=["all", "the most", "the larger", "at the edge", "too large"],
+)
+@pytest.mark.parametrize("stored", [png, jpeg])
+def test_a_group_keeps_as_many_whole_faces_as_fit(tmp_path, stored, columns, expected):
+    picture = Image.new("RGB", (600, 200), "white")
+    for left, right in columns:
+        picture.paste("red", (left, 80, right, 120))
+
+    found = _red_columns(image(tmp_path, stored(picture), "resize:200x200:fill:faces|format:png"))
+
+    assert is_near(found, expected, 2)
+
+
+@pytest.mark.parametrize(("size", "expected"), [("100x100", "resize:120x120:fill:faces"), ("120x80", "resize:120")])
+def test_a_url_looks_for_a_group_only_if_something_is_cut_off(size, expected):
+    original = Original(Format.JPEG, (600, 400))
+
+    assert canonical(bounded(parse(f"resize:{size}:fill:faces"), original, (90, 120)), original).canonical == expected
 
 
 @pytest.mark.parametrize("orientation", [2, 6, 7])
@@ -117,12 +159,13 @@ def test_every_render_of_a_jpeg_searches_the_same_pixels(tmp_path, searched):
     assert searched == [(1000, 700)] * 4
 
 
+@pytest.mark.parametrize("steps", [AVATAR, "resize:100x100:fill:faces"])
 @pytest.mark.parametrize("stored", [png, jpeg])
-def test_without_a_face_it_is_auto(tmp_path, stored):
+def test_without_a_face_it_is_auto(tmp_path, stored, steps):
     picture = Image.new("RGB", (1400, 700), "white")
     picture.paste(photo(300, 300).convert("L"), (1050, 200))
 
-    assert render(tmp_path, stored(picture), AVATAR)[1] == render(tmp_path, stored(picture), "resize:100x100:fill:auto")[1]
+    assert render(tmp_path, stored(picture), steps)[1] == render(tmp_path, stored(picture), "resize:100x100:fill:auto")[1]
 
 
 def test_all_frames_share_the_crop_of_the_first_that_shows_something(tmp_path, searched):

@@ -52,7 +52,7 @@ class _SearchedFrame(Frame):
 def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
     """Decodes at a reduced size. For quality, that is still twice as large as the result. If `is_quick`, it only covers the result,
     and resizing and converting colours are a little less exact."""
-    if (resize := processing.leading_resize) and resize.zoom:
+    if (resize := processing.leading_resize) and resize.needs_faces:
         return iter([_around_face(data, header, processing, resize, is_quick=is_quick)])
     profile = _colour_profile(data, header)
     mode, raw_mode = _MODES[len(header.samplings)]

@@ -1,8 +1,7 @@
-"""Finds the largest face in a picture, for `fill:face`. Importing this package costs nothing: `load` imports the detector."""
+"""Finds faces, for `fill:face` and `fill:faces`. Importing this package costs nothing: `load` imports the detector."""
 
-from collections.abc import Callable
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from PIL import Image
 
@@ -15,7 +14,12 @@ class Face(NamedTuple):
     size: float
 
 
-_detector: Callable[[Image.Image], Face | None] | None = None
+class _Detector(Protocol):
+    def largest(self, image: Image.Image) -> Face | None: ...
+    def group(self, image: Image.Image) -> list[Face]: ...
+
+
+_detector: _Detector | None = None
 
 
 def load(folder: Path) -> None:
@@ -25,11 +29,20 @@ def load(folder: Path) -> None:
     from worker.imaging.faces.detector import Detector  # here, because it imports numpy
 
     global _detector
-    _detector = Detector(folder).largest
+    _detector = Detector(folder)
 
 
 def largest_face(image: Image.Image) -> Face | None:
     """Returns the largest face in an upright picture of mode L, LA, RGB or RGBA. Call `load` first."""
+    return _loaded().largest(image)
+
+
+def all_faces(image: Image.Image) -> list[Face]:
+    """Returns the faces in such a picture, at most 100. Call `load` first."""
+    return _loaded().group(image)
+
+
+def _loaded() -> _Detector:
     if _detector is None:
         raise RuntimeError("The face detector isn't loaded. `image-processor models install` installs its files.")
-    return _detector(image)
+    return _detector

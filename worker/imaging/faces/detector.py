@@ -1,6 +1,6 @@
-"""Finds the largest face with Google's two BlazeFace networks. `scripts/bench faces` measures the result.
+"""Finds faces with Google's two BlazeFace networks. `scripts/bench faces` measures the result.
 
-The full-range detector proposes faces. The short-range detector then checks a close-up of each, largest first, until both agree.
+The full-range detector proposes faces. The short-range detector then checks a close-up of each, largest first.
 """
 
 from collections.abc import Iterator
@@ -22,8 +22,9 @@ _GRIDS = {FAR: [(48, 1)], NEAR: [(16, 2), (8, 6)]}
 _PROPOSED, _AGREED, _ALONE = 0.3, 0.6, 0.8
 # In a close-up, a box with a lower score doesn't count.
 _CONSIDERED = 0.1
-# At most this many proposals get a close-up, which bounds the time.
-_LOOKS = 3
+# At most this many proposals get a close-up, for one face and for a group. That bounds the time.
+_LOOKS, _GROUP_LOOKS = 3, 8
+_MAX_GROUP = 100
 # A close-up is this many faces wide.
 _LOOK_WIDTH = 2.5
 # Boxes with this intersection over union show the same face.
@@ -44,9 +45,13 @@ class _Square(NamedTuple):
     size: float
     score: float = 0
 
+    @property
+    def face(self) -> Face:
+        return Face(self.x, self.y - _FOREHEAD * self.size, self.size)
+
 
 class Detector:
-    """Holds both networks. Creating it reads their files; `largest` opens no file and imports nothing."""
+    """Holds both networks. Creating it reads their files; a search opens no file and imports nothing."""
 
     def __init__(self, folder: Path) -> None:
         self._models: dict[str, Model] = {}
@@ -59,12 +64,22 @@ class Detector:
 
     def largest(self, image: Image.Image) -> Face | None:
         """Returns the largest face in an upright picture."""
-        whole = _Square(image.width / 2, image.height / 2, max(image.size))
-        proposed = sorted(self._faces(FAR, image, whole, _PROPOSED), key=lambda face: -face.size)[:_LOOKS]
-        face = next((face for face in proposed if self._is_confirmed(image, face)), None)
+        face = next((face for face in self._in_whole(FAR, image, _PROPOSED)[:_LOOKS] if self._is_confirmed(image, face)), None)
         # The full-range detector misses some close-ups.
-        face = face or max(self._faces(NEAR, image, whole, _ALONE), key=lambda face: face.size, default=None)
-        return Face(face.x, face.y - _FOREHEAD * face.size, face.size) if face else None
+        face = face or next(iter(self._in_whole(NEAR, image, _ALONE)), None)
+        return face.face if face else None
+
+    def group(self, image: Image.Image) -> list[Face]:
+        """Returns the faces in an upright picture. In a crowd, the smaller ones count by the full-range detector's score alone."""
+        proposed = self._in_whole(FAR, image, _PROPOSED)[:_MAX_GROUP]
+        found = [face for face in proposed[:_GROUP_LOOKS] if self._is_confirmed(image, face)]
+        found += [face for face in proposed[_GROUP_LOOKS:] if face.score >= _AGREED]
+        return [each.face for each in found or self._in_whole(NEAR, image, _ALONE)[:_MAX_GROUP]]
+
+    def _in_whole(self, name: str, image: Image.Image, least: float) -> list[_Square]:
+        """Returns the faces that a detector sees in the whole picture, the largest first."""
+        whole = _Square(image.width / 2, image.height / 2, max(image.size))
+        return sorted(self._faces(name, image, whole, least), key=lambda face: -face.size)
 
     def _is_confirmed(self, image: Image.Image, face: _Square) -> bool:
         close = self._faces(NEAR, image, face._replace(size=_LOOK_WIDTH * face.size), _CONSIDERED)
@@ -97,13 +112,17 @@ def _anchors(cells: int, boxes: int) -> Array:
 
 def _cut(image: Image.Image, left: float, top: float, width: float, side: int) -> Image.Image:
     """Returns a square of the picture in RGB, with `side` pixels a side. Black lies around the picture."""
-    box = left, top, left + width, top + width
-    square = image.transform((_SAMPLES * side,) * 2, Image.Transform.EXTENT, box, Image.Resampling.NEAREST)
-    if square.mode in ("LA", "RGBA"):
-        # The gray ends where the picture does, so that an opaque alpha channel changes nothing.
-        flat = Image.new("RGB", (1, 1), _BELOW)
-        fractions = tuple(each / length for each, length in zip(box, image.size * 2, strict=True))
-        flat = flat.transform(square.size, Image.Transform.EXTENT, fractions, Image.Resampling.NEAREST)
-        flat.paste(square.convert("RGB"), mask=square.getchannel("A"))
-        square = flat
+    square = Image.new("RGB" if image.mode != "L" else "L", (_SAMPLES * side,) * 2)
+    scale = square.width / width
+    # Not `Image.transform`, which can free memory twice in pillow-simd (GHSA-7mwm-ghpf-9vrm). `resize` must stay inside the picture.
+    box = max(left, 0), max(top, 0), min(left + width, image.width), min(top + width, image.height)
+    x, y, right, bottom = (round((edge - start) * scale) for edge, start in zip(box, (left, top) * 2, strict=True))
+    if right > x and bottom > y:
+        part = image.resize((right - x, bottom - y), Image.Resampling.NEAREST, box)
+        if part.mode in ("LA", "RGBA"):
+            # The gray ends where the picture does, so that an opaque alpha channel changes nothing.
+            square.paste(_BELOW, (x, y, right, bottom))
+            square.paste(part.convert("RGB"), (x, y), part.getchannel("A"))
+        else:
+            square.paste(part, (x, y))
     return square.reduce(_SAMPLES).convert("RGB")
