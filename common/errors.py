@@ -6,8 +6,9 @@ status and which problem type belong to an error, and worker/consume.py what a w
 
 import errno
 from collections.abc import Sequence
+from uuid import UUID
 
-from common.domain.rendition import FailureCode
+from common.domain.rendition import Failure, FailureCode
 
 # Which numbers of an OSError mean that a disk is full.
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
@@ -290,11 +291,14 @@ class UnreadableMessage(ImageProcessorError):
 
 
 class RenderFailed(ImageProcessorError):
-    """A picture that couldn't be rendered."""
+    """A picture that couldn't be rendered.
 
-    def __init__(self, failure_code: FailureCode, detail: str) -> None:
+    `mark_id`: the watermark whose file is to blame. `detail` must name it too, because release 0.25.0 looks for it there."""
+
+    def __init__(self, failure_code: FailureCode, detail: str, mark_id: UUID | None = None) -> None:
         super().__init__(detail)
         self.failure_code = failure_code
+        self.failure = Failure(code=failure_code, detail=detail, mark_id=mark_id)
 
 
 class PictureRefused(RenderFailed):

@@ -51,10 +51,13 @@ def is_overwritten(image: Upload, version: str) -> bool:
     return len(version) == 10 and version.isdecimal() and int(version) > version_of(image)
 
 
-def is_plain_picture(steps: Processing, kind: Format) -> bool:
-    """Whether this is what an upload's own URL shows: the whole picture in its usual format, with any default watermark.
+def is_free(cloud: Cloud, public_id: str, steps: Processing, kind: Format) -> bool:
+    """Whether no budget limits this variant: the whole picture in its usual format, with any default watermark.
 
-    An application counts on that URL, and an image has at most two such variants. So no budget limits them."""
+    An application counts on an upload's own URL, and an image has at most two such variants. But anybody can fill the folder of
+    an unsigned preset, so its pictures aren't free."""
+    if any(preset.unsigned and public_id.startswith(f"{preset.folder}/") for preset in cloud.presets.values()):
+        return False
     own = replace(steps, steps=tuple(each for each in steps.steps if not isinstance(each, Watermark)), format=None)
     return own == Processing() and steps.output_format(kind) in (kind, Processing().output_format(kind))
 

@@ -68,8 +68,11 @@ class FailureCode(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failure:
+    """Why a picture couldn't be made. `mark_id`: the watermark whose file is to blame, if any. No row stores it."""
+
     code: FailureCode
     detail: str
+    mark_id: UUID | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -50,7 +50,8 @@ class Variant:
     """A picture at the start of the object `key`. `body` is the picture itself, if it has at most SMALL_BYTES.
 
     `is_provisional`: it shows `fill:auto` in place of `fill:face`, because the worker lacks the models.
-    `placeholder`: the mean colour and the ThumbHash, only if the variant was made for them."""
+    `placeholder`: the mean colour and the ThumbHash, only if the variant was made for them.
+    `is_rendition`: the object is one of the owner's renditions, which no request makes again."""
 
     key: str
     content_type: str
@@ -59,6 +60,7 @@ class Variant:
     made_at: datetime
     body: bytes | None = None
     is_provisional: bool = False
+    is_rendition: bool = False
     placeholder: tuple[str, str] | None = None
 
     @classmethod
@@ -86,7 +88,8 @@ class Variant:
     def begins_with(self, start: bytes) -> bool:
         """Whether the start of an object matches this picture. It may not, because it was stored without waiting for the disk.
 
-        For a small picture, `start` has all its bytes. For a large one, this only detects the zeros that a power loss leaves."""
+        For a small picture, `start` has all its bytes. For a large one, this only detects zeros, and its hash is checked
+        while it is sent."""
         if self.size_bytes > SMALL_BYTES:
             return any(start[:16])
         return hashlib.sha256(start[: self.size_bytes]).hexdigest() == self.sha256

@@ -15,6 +15,9 @@ class KeyStore(Protocol):
 
         With `trashed`, also those in the trash, and those that had the key when they were trashed."""
 
+    async def waiting_copies(self, owner: str, key: str) -> list[Upload]:
+        """Returns the owner's copies that take this key once a worker has decoded them."""
+
     async def mark_checked(self, image_id: UUID, copy: OriginCopy) -> None:
         """Stores a copy's validator and time. The version stays. Does nothing if the image is gone, or isn't a copy."""
 

@@ -79,5 +79,5 @@ class VariantStore(Protocol):
     async def note_purge(self, key_digest: str) -> None:
         """Records that the path with this `key_digest` is purged now, and forgets purges that are older than PURGES_KEPT."""
 
-    async def was_purged(self, key_digest: str, within: timedelta) -> bool:
-        """Returns whether the path's last purge is at most this old."""
+    async def purge_age(self, key_digest: str) -> timedelta | None:
+        """Returns how long ago the path was last purged, by the database's clock. Returns None if no purge is recorded."""

@@ -59,8 +59,8 @@ async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, req
         trashed=body.trashed if "trashed" in body.model_fields_set else None,
         versions=versions_matched(request),
     )
+    image = await change_image(gateway.ports, gateway.limits, caller, found, change)
     async with gateway.limits.changes.slot(caller.subject):
-        image = await change_image(gateway.ports, caller, found, change)
         resource = await image_resource(gateway, image)
     return json_response(resource, {"Cache-Control": "no-store", "ETag": entity_tag(image, has_link=resource.has_presigned_urls)})
 

@@ -145,6 +145,16 @@ async def test_withdrawing_deletes_only_a_copy_without_the_owners_work(images, w
     assert (found and found.copy.validator) == (None if work == "a source's size" else HIDDEN_VALIDATOR)
 
 
+async def test_a_copy_is_found_while_it_waits_for_its_key(images):
+    await add(images, "a", copy=COPY)
+    image = await replacing(images, "b", copy=COPY)
+    await add(images, "c")
+    assert [each.id for each in await images.waiting_copies("alice", KEY)] == [image.id]
+    assert await images.waiting_copies("bob", KEY) == []
+    await end(images, image)
+    assert await images.waiting_copies("alice", KEY) == []
+
+
 async def test_withdrawing_leaves_an_upload_alone(images):
     upload = await add(images, "a")
     assert (await images.withdraw(upload.id), await holder(images)) == (None, upload.id)

@@ -220,9 +220,9 @@ async def test_a_purge_evicts_only_that_images_earlier_sizes(images):
 
 
 async def test_a_purge_is_found_by_its_age(images):
-    assert not await images.was_purged("cat", HOUR)
-    for digest in ("cat", "cat", "dog"):
+    assert await images.purge_age("cat") is None
+    for digest in ("cat", "dog", "cat"):
         await images.note_purge(digest)
 
-    assert [await images.was_purged(each, HOUR) for each in ("cat", "dog", "cow")] == [True, True, False]
-    assert not await images.was_purged("cat", -HOUR)
+    assert 0 * HOUR <= await images.purge_age("cat") <= await images.purge_age("dog") < HOUR
+    assert await images.purge_age("cow") is None

@@ -490,8 +490,8 @@ class FakeVariantStore:
     async def note_purge(self, key_digest):
         self._db.purges[key_digest] = self._db.clock()
 
-    async def was_purged(self, key_digest, within):
-        return key_digest in self._db.purges and self._db.purges[key_digest] >= self._db.clock() - within
+    async def purge_age(self, key_digest):
+        return self._db.clock() - self._db.purges[key_digest] if key_digest in self._db.purges else None
 
     def _charged(self, source):
         """Returns the use score and the bytes of each, with its row or its variant's id."""
@@ -512,6 +512,9 @@ class FakeKeyStore:
         uploads = [job.upload for job in self._db.firsts(owner) if not job.upload.copy and (trashed or not job.upload.is_trashed)]
         found = [each for each in uploads if key in (each.former_key, each.wanted_key, each.trashed_key)]
         return sorted(found, key=lambda each: each.id, reverse=True)[:limit]
+
+    async def waiting_copies(self, owner, key):
+        return [job.upload for job in self._db.firsts(owner) if job.upload.copy and job.upload.wanted_key == key]
 
     async def mark_checked(self, image_id, copy):
         if (row := self._db.seen(image_id)) and row.job.upload.copy:

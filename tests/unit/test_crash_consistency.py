@@ -46,8 +46,10 @@ from common.usecases.upkeep.do_chores import UpkeepPolicy, do_chores
 from common.usecases.upkeep.expire_images import empty_trash
 from common.usecases.upkeep.retry_failed import FailedFilter, find_failed, retry_failed
 from common.usecases.upkeep.sweep import sweep
+from gateway.limits import Limits as GatewayLimits
 from tests.support.builders import rendition_of
 from tests.support.disturbed import Disturbed, Down, Dying, Failing, Killed, Stopped
+from tests.support.gateway import DEFAULTS
 from tests.support.promises import Promises
 from tests.support.world import ALICE, LEASE, STALE, World, submitted
 from tests.unit.virtual_time import in_virtual_time
@@ -137,7 +139,7 @@ async def upload_from_the_store(life, ports):
 
 
 async def change(life, ports):
-    await change_image(ports, ALICE, life.image, Change(tags=("new",)))
+    await change_image(ports, GatewayLimits(DEFAULTS), ALICE, life.image, Change(tags=("new",)))
 
 
 async def add_another(life: Life, ports: Ports) -> None:
@@ -385,7 +387,7 @@ async def expire(life: Life, ports: Ports) -> None:
 
 async def one_in_the_trash(life):
     await one_in(ImageStatus.COMPLETED)(life)
-    await change_image(life.ports, ALICE, life.image, Change(trashed=True))
+    await change_image(life.ports, GatewayLimits(DEFAULTS), ALICE, life.image, Change(trashed=True))
     life.let_pass(timedelta(days=2))
 
 
@@ -598,6 +600,7 @@ READ_ONLY = {
         "jobs.next_accounts",
         "keys.by_key",
         "keys.versions",
+        "keys.waiting_copies",
         "catalog.bytes_under",
         "upkeep.was_transferred",
         "keys.has_owners_work",

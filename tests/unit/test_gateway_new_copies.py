@@ -84,8 +84,9 @@ async def test_only_the_file_that_is_corrupt_is_dropped(blamed, left):
         world.origin.files["logo.jpg"] = OLD
         await shown(world, signed(f"{CAT}?mark=logo.jpg"))
         logo = await world.images.by_key("alice", blamed) if blamed else None
-        detail = f"The watermark {logo.id} can't be used." if logo else "The element `watermark` isn't closed."
-        world.renderer._errors.append(PictureRefused(FailureCode.CORRUPT_IMAGE, detail))
+        # A file's own text may name the watermark.
+        detail = f"The element `{(await world.images.by_key('alice', 'shop/logo.jpg')).id}` isn't closed."
+        world.renderer._errors.append(PictureRefused(FailureCode.CORRUPT_IMAGE, detail, logo and logo.id))
 
         assert [await status(world, signed(f"{CAT}?w=9&mark=logo.jpg")), await status(world)] == [415, left]
 

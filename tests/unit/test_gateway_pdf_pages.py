@@ -1,6 +1,9 @@
 """Choosing a PDF's page, on fakes: as a step, and in the URLs of sources."""
 
+import asyncio
+import time
 from contextlib import asynccontextmanager
+from unittest.mock import patch
 
 import pytest
 
@@ -69,6 +72,30 @@ async def test_a_url_gets_steps_and_bounds_for_the_size_of_its_page():
         assert "Page 4" in (await world.http.get(f"{MANUAL}?page=4")).json()["detail"]
         assert "Page 4" in (await world.http.get(f"{MANUAL}?page=4&w=9")).json()["detail"]
         assert len(world.measured) == 4
+
+
+async def test_a_visitor_waits_for_a_later_page_only_as_long_as_for_a_variant(monkeypatch):
+    async with with_pages() as world:
+        await shown(world, MANUAL)
+        monkeypatch.setattr("common.usecases.sources.measure_page.LONGEST_WAIT_SECONDS", 0)
+        world.ports.renders.call = lambda _: asyncio.Event().wait()
+
+        assert slug(await world.http.get(f"{MANUAL}?page=2")) == (503, "unavailable")
+
+
+@pytest.mark.parametrize("is_purged", [False, True])
+async def test_a_page_that_took_too_long_is_measured_again_after_max_age_or_a_purge(is_purged):
+    async with with_pages() as world:
+        url, now = f"{MANUAL}?page=2&w=400", time.monotonic
+        await shown(world, MANUAL)
+        with patch.object(world.renderer, "measure", side_effect=PictureRefused(FailureCode.TIME_LIMIT, "Too slow.")):
+            assert (await world.http.get(url)).status_code == 409
+        assert (await world.http.get(url)).status_code == 409
+
+        if is_purged:
+            await world.http.post("/api/v1/purges", json={"url": url}, headers=ALICE)
+        with patch("time.monotonic", lambda: now() + (0 if is_purged else 3601)):
+            assert await shown(world, url) == made(PDF, "page:2|resize:400")
 
 
 @pytest.mark.parametrize(("url", "expected"), [("i/pg:1/w:50", "page:2|resize:50"), ("i/page:0/w:50", "resize:50")])

@@ -3,19 +3,21 @@
 import re
 import time
 from contextlib import asynccontextmanager, contextmanager
-from unittest.mock import patch
+from datetime import timedelta
+from unittest.mock import AsyncMock, patch
 
 import httpx
 import pytest
 
 from common.config.settings import DEVELOPMENT_LINK_KEY
-from common.domain.cache_tags import key_tag
+from common.domain.cache_tags import key_digest, key_tag
 from common.domain.rendition import FailureCode
-from common.errors import PictureRefused, Unavailable
+from common.errors import ImageNotFound, PictureRefused, Unavailable
 from common.ports.event_log import BEGINNING
 from common.usecases.sources import purge_path
 from gateway.app import create_app
 from tests.support.gateway import ADMIN, ALICE, BOB, slug
+from tests.support.pictures import photo_jpeg
 from tests.unit.test_gateway_sources import CAT, DAMAGED, KEY, NEW, OLD, flush, images, made, shop, shown, signed
 
 ORIGIN = "http://127.0.0.1:9/media"
@@ -247,3 +249,83 @@ async def test_purged_picture_goes_even_if_the_new_file_is_unusable(unusable):
         world.origin.files["cat.jpg"] = NEW
         with five_seconds_later():
             assert await shown(world) == SECOND
+
+
+def purging_during(world, module, name):
+    """Patches an async method, so that its first call is overtaken by new bytes at the origin and a purge."""
+    call, calls = getattr(module, name), []
+
+    async def overtaken(*arguments, **options):
+        if not calls:
+            calls.append(name)
+            world.origin.files["cat.jpg"] = NEW
+            await purged(world)
+        return await call(*arguments, **options)
+
+    return patch.object(module, name, overtaken)
+
+
+async def test_a_purge_during_the_first_fetch_holds():
+    async with shop() as world:
+        with purging_during(world, world.ports.images, "add_copy"):
+            await shown(world)
+
+        assert await shown(world) == SECOND
+
+
+@pytest.mark.parametrize(
+    ("port", "method", "changes"), [("keys", "mark_checked", False), ("images", "add", True), ("jobs", "complete", True)]
+)
+async def test_a_purge_during_a_revalidation_holds(port, method, changes):
+    async with shop() as world:
+        await shown(world)
+        world.origin.files["cat.jpg"] = photo_jpeg(40, 40) if changes else OLD
+        with purging_during(world, getattr(world.ports, port), method):
+            await shown(world, f"{CAT}?w=32&v=2")
+
+        assert await shown(world) == SECOND
+
+
+async def test_a_purge_ends_a_404_that_was_on_its_way():
+    async with shop() as world:
+        now, late_by, opening = time.monotonic, [0], world.origin.open
+        del world.origin.files["cat.jpg"]
+
+        @asynccontextmanager
+        async def slow_404(*_):
+            world.origin.open, world.origin.files["cat.jpg"] = opening, NEW
+            await purged(world)
+            age = await world.ports.variants.purge_age(key_digest("alice", "shop/cat.jpg"))
+            world.ports.variants.purge_age = AsyncMock(return_value=age + timedelta(seconds=4))
+            late_by[0] = 4
+            raise ImageNotFound
+            yield
+
+        world.origin.open = slow_404
+        with patch("time.monotonic", lambda: now() + late_by[0]):
+            assert (await world.http.get(CAT)).status_code == 404
+            assert await shown(world) == SECOND
+
+
+@pytest.mark.parametrize(
+    "body", [{"url": "/s/shop/*"}, {"url": "/s/shop/shoes/%2A.jpg"}, {"key": "shop/*"}, {"key": "shop/shoes/"}]
+)
+async def test_a_wildcard_is_refused(body):
+    async with shop() as world:
+        response = await purge(world, **body)
+
+        assert slug(response) == (422, "validation")
+        assert "no wildcard" in response.text
+
+
+async def test_a_file_with_a_star_in_its_name_can_be_purged():
+    async with shop() as world:
+        url = "/s/shop/%2A?w=32"
+        assert (await world.http.get(url)).status_code == 404
+        world.origin.files["*"] = OLD
+        await purged(world, url=url)
+        assert await shown(world, url) == FIRST
+
+        del world.origin.files["*"]
+        await purged(world, url=url)
+        assert (await world.http.get(url)).status_code == 404

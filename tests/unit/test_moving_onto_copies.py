@@ -41,3 +41,13 @@ async def test_the_copy_stays_while_no_worker_reads_the_file(monkeypatch):
         with patch.object(world.ports.renders, "call", lambda _: asyncio.Event().wait()):
             assert slug(await world.http.patch(url, json={"key": KEY}, headers=ALICE))[0] == 503
         assert await shown(world) == made(OLD, "resize:32")
+
+
+async def test_a_move_holds_no_slot_for_changes_while_a_worker_reads_the_file():
+    async with shop() as world:
+        url, _ = await displaced(world, NEW, {"key": "a.jpg"})
+        call, held = world.ports.renders.call, []
+        world.ports.renders.call = lambda request: held.append(world.app.state.gateway.limits.changes.running) or call(request)
+
+        assert (await world.http.patch(url, json={"key": KEY}, headers=ALICE)).status_code == 200
+        assert held == [0]

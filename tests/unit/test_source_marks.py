@@ -17,6 +17,7 @@ from common.domain.source import Source
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 from common.formats import Format
 from tests.support.fakes import FakeRenderer
+from tests.support.gateway import ALICE
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
 from tests.unit.test_gateway_sources import CAT, TellingRenderer, images, shop, shown, signed
@@ -195,6 +196,36 @@ async def test_brief_404_of_the_mark_changes_no_picture():
         assert await shown(world, CAT) == marked
 
 
+@pytest.mark.parametrize("change", [None, {"trashed": True}, {"key": "private/logo.jpg"}], ids=["deleted", "trashed", "moved"])
+async def test_uploaded_mark_is_gone_as_soon_as_its_owner_takes_it(change):
+    async with shop(defaults="mark=logo.jpg") as world:
+        address = f"/api/v1/images/{await world.uploaded(key='shop/logo.jpg', processing='none')}"
+        await shown(world, CAT)
+
+        await world.http.request("PATCH" if change else "DELETE", address, json=change, headers=ALICE)
+
+        assert (await world.http.get(CAT)).status_code == 422
+
+
+@pytest.mark.parametrize("how", ["purged", "deleted", "hidden"])
+async def test_origins_mark_has_no_grace_after_its_owner_has_acted(how, tmp_path):
+    private = {"own": {"origin": f"{tmp_path}/own", "owner": "alice"}}
+    (tmp_path / "own").mkdir()
+    async with shop(beside=private, origin=str(tmp_path), defaults="mark=logo.jpg", max_age=0) as world:
+        world.origin.files["logo.jpg"] = photo_jpeg(20, 10)
+        marked = await shown(world, CAT)
+        logo = await world.images.by_key("alice", "shop/logo.jpg")
+        if how == "hidden":
+            world.origin.links["logo.jpg"] = "own/logo.jpg"
+        else:
+            del world.origin.files["logo.jpg"]
+            assert await shown(world, CAT) == marked
+            call = ("POST", "/api/v1/purges") if how == "purged" else ("DELETE", f"/api/v1/images/{logo.id}")
+            assert (await world.http.request(*call, json={"key": logo.key}, headers=ALICE)).is_success
+
+        assert (await world.http.get(CAT)).status_code == 422
+
+
 def test_another_source_can_neither_skip_nor_weaken_a_default_mark():
     given = {
         "all": {"origin": "http://localhost/", "public": True},
@@ -223,7 +254,7 @@ async def test_picture_without_its_mark_is_an_error_that_isnt_cached(files):
 async def test_damaged_mark_is_dropped_and_the_picture_stays(monkeypatch):
     async def render(self, source, target, processing, owner, marks=(), shared=None, **how):
         if processing.marks:
-            raise PictureRefused(FailureCode.CORRUPT_IMAGE, f"The watermark {processing.marks[0]} can't be used.")
+            raise PictureRefused(FailureCode.CORRUPT_IMAGE, "The watermark can't be used.", processing.marks[0])
         return await FakeRenderer.render(self, source, target, processing, owner)
 
     monkeypatch.setattr(TellingRenderer, "render", render)

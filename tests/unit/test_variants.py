@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from unittest.mock import patch
 
+import httpx
 import pytest
 from prometheus_client import REGISTRY
 
@@ -24,7 +25,7 @@ from common.errors import PictureRefused, RateLimited, RenderInterrupted
 from common.formats import Format, Limits
 from common.ports.blob_store import Bucket
 from common.usecases.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
-from common.usecases.sources import find_variant, recent_failures
+from common.usecases.sources import recent_failures
 from gateway.state import Gateway
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE, slug, unavailable
@@ -82,7 +83,7 @@ async def stored_widths(world):
 
 def later(seconds):
     """Lets time pass for the failures of variants."""
-    clock = patch.object(find_variant, "time", wraps=time)
+    clock = patch.object(recent_failures, "time", wraps=time)
     clock.kwargs["monotonic"] = lambda: time.monotonic() + seconds
     return clock
 
@@ -173,6 +174,28 @@ async def test_damaged_variant_is_made_again_and_never_sent(picture, damage, is_
         await another_gateway(world)
         assert (await world.http.get(URL)).content == picture
         assert (len(world.calls), world.origin.opened) == (2, ["cat.jpg"])
+
+
+async def test_large_variant_with_a_damaged_middle_is_cut_and_made_again():
+    async with watched(LARGE) as world:
+        await shown(world)
+        ((key, whole),) = objects(world).items()
+        world.blobs.objects[Bucket.PROCESSED, key] = whole[:4096] + bytes(4096) + whole[8192:]
+        sent = []
+
+        async def recording(scope, receive, send):
+            async def record(message):
+                sent.append(message.get("body", b""))
+                await send(message)
+
+            await world.app(scope, receive, record)
+            await send({"type": "http.response.body"})
+
+        await httpx.ASGITransport(recording).handle_async_request(httpx.Request("GET", f"http://gateway{URL}"))
+
+        assert len(b"".join(sent)) < len(LARGE)
+        assert (await world.http.get(URL)).content == LARGE
+        assert len(world.calls) == 2
 
 
 @small_and_large

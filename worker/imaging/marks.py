@@ -54,7 +54,7 @@ def _original(mark_id: UUID, data: bytes, limits: Limits, box: Size) -> tuple[Im
     try:
         return decoded(data, box, limits)
     except PictureRefused as error:
-        raise PictureRefused(error.failure_code, f"The watermark {mark_id} can't be used. {error.detail}") from error
+        raise PictureRefused(error.failure_code, f"The watermark {mark_id} can't be used. {error.detail}", mark_id) from error
 
 
 def _decoded(data: bytes, box: Size, limits: Limits) -> tuple[Image.Image, Size]:

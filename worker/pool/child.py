@@ -16,7 +16,8 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass
 from functools import cache
-from typing import Concatenate, NoReturn
+from typing import Any, Concatenate, NoReturn
+from uuid import UUID
 
 from common.domain.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.steps.plugin import PluginFailed
@@ -99,7 +100,7 @@ def render_in_child(
         with ExitStack() as closing:
             return render(Files.received(descriptors, marks, closing), text, limits, **{"is_quick": True} if is_quick else {})
     except PictureRefused as error:
-        return Failure(code=error.failure_code, detail=error.detail)
+        return error.failure
     except PluginFailed as error:
         return PluginFault(error.step, str(error)[:_SUMMARY_CHARACTERS], _traceback())
     except MemoryError:
@@ -156,7 +157,11 @@ def serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoRe
 
 
 def respond(channel: int, response: Outcome | int, mark: bytes = b"") -> None:
-    os.write(channel, mark + json.dumps(response, default=asdict).encode() + b"\n")
+    os.write(channel, mark + json.dumps(response, default=_as_json).encode() + b"\n")
+
+
+def _as_json(value: Any) -> object:
+    return str(value) if isinstance(value, UUID) else asdict(value)
 
 
 def _die_with(parent: int) -> None:

@@ -146,8 +146,8 @@ class RenderPool:
     ) -> Rendered | Measured | None:
         seconds = min(cpu_seconds or self._settings.render_seconds, self._settings.render_seconds)
         match await self._outcome(function, files, processing, owner, seconds, is_quick=is_quick):
-            case Failure(code=code, detail=detail):
-                raise PictureRefused(code, detail)
+            case Failure(code=code, detail=detail, mark_id=mark_id):
+                raise PictureRefused(code, detail, mark_id)
             case DiskFull(errno=number):
                 raise OSError(number, os.strerror(number))
             case PluginFault() as fault:

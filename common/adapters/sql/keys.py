@@ -65,6 +65,10 @@ class SqlKeyStore:
         )
         return [to_upload(row) for row in (await self._db.scan(rows.order_by(found.c.id.desc()).limit(limit))).mappings()]
 
+    async def waiting_copies(self, owner: str, key: str) -> list[Upload]:
+        waiting = (_WANTS_KEY, _C.wanted_key == key, _C.owner.concat("") == owner, _C.copy_checked_at.is_not(None))
+        return [to_upload(row) for row in (await self._db.execute(select(IMAGES).where(*waiting))).mappings()]
+
     async def mark_checked(self, image_id: UUID, copy: OriginCopy) -> None:
         is_copy = (_C.id == image_id) & _C.copy_checked_at.is_not(None) & ~_C.deleted
         await self._db.execute(update(IMAGES).where(is_copy).values(copy_columns(copy)))

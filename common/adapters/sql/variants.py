@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Integer, bindparam, delete, func, select
+from sqlalchemy import Integer, Text, bindparam, delete, func, select, type_coerce
 
 from common.adapters.sql import earlier_sizes
 from common.adapters.sql.database import Database
@@ -40,6 +40,8 @@ class SqlVariantStore:
         self._of_image = database.prepared(select(_C.name).where(_C.image_id == _IMAGE_ID))
         self._removing = database.prepared(delete(VARIANTS).where(_C.image_id == _IMAGE_ID, _C.name == bindparam("of_name")))
         self._marking_used = database.prepared(earlier_sizes.marking_used())
+        times = select(PURGES.c.purged_at, type_coerce(database.current_time(), PURGES.c.purged_at.type).label("now"))
+        self._last_purge = database.prepared(times.where(PURGES.c.key_digest == bindparam("of_digest", type_=Text)))
 
     async def record(self, source: str, uses: Mapping[VariantId, VariantUse], today: int, max_per_image: int) -> Recorded:
         images = {"of_images": list({each.image_id for each in uses})}
@@ -106,9 +108,9 @@ class SqlVariantStore:
         some = old.limit(_FORGOTTEN_AT_ONCE).with_for_update(skip_locked=True)
         await self._db.execute(delete(PURGES).where(PURGES.c.key_digest.in_(some)))
 
-    async def was_purged(self, key_digest: str, within: timedelta) -> bool:
-        recent = select(PURGES.c.key_digest).where(PURGES.c.key_digest == key_digest, PURGES.c.purged_at >= self._db.after(-within))
-        return (await self._db.execute(recent)).scalar() is not None
+    async def purge_age(self, key_digest: str) -> timedelta | None:
+        row = await self._db.one_row(self._last_purge, {"of_digest": key_digest})
+        return None if row is None else row["now"] - row["purged_at"]
 
 
 def _enough(rows: Sequence[Any], wanted_bytes: int) -> Sequence[Any]:

@@ -18,7 +18,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.catalog import ListFilter
 from common.ports.work_limits import WorkLimits
-from common.usecases.cloudinary.fields import Fields, checked_public_id
+from common.usecases.cloudinary.fields import Fields, checked_public_id, without_dot_folder
 from common.usecases.cloudinary.signatures import check_login, check_signature
 from common.usecases.images.change_image import change_image
 from common.usecases.images.delete_image import delete_image
@@ -82,12 +82,12 @@ class CloudPictures:
         """Returns some pictures, the newest first, and the position of the next page. Raises InvalidParameter."""
         fields.refuse(("start_at",), "List by prefix or by tag")
         if fields.values("public_ids"):
-            return [found for each in _public_ids(fields) if (found := await self.find(each))], None
+            return [found for each in await self._public_ids(fields) if (found := await self.find(each))], None
         limit = fields.text("max_results") or "10"
         if not (limit.isascii() and limit.isdecimal() and len(limit) < 10 and int(limit)):
             raise InvalidParameter("max_results", f"must be a number from 1 to {MAX_RESULTS}")
         wanted = ListFilter(
-            key_prefix=checked_key(self.source.key_prefix + fields.text("prefix"), "prefix"),
+            key_prefix=checked_key(self.source.key_prefix + without_dot_folder(fields.text("prefix")), "prefix"),
             tags=checked_tags([] if tag is None else [tag], "tag"),
             oldest_first=fields.text("direction").lower() in ("asc", "1"),
         )
@@ -103,7 +103,7 @@ class CloudPictures:
     async def delete_many(self, fields: Fields) -> dict[str, bool]:
         """Deletes each of `public_ids`, and returns which of them there were. Raises InvalidParameter."""
         fields.refuse(("keep_original", "transformations", "prefix", "all"), "Name whole pictures in public_ids")
-        return {each: await self.delete(each) for each in _public_ids(fields)}
+        return {each: await self.delete(each) for each in await self._public_ids(fields)}
 
     async def delete(self, public_id: str) -> bool:
         """Deletes a picture with all its versions, also those in the trash. Returns whether there was any.
@@ -160,14 +160,14 @@ class CloudPictures:
 
     async def change(self, image_id: UUID, change: Change) -> Image:
         """Applies a change to one of the owner's images. Raises what `change_image` does."""
-        async with self._limits.changes.slot(self.source.owner):
+        async with self._limits.reads.slot(self.source.owner):
             if (image := await self._ports.images.get(image_id)) is None:
                 raise ImageNotFound("The picture was deleted meanwhile.")
-            return await change_image(self._ports, self._owner, image, change)
+        return await change_image(self._ports, self._limits, self._owner, image, change)
 
     def forget(self, *public_ids: str) -> None:
         """Makes this gateway show a change at once. A notification tells the others."""
-        self._shown.forget([SourcePath(self.source, each) for each in public_ids], ())
+        self._shown.forget([SourcePath(self.source, without_dot_folder(each)) for each in public_ids], ())
 
     async def _change_current(self, public_id: str, change: Change) -> Image | None:
         """Changes the image that has the public id at that moment, and never one that has lost it since it was read.
@@ -177,12 +177,11 @@ class CloudPictures:
             if (found := await self.find(public_id)) is None:
                 return None
             with suppress(PreconditionFailed, ImageNotFound):
-                async with self._limits.changes.slot(self.source.owner):
+                async with self._limits.reads.slot(self.source.owner):
                     image = await self._ports.images.get(found.id)
-                    if image and image.key == found.key:
-                        return await change_image(
-                            self._ports, self._owner, image, replace(change, versions=frozenset({image.version}))
-                        )
+                if image and image.key == found.key:
+                    of_this_version = replace(change, versions=frozenset({image.version}))
+                    return await change_image(self._ports, self._limits, self._owner, image, of_this_version)
         raise Unavailable("database", "a picture keeps changing", "The picture keeps changing. Try again.")
 
     async def _admit(self, fields: Fields, signed_names: Sequence[str], *required: str) -> None:
@@ -193,8 +192,19 @@ class CloudPictures:
             if not fields.text(name):
                 raise BadRequest(f"Missing required parameter - {name}")
 
+    async def _public_ids(self, fields: Fields) -> list[str]:
+        """Go's SDK joins the ids with commas. An id may have one too, so the picture that has the whole text comes first."""
+        given = fields.values("public_ids")
+        if not fields.is_list("public_ids") and "," in (text := fields.text("public_ids")) and not await self.find(text):
+            given = fields.items("public_ids")
+        public_ids = list(dict.fromkeys(given))
+        if not 1 <= len(public_ids) <= MAX_PUBLIC_IDS:
+            raise InvalidParameter("public_ids", f"must name 1 to {MAX_PUBLIC_IDS} pictures")
+        return public_ids
+
     def _key(self, public_id: str) -> str | None:
         """Returns None if no picture of this cloud can have the public id."""
+        public_id = without_dot_folder(public_id)
         if not public_id or public_id.startswith(self.cloud.foreign_paths):
             return None
         try:
@@ -205,10 +215,3 @@ class CloudPictures:
 
 def _not_found(public_id: str) -> ImageNotFound:
     return ImageNotFound(f"Resource not found - {public_id[:255]}")
-
-
-def _public_ids(fields: Fields) -> list[str]:
-    public_ids = list(dict.fromkeys(fields.values("public_ids")))
-    if not 1 <= len(public_ids) <= MAX_PUBLIC_IDS:
-        raise InvalidParameter("public_ids", f"must name 1 to {MAX_PUBLIC_IDS} pictures")
-    return public_ids

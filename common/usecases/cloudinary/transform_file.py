@@ -3,7 +3,6 @@
 The dialect of the URLs reads the transformations.
 """
 
-import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
@@ -13,20 +12,20 @@ from common.dialects.cloudinary import delivery_path
 from common.dialects.url_parser import ParsedRequest, UrlParser
 from common.domain.cloudinary import PREFIX
 from common.domain.image import Upload
-from common.domain.job import VALIDATION, Account
+from common.domain.job import Account
 from common.domain.rendition import Failure, FailureCode
-from common.domain.variant import VariantId
 from common.errors import ImageProcessorError, InvalidParameter, InvalidProcessing, Unavailable, UnsupportedMedia
 from common.formats import Format, Size
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.client import Client
-from common.ports.render_calls import RenderedPicture, RenderRequest
+from common.ports.render_calls import RenderedPicture
+from common.ports.renderer import FACE_MODELS
 from common.ports.spool import ReceivedFile
 from common.ports.work_limits import WorkLimits
 from common.usecases.cloudinary.manage_pictures import CloudPictures
-from common.usecases.images.add_rendition import check_models, expected_bytes
-from common.usecases.images.marks import check_marks, sizes_of
+from common.usecases.images.add_rendition import check_models
+from common.usecases.images.call_worker import WorkerCall, read_on_worker, render_on_worker
 from common.usecases.sources.documents import check_shown
 from common.usecases.sources.show_picture import SourcePictures
 from common.usecases.uploads.accept_upload import UploadPolicy, receive_file
@@ -34,6 +33,8 @@ from common.usecases.uploads.measure_pdf import measure_pdf
 
 # How long an upload waits for a worker to read its file, and how much CPU time that may take.
 CHECK_SECONDS, CHECK_CPU_SECONDS = 5.0, 2.0
+# The SDKs give up after a minute.
+TRANSFORM_SECONDS = 60.0
 WRITTEN = tuple(extension for kind in Format if kind.is_written for extension in kind.traits.extensions)
 
 
@@ -68,19 +69,11 @@ class Transformer:
 
         Raises UnsupportedMedia if it is damaged.
         Any other outcome says nothing against the file, so uploads go on while the workers are unavailable."""
-        call = RenderRequest(
-            account=Account(sender),
-            original=file.content,
-            processing=VALIDATION,
-            large_key=VariantId.of(image.id, VALIDATION).key,
-            is_quick=True,
-            cpu_seconds=CHECK_CPU_SECONDS,
-        )
-        with suppress(TimeoutError, Unavailable):
-            async with asyncio.timeout(CHECK_SECONDS), self._limits.renders.slot(sender):
-                reply = await self._ports.renders.call(call)
-            if isinstance(reply, Failure) and reply.code is FailureCode.CORRUPT_IMAGE:
-                raise UnsupportedMedia(reply.detail)
+        call = WorkerCall(sender, Account(sender), CHECK_SECONDS, is_quick=True, cpu_seconds=CHECK_CPU_SECONDS)
+        with suppress(Unavailable):
+            failure = await read_on_worker(self._ports, self._limits, call, image, file.content)
+            if failure and failure.code is FailureCode.CORRUPT_IMAGE:
+                raise UnsupportedMedia(failure.detail)
 
     @asynccontextmanager
     async def transformed(self, file: ReceivedFile, image: Upload, text: str, extension: str) -> AsyncIterator[ReceivedFile]:
@@ -97,28 +90,20 @@ class Transformer:
             original = replace(original, size=(page.width, page.height))
         steps = request.processing(original, tuple([await self._mark(each.path) for each in request.mark_paths]))
         check_models(steps, rules)
-        async with self._limits.reads.slot(owner):
-            marks = await check_marks(ports, owner, [steps])
-        expected_bytes(steps, original.kind, original.size, image.frames, rules, sizes_of(marks), pages=image.pages)
-        # No row records this key, so the sweep removes what a crash leaves.
-        call = RenderRequest(
-            account=Account(owner),
-            original=file.content,
-            processing=steps.canonical,
-            marks=tuple(mark.raw_object for mark in marks),
-            large_key=VariantId.of(image.id, steps.canonical).key,
-        )
-        async with self._limits.renders.slot(owner):
-            reply = await ports.renders.call(call)
+        # No row records a large result's key, so the sweep removes what a crash leaves.
+        call = WorkerCall(owner, Account(owner), TRANSFORM_SECONDS)
+        reply, made, key, _ = await render_on_worker(ports, self._limits, call, image, steps, rules, content=file.content)
         if isinstance(reply, Failure):
             raise (UnsupportedMedia if reply.code is FailureCode.CORRUPT_IMAGE else InvalidProcessing)(reply.detail)
         try:
+            if made != steps:  # only the result is stored, so it can't be made again later
+                raise Unavailable(FACE_MODELS, "a worker lacks the face models")
             with self._limits.spool(owner, reply.rendered.size_bytes) as spool:
-                yield await receive_file(spool, self._chunks(reply, call.large_key), file.filename, self._policy.max_file_bytes)
+                yield await receive_file(spool, self._chunks(reply, key), file.filename, self._policy.max_file_bytes)
         finally:
             if reply.content is None:
                 with suppress(Unavailable):
-                    await ports.blobs.delete(Bucket.PROCESSED, call.large_key)
+                    await ports.blobs.delete(Bucket.PROCESSED, key)
 
     def plan(self, image: Upload, public_id: str, eager: str) -> EagerVariant:
         """Describes one of `eager`, which may end in `/FORMAT`. Raises what a request for its URL would get."""

@@ -1,31 +1,38 @@
 """Change an image's file name, tags, metadata or focus, move it, trash it or restore it, whatever its status."""
 
-import asyncio
 from dataclasses import replace
 
 from common.domain.change import Change
-from common.domain.image import Image, Upload
-from common.domain.job import VALIDATION, Account
+from common.domain.image import Image
+from common.domain.job import Account
 from common.domain.principal import Principal
-from common.domain.variant import VariantId
 from common.errors import ImageNotFound, PreconditionFailed, Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, log
 from common.ports import Ports
-from common.ports.render_calls import RenderedPicture, RenderRequest
+from common.ports.work_limits import WorkLimits
 from common.usecases.images.announce import announce_images
+from common.usecases.images.call_worker import WorkerCall, read_on_worker
 from common.usecases.images.copies import displaces_copy_unproven, keep_original
 
 WAIT_SECONDS = 10.0
 
 
-async def change_image(ports: Ports, principal: Principal, found: Image, change: Change) -> Image:
+async def change_image(ports: Ports, limits: WorkLimits, principal: Principal, found: Image, change: Change) -> Image:
     """Returns the changed image. `found`: the image as the caller has read it.
 
-    Raises ImageNotFound if the caller can't see it, and what `keep_original`, `prove_readable` and `ImageStore.change` do."""
+    Raises ImageNotFound if the caller can't see it, and what `keep_original`, `read_on_worker` and `ImageStore.change` do."""
+    async with limits.changes.slot(principal.subject):
+        if not await displaces_copy_unproven(ports, found, change):
+            return await _apply(ports, principal, found, change)
+    # Only a readable file may take the key of a source's copy. Other changes go on while a worker reads it.
+    failure = await read_on_worker(ports, limits, WorkerCall(principal.subject, Account(found.owner), WAIT_SECONDS), found)
+    async with limits.changes.slot(principal.subject):
+        return await _apply(ports, principal, found, replace(change, is_readable=failure is None))
+
+
+async def _apply(ports: Ports, principal: Principal, found: Image, change: Change) -> Image:
     if change.tags or change.metadata or change.focus:
         await keep_original(ports, found)
-    if await displaces_copy_unproven(ports, found, change):
-        change = replace(change, is_readable=await prove_readable(ports, found))
     try:
         changed = await ports.images.change(found.id, None if principal.is_admin else principal.subject, change)
     except PreconditionFailed:
@@ -50,17 +57,3 @@ async def _update_cache(ports: Ports, image: Image) -> None:
     except Unavailable as error:
         CACHE_LOST_INVALIDATIONS.inc()
         log.debug("cache not updated", reason=error.reason)
-
-
-async def prove_readable(ports: Ports, image: Upload) -> bool:
-    """Returns whether a worker can make a small picture of the image, before that takes the key of a source's copy.
-
-    Raises Unavailable after too long."""
-    key = VariantId.of(image.id, VALIDATION).key
-    request = RenderRequest(account=Account(image.owner), original=image.raw_object, processing=VALIDATION, large_key=key)
-    try:
-        async with asyncio.timeout(WAIT_SECONDS):
-            return isinstance(await ports.renders.call(request), RenderedPicture)
-    except TimeoutError:
-        detail = "A worker must read this image before it takes the place of a source's copy. Try again in a few seconds."
-        raise Unavailable("workers", "no worker has read a moved image", detail) from None

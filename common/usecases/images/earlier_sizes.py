@@ -33,10 +33,8 @@ async def as_variant(ports: Ports, rendition: Rendition) -> Variant | None:
     """Returns a rendition's picture, or None if it has none. Evicts an earlier size whose object is lost or damaged."""
     if (result := rendition.result) is None:
         return None
-    variant, is_small = (
-        Variant.of(result.key, result, rendition.completed_at or rendition.updated_at),
-        result.size_bytes <= SMALL_BYTES,
-    )
+    variant = Variant.of(result.key, result, rendition.completed_at or rendition.updated_at)
+    variant, is_small = replace(variant, is_rendition=not rendition.by_source), result.size_bytes <= SMALL_BYTES
     with suppress(BlobNotFound):
         head = await ports.blobs.head(Bucket.PROCESSED, result.key, result.size_bytes if is_small else 16)
         if head.size_bytes == result.size_bytes and variant.begins_with(head.content):

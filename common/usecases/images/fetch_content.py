@@ -1,5 +1,6 @@
 """Find the processed picture or the original upload, and open it for streaming."""
 
+import hashlib
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass
@@ -24,6 +25,7 @@ class Content:
     """Describes an object without asking the object store. It leaves out the image, which can take half a megabyte.
 
     `is_variant`: the object may go at any time, and has a trailer after these bytes.
+    `is_disposable`: it was stored without waiting for the disk, and is made again if it is deleted.
     `in_folder`: there is no object, and this copy's file is read from its source's folder. Such a copy has no labels."""
 
     owner: str
@@ -34,6 +36,7 @@ class Content:
     bucket: Bucket
     key: str
     is_variant: bool = False
+    is_disposable: bool = False
     in_folder: Upload | None = None
 
     @property
@@ -129,7 +132,7 @@ async def opened(ports: Ports, content: Content, part: range | None = None, read
 @asynccontextmanager
 async def opened_in_parts(ports: Ports, content: Content, part: range | None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
     """Does what `opened` does, but asks the store for only one large read, or a few small ones, at a time. Reading raises
-    ImageNotFound if the image is deleted meanwhile.
+    ImageNotFound if the image is deleted meanwhile, and Unavailable at the end of a whole variant that is damaged.
 
     All that the store is asked for waits in the system's buffers while the client doesn't read. If it doesn't fit there, MinIO
     waits, too, and can't delete the object."""
@@ -145,13 +148,20 @@ async def opened_in_parts(ports: Ports, content: Content, part: range | None, re
         first = await current.enter_async_context(opened(ports, content, part if is_small else whole[:PART_BYTES], read_bytes))
 
         async def chunks() -> AsyncGenerator[bytes, None]:
-            blob = first
+            blob, digest = first, hashlib.sha256() if content.is_variant and len(whole) == content.size_bytes else None
             for start in (0, *range(PART_BYTES, len(whole), part_bytes)):
                 if start:
                     await current.aclose()
                     blob = await current.enter_async_context(opened(ports, content, whole[start : start + part_bytes], read_bytes))
                 async for chunk in blob.chunks:
+                    if digest:
+                        digest.update(chunk)
                     yield chunk
+            if digest and digest.hexdigest() != content.sha256:
+                await current.aclose()
+                if content.is_disposable:
+                    await ports.blobs.delete(content.bucket, content.key)
+                raise Unavailable("object store", f"the object {content.key} is damaged")
 
         async with aclosing(chunks()) as all_chunks:
             yield first if is_small else Blob(size_bytes=len(whole), chunks=all_chunks)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import cache
 from pathlib import Path
-from uuid import uuid4
+from uuid import UUID, uuid4
 from weakref import WeakValueDictionary
 
 from common.domain.image import RawObject
@@ -100,13 +100,13 @@ async def _fetch_mark(ports: Ports, mark: RawObject, new_path: NewPath) -> Path 
     try:
         return await fetch_file(ports, mark, new_path)
     except BlobNotFound:
-        raise mark_is_gone(mark.key) from None
+        raise mark_is_gone(UUID(mark.key)) from None
     except RenderInterrupted as error:
         detail = f"The object store gives back other bytes than were uploaded for the watermark {mark.key}. Upload it again."
-        raise RenderInterrupted(error.failure_code, detail) from None
+        raise RenderInterrupted(error.failure_code, detail, UUID(mark.key)) from None
 
 
-def mark_is_gone(mark_id: object) -> PictureRefused:
+def mark_is_gone(mark_id: UUID) -> PictureRefused:
     """Returns the error for a watermark that no longer exists."""
     detail = f"The watermark {mark_id} is gone. Upload the mark again, and ask for this picture with the mark's new id."
-    return PictureRefused(FailureCode.SOURCE_MISSING, detail)
+    return PictureRefused(FailureCode.SOURCE_MISSING, detail, mark_id)

@@ -49,7 +49,7 @@ class RequestRenderer:
                     except RenderInterrupted:  # something else may have killed the render process
                         picture = await self._attempt(request, new_path)
         except RenderFailed as error:
-            failure = Failure(code=error.failure_code, detail=error.detail)
+            failure = error.failure
         except BlobNotFound:
             failure = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again.")
         except InvalidProcessing as error:

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
+from common.domain.job import Account
 from common.domain.principal import visitors_of
 from common.domain.source import Source
 from common.errors import RateLimited, Unavailable
@@ -35,6 +36,10 @@ class Requester:
     def account(self) -> str:
         """The account that the gateway's limits charge."""
         return visitors_of(self.source.owner) if self.is_signed else f"unsigned visitors of {self.source.owner}"
+
+    def workers_account(self, owner: str) -> Account:
+        """Returns the account that the workers charge for a picture of this owner."""
+        return Account(owner, is_linked=True, is_unsigned=not self.is_signed)
 
 
 @asynccontextmanager

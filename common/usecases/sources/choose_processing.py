@@ -38,7 +38,7 @@ class ProcessingChooser:
         # What a few URLs need to know of a file, and its row doesn't say. By the file's hash, so no entry is ever out of date.
         self._facts: Cache[tuple[str, str], int] = Cache(MAX_FACTS, math.inf)
         self._reads = Coalescer(self._read_fact)
-        self._pages = PageSizes(ports, limits)
+        self.pages = PageSizes(ports, limits)
 
     async def choose(
         self, request: ParsedRequest, upload: Upload, marks: tuple[Upload, ...], accept: str, requester: Requester
@@ -46,11 +46,14 @@ class ProcessingChooser:
         """Returns the canonical processings that may serve a request, the best first. `accept`: the client's header.
 
         Raises InvalidProcessing, InvalidParameter, and what `PageSizes.at_page` does."""
-        upload = await self._pages.at_page(upload, request.options.page, requester)
-        is_turned = request.options.as_stored and upload.content_type in _TURNED_BY_EXIF
-        orientation = await self._fact(upload, _ORIENTATION) if is_turned else 1
+        upload = await self.pages.at_page(upload, request.options.page, requester)
+        orientation = await self.orientation(upload) if request.options.as_stored else 1
         options = _options(request, upload, marks, orientation, accept if request.options.auto_formats else "", self._policy)
         return [each if isinstance(each, Processing) else await self._decide(upload, each) for each in options]
+
+    async def orientation(self, upload: Upload) -> int:
+        """Returns EXIF's orientation, from 1 to 8. The first call for a file reads it, and may raise FileLost."""
+        return await self._fact(upload, _ORIENTATION) if upload.content_type in _TURNED_BY_EXIF else 1
 
     async def _decide(self, upload: Upload, choice: Choice) -> Processing:
         return choice.for_photo if choice.for_photo and await self._fact(upload, _IS_PHOTO) else choice.usual

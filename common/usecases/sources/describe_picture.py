@@ -31,6 +31,7 @@ async def describe_picture(
     description: Description,
     *,
     is_first: bool,
+    orientation: int,
 ) -> Variant:
     """Returns the JSON in place of a picture. Only its placeholder is stored. Raises what `Variants.find` does."""
     original, placeholder = Original.of(upload), None
@@ -52,6 +53,7 @@ async def describe_picture(
         focus=original.focus,
         placeholder=placeholder,
         result_size=result_size,
+        orientation=orientation,
     )
     body = json.dumps(description.write(facts)).encode()
     sha256, made_at = hashlib.sha256(body).hexdigest(), datetime.fromtimestamp(time_of(upload.id), UTC)

@@ -10,7 +10,6 @@ from pathlib import Path
 from uuid import UUID
 
 from common.domain.image import Upload
-from common.domain.job import Account
 from common.domain.source import NO_PICTURE, Source
 from common.errors import ImageNotFound, InvalidParameter, RateLimited, TooLarge, UnsupportedMedia
 from common.ports import Ports
@@ -41,9 +40,8 @@ async def measure_for_source(ports: Ports, limits: WorkLimits, source: Source, c
     if not source.pdf:
         raise UnsupportedMedia(NO_PDF)
     requester = Requester(source, is_signed=not source.public)
-    account = Account(source.owner, is_linked=True, is_unsigned=not requester.is_signed)
     try:
-        return await measure_pdf(ports, limits, content, requester.account, account)
+        return await measure_pdf(ports, limits, content, requester.account, requester.workers_account(source.owner))
     except (UnsupportedMedia, TooLarge) as error:
         # The budget was checked before the fetch.
         with suppress(RateLimited):

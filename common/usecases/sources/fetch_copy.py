@@ -4,6 +4,7 @@ A copy can be fetched again, so its first fetch never waits for the disk, and a 
 """
 
 import asyncio
+import time
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import replace
@@ -14,6 +15,7 @@ from typing import NamedTuple, cast
 import structlog
 
 from common.domain.image import Image, OriginCopy, Priority, Upload
+from common.domain.sentinels import as_purged
 from common.domain.source import SourcePath
 from common.errors import ImageNotFound, OriginFailed, OriginRefused, TooLarge, Unavailable, UnsupportedMedia, too_large
 from common.observability.telemetry import REPLAYED, SOURCE_FETCHES, SOURCE_REVALIDATIONS, log
@@ -24,6 +26,7 @@ from common.ports.work_limits import WorkLimits
 from common.usecases.images.copies import withdraw_copy
 from common.usecases.images.wait_until_final import wait_until_final
 from common.usecases.sources.documents import measure_for_source
+from common.usecases.sources.recent_failures import was_purged
 from common.usecases.uploads.accept_upload import UploadPolicy, accept_upload, check_upload, count_accepted, receive_file
 from common.usecases.uploads.measure_pdf import Measure
 from common.usecases.uploads.options import UploadOptions
@@ -60,7 +63,7 @@ class CopyFetcher:
 
     async def fetch(self, source_path: SourcePath) -> Upload:
         """Adds a copy of the file, and returns the image that has the key afterwards. Raises one of REFUSALS."""
-        source, account = source_path.source, _account_of(source_path)
+        source, account, began = source_path.source, _account_of(source_path), time.monotonic()
         try:
             async with self._download(source_path, "") as download:
                 file, options, measure = cast(_Download, download)
@@ -75,7 +78,16 @@ class CopyFetcher:
             raise
         holder = await self._add(image)
         SOURCE_FETCHES.labels(source.name, "stored").inc()
-        return holder
+        return await self._unless_purged(source_path, holder, began) if holder is image else holder
+
+    async def _unless_purged(self, source_path: SourcePath, upload: Upload, began: float) -> Upload:
+        """Marks a copy as purged if a purge came after its origin was asked. Call it after each write of a fresh copy.
+
+        A purge is recorded before it reads the path's copies. So either it finds this write, or this finds the purge."""
+        if upload.copy and await was_purged(self._ports, upload.owner, source_path.key, began):
+            await self._ports.keys.mark_checked(upload.id, purged := as_purged(upload.copy))
+            return replace(upload, copy=purged)
+        return upload
 
     async def _add(self, image: Image) -> Upload:
         ports = self._ports
@@ -104,6 +116,7 @@ class CopyFetcher:
         `needs_file`: the copy can't be shown as it is, so the file is fetched without a condition, and the same bytes repair it.
         Raises ImageNotFound if it withdraws the copy, and OriginFailed. With `needs_file`, it raises any of REFUSALS."""
         ports, checked, new = self._ports, cast(OriginCopy, upload.copy), None
+        began = time.monotonic()
         try:
             async with self._download(source_path, "" if needs_file else checked.validator) as download:
                 if download and download.file.sha256 != upload.sha256:
@@ -123,8 +136,10 @@ class CopyFetcher:
                 raise
         SOURCE_REVALIDATIONS.labels(source_path.source.name, result).inc()
         if not (new and needs_file):
-            await ports.keys.mark_checked(upload.id, replace(checked, checked_at=datetime.now(UTC)))
+            await ports.keys.mark_checked(upload.id, checked := replace(checked, checked_at=datetime.now(UTC)))
+            await self._unless_purged(source_path, replace(upload, copy=checked), began)
         if new:
+            await self._unless_purged(source_path, new, began)
             await self._wait_for_check(new)
         return new is not None
 
@@ -190,7 +205,7 @@ class CopyFetcher:
 
 def _options(source_path: SourcePath, validator: str) -> UploadOptions:
     copy = OriginCopy(validator=source_path.fingerprint + validator, checked_at=datetime.now(UTC))
-    return UploadOptions(renditions={}, priority=Priority.NORMAL, key=source_path.key, copy=copy)
+    return UploadOptions(renditions={}, priority=Priority.NORMAL, key=source_path.key, copy=copy, lists_pdf=source_path.source.pdf)
 
 
 def _request_id() -> str:

@@ -82,7 +82,11 @@ class PathImages:
         raise next((error for error in errors if not isinstance(error, ImageNotFound)), errors[0])
 
     async def _look_up(self, key: tuple[SourcePath, Requester, str]) -> Upload:
-        source_path, requester, version = key
+        upload = await self._look_up_once(*key)
+        # A purge came while the origin was responding, and a request that followed it may have joined this task.
+        return await self._look_up_once(*key) if purged_at(upload) and self._is_due(key[0], upload, "") else upload
+
+    async def _look_up_once(self, source_path: SourcePath, requester: Requester, version: str) -> Upload:
         upload = await self._query(source_path, requester.account)
         if upload and is_shown(source_path, upload) and self._is_due(source_path, upload, version):
             upload = await self._refresh(source_path, upload, requester, version)
@@ -127,7 +131,7 @@ class PathImages:
 
     async def _fetch(self, key: tuple[SourcePath, Upload | None]) -> Upload:
         """Fetches the file for a new copy, for a hidden one, or for the one in the key, which has lost its file."""
-        source_path, lost = key
+        (source_path, lost), began = key, time.monotonic()
         try:
             # Another fetch may have ended since the query.
             upload = lost or self._uploads.get(source_path) or self._remember(source_path, await self._fetcher.fetch(source_path))
@@ -144,7 +148,7 @@ class PathImages:
             raise keeps_changing()
         except REFUSALS as error:
             # A fresh copy's file may be gone only for a moment, while a folder is being updated.
-            raise self._failures.remember(source_path, error, is_brief=lost is not None) from None
+            raise self._failures.remember(source_path, error, began, is_brief=lost is not None) from None
 
     async def mend(self, client: Client, source_path: SourcePath, upload: Upload) -> bool:
         """Asks the origin for a file that the store has lost, or that has changed in its folder. Raises what `find` does.
@@ -168,7 +172,7 @@ class PathImages:
     async def drop_corrupt(self, source_path: SourcePath, upload: Upload, error: UnsupportedMedia) -> None:
         """Withdraws a copy that a worker couldn't decode, so that its file is fetched again. Leaves an upload alone."""
         if upload.copy:
-            self._failures.remember(source_path, error)
+            self._failures.remember(source_path, error, time.monotonic())
             await withdraw_copy(self._ports, upload.id)
             self._uploads.discard(source_path)
 
@@ -216,7 +220,7 @@ class PathImages:
         return await self._query(source_path)
 
     async def _revalidate(self, key: tuple[SourcePath, str]) -> None:
-        source_path, version = key
+        (source_path, version), began = key, time.monotonic()
         upload = self._uploads.get_stale(source_path)
         if upload is None or upload.copy is None or not is_shown(source_path, upload):
             return
@@ -230,9 +234,9 @@ class PathImages:
             self._note_version(source_path, version)
         except (UnsupportedMedia, TooLarge) as error:
             await withdraw_copy(self._ports, upload.id)
-            raise self._failures.remember(source_path, error) from None
+            raise self._failures.remember(source_path, error, began) from None
         except ImageNotFound as error:
-            self._failures.remember(source_path, error)
+            self._failures.remember(source_path, error, began)
             self._note_version(source_path, version)
             raise
         except OriginFailed:

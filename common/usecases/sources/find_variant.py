@@ -4,43 +4,38 @@ Concurrent requests share each step. A render runs to its end even if its client
 """
 
 import asyncio
-import math
 import time
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from uuid import UUID
 
-from common.domain.cloudinary import is_plain_picture
+from common.domain.cloudinary import is_free
 from common.domain.cost import render_seconds
 from common.domain.image import Upload
-from common.domain.job import Account
 from common.domain.processing import Processing
 from common.domain.rendition import Failure, FailureCode
 from common.domain.turns import FETCHED_BYTES_PER_SECOND
 from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant, VariantId
-from common.errors import BlobNotFound, FileLost, RateLimited, Unavailable
+from common.errors import BlobNotFound, RateLimited, Unavailable
 from common.formats import Format
 from common.observability.telemetry import SOURCE_HANDOVERS, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.client import Client
-from common.ports.render_calls import RenderedPicture, RenderReply, RenderRequest
-from common.ports.renderer import FACE_MODELS
+from common.ports.render_calls import RenderedPicture
 from common.ports.statuses import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
-from common.usecases.images.add_rendition import RenditionPolicy, expected_bytes
-from common.usecases.images.copies import keep_original, located_original
+from common.usecases.images.add_rendition import RenditionPolicy
+from common.usecases.images.call_worker import Render, WorkerCall, render_on_worker
 from common.usecases.images.earlier_sizes import as_variant
-from common.usecases.images.marks import check_marks, sizes_of
 from common.usecases.links.wait_for_task import LONGEST_WAIT_SECONDS, waiting_client
-from common.usecases.rendering.fetch_file import mark_is_gone
 from common.usecases.rendering.render_request import stage
 from common.usecases.sources.budget import Requester, spend_on_variant, wait_on_own_budget
 from common.usecases.sources.make_room import SourceRoom
-from common.usecases.sources.recent_failures import FAILURE_SECONDS, MAX_PATHS, RecentPurges
+from common.usecases.sources.recent_failures import RenderFailures
 
 CACHE_BYTES, OVERHEAD_BYTES = 32 * 1024 * 1024, 4096
 # While this many pictures wait to be stored, further ones aren't stored.
@@ -69,18 +64,19 @@ class VariantRequest:
     id: VariantId = field(init=False)
 
     def __post_init__(self) -> None:
-        name = f"placeholder of {self.steps.canonical}" if self.for_placeholder else self.steps.canonical
-        object.__setattr__(self, "id", VariantId.of(self.upload.id, name))
+        object.__setattr__(self, "id", VariantId.of(self.upload.id, self.key_prefix + self.steps.canonical))
+
+    @property
+    def key_prefix(self) -> str:
+        return "placeholder of " if self.for_placeholder else ""
 
 
 class VariantFailed(Exception):
-    """A render that failed. `cause_id`: the image whose file is to blame, which may be a watermark."""
+    """A render that failed."""
 
-    def __init__(self, request: VariantRequest, failure: Failure) -> None:
+    def __init__(self, failure: Failure) -> None:
         super().__init__(failure.detail)
-        self.failure_code, self.detail = failure.code, failure.detail
-        # A worker names a watermark by its id.
-        self.cause_id = next((each for each in request.steps.marks if str(each) in failure.detail), request.upload.id)
+        self.failure = failure
 
 
 class Variants:
@@ -91,9 +87,7 @@ class Variants:
         self._memory: Cache[VariantId, Variant] = Cache(
             CACHE_BYTES, CACHED_SECONDS, lambda each: OVERHEAD_BYTES + len(each.body or b"")
         )
-        # Each with the times from which and until which it counts, by the monotonic clock.
-        self._failures: Cache[VariantRequest, tuple[Failure, float, float]] = Cache(MAX_PATHS, math.inf)
-        self._purges = RecentPurges(ports, limits)
+        self._failures = RenderFailures(ports, limits)
         self._reads, self._renders = Coalescer(self._read), Coalescer(self._render)
         self._storing: set[asyncio.Task[None]] = set()
         self.room = SourceRoom(ports, policy.max_renditions)
@@ -113,7 +107,7 @@ class Variants:
     def forget(self, image_ids: Collection[UUID]) -> None:
         """Drops these images' pictures and failures from memory."""
         self._memory.discard_if(lambda each: each.image_id in image_ids)
-        self._failures.discard_if(lambda each: each.id.image_id in image_ids)
+        self._failures.forget(image_ids)
 
     async def flush(self) -> None:
         """Waits briefly for the pictures that are being stored, and writes the bookkeeping."""
@@ -155,21 +149,19 @@ class Variants:
     async def _render(self, request: VariantRequest) -> Variant:
         if variant := self._memory.get(request.id):  # another render has ended since the read
             return variant
-        failure, since, until = self._failures.get(request) or (None, 0, 0)
-        if failure and time.monotonic() < until:
-            if not await self._purges.has_any(request.upload.owner, request.upload.key or "", since, request.requester.account):
-                raise VariantFailed(request, failure)
-            self._failures.discard(request)
-        made, reply = await self._call(request)
+        if failure := await self._failures.of(request.upload, request.requester, request):
+            raise VariantFailed(failure)
+        began = time.monotonic()
+        reply, steps, key, _ = await self._call(request)
         if isinstance(reply, Failure):
             # The caller fetches a lost file again.
             if reply.code is not FailureCode.SOURCE_MISSING or not (request.upload.copy or request.steps.marks):
-                is_slow = reply.code is FailureCode.TIME_LIMIT
-                seconds = max(FAILURE_SECONDS, request.requester.source.max_age_seconds if is_slow else 0)
-                self._failures.put(request, (reply, time.monotonic(), time.monotonic() + seconds))
-            raise VariantFailed(request, reply)
+                self._failures.remember(request.upload, request.requester, request, reply, began)
+            raise VariantFailed(reply)
         SOURCE_HANDOVERS.labels("taken" if reply.content else "missed").inc()
-        variant = replace(Variant.of(made.id.key, reply.rendered, reply.made_at, reply.content), is_provisional=made is not request)
+        # A large picture has to pass through the store. It gets the key of what it shows, so it is never found as `fill:face`.
+        made = request if steps == request.steps else replace(request, steps=steps)
+        variant = replace(Variant.of(key, reply.rendered, reply.made_at, reply.content), is_provisional=made is not request)
         if request.for_placeholder and reply.rendered.color and reply.rendered.thumbhash:
             variant = replace(variant, placeholder=(reply.rendered.color, reply.rendered.thumbhash))
         self._memory.put(request.id, variant)
@@ -180,68 +172,37 @@ class Variants:
             task.add_done_callback(self._storing.discard)
         return variant
 
-    async def _call(self, request: VariantRequest) -> tuple[VariantRequest, RenderReply]:
-        """Checks the processing, pays from the budget, and has a worker render it. Returns what was rendered, and the reply."""
+    async def _call(self, request: VariantRequest) -> Render:
+        """Has a worker render the variant, and pays for that from the budget."""
         ports, upload, steps, requester = self._ports, request.upload, request.steps, request.requester
-        kind, size, frames = Format(upload.content_type), (upload.width, upload.height), max(1, upload.frames)
-        marks: list[Upload] = []
-        if steps.marks:
-            async with self._limits.reads.slot(requester.account):
-                marks = await check_marks(ports, upload.owner, [steps], request.operators_marks)
-        size_bytes = expected_bytes(steps, kind, size, frames, self._policy, sizes_of(marks))
-        seconds = render_seconds(steps, kind, size, frames)
-        if ports.check_room:
-            ports.check_room()  # the rest of the disk is for the results of accepted uploads
-        if not (requester.source.cloud and is_plain_picture(steps, kind)):
-            await spend_on_variant(ports, requester, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND, size_bytes)
-        unkept = await self._store_marks(request, marks) if marks else []
+        kind, source = Format(upload.content_type), requester.source
+        seconds = render_seconds(steps, kind, (upload.width, upload.height), max(1, upload.frames))
         cpu_seconds = DRAWING_SECONDS + DRAWING_FACTOR * seconds if kind.is_drawn and not requester.is_signed else None
-        async with self._limits.renders.slot(requester.account), located_original(ports, upload) as original:
-            made, reply = await self._call_with_fallback(
-                request,
-                RenderRequest(
-                    account=Account(upload.owner, is_linked=True, is_unsigned=not requester.is_signed),
-                    original=original,
-                    processing=steps.canonical,
-                    marks=tuple(mark.raw_object for mark in marks),
-                    large_key=request.id.key,
-                    is_quick=True,
-                    cpu_seconds=cpu_seconds,
-                ),
-            )
-        if isinstance(reply, Failure) and reply.code is FailureCode.TIME_LIMIT:
+
+        async def pay(size_bytes: int) -> None:
+            if not (source.cloud and is_free(source.cloud, (upload.key or "").removeprefix(source.key_prefix), steps, kind)):
+                await spend_on_variant(ports, requester, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND, size_bytes)
+
+        made = await render_on_worker(
+            ports,
+            self._limits,
+            WorkerCall(requester.account, requester.workers_account(upload.owner), is_quick=True, cpu_seconds=cpu_seconds),
+            upload,
+            steps,
+            self._policy,
+            key_prefix=request.key_prefix,
+            operators_marks=request.operators_marks,
+            admit=pay,
+        )
+        if isinstance(made.reply, RenderedPicture):
+            # Pins the watermarks, so that a 404 at the origin doesn't delete them. A new id would outdate every variant.
+            for mark_id in made.unpinned_marks:
+                async with self._limits.changes.slot(requester.account):
+                    await ports.keys.mark_linked(mark_id)
+        elif made.reply.code is FailureCode.TIME_LIMIT:
             with suppress(RateLimited):
                 await spend_on_variant(ports, requester, cpu_seconds or self._policy.render_seconds)
-        # A 404 then only hides a watermark that has proved readable. With a new id, every variant would be made again.
-        for mark in unkept if isinstance(reply, RenderedPicture) else ():
-            async with self._limits.changes.slot(requester.account):
-                await ports.keys.mark_linked(mark.id)
-        return made, reply
-
-    async def _call_with_fallback(self, request: VariantRequest, call: RenderRequest) -> tuple[VariantRequest, RenderReply]:
-        """Asks for `fill:auto` if the worker lacks the face models.
-
-        A large picture has to pass through the store. It gets the key of what it shows, so it is never found as `fill:face`."""
-        try:
-            return request, await self._ports.renders.call(call)
-        except Unavailable as error:
-            if error.service != FACE_MODELS:
-                raise
-            log.warning("fill:auto shown in place of fill:face", reason=error.reason)
-        auto = replace(request, steps=request.steps.without_faces())
-        return auto, await self._ports.renders.call(replace(call, processing=auto.steps.canonical, large_key=auto.id.key))
-
-    async def _store_marks(self, request: VariantRequest, marks: list[Upload]) -> list[Upload]:
-        """Returns the copies that aren't kept yet, once their files are in the store, where workers read watermarks."""
-        async with self._limits.changes.slot(request.requester.account):
-            unkept = [mark for mark in marks if mark.copy and not await self._ports.keys.has_owners_work(mark.id)]
-            for mark in unkept:
-                try:
-                    await keep_original(self._ports, mark)
-                except FileLost:
-                    gone = mark_is_gone(mark.id)
-                    raise VariantFailed(request, Failure(code=gone.failure_code, detail=gone.detail)) from None
-        return unkept
+        return made
 
     async def _store(self, request: VariantRequest, variant: Variant) -> None:
         """Stores a small picture, and counts a picture of any size. The worker has already stored a large one."""

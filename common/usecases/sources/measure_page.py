@@ -1,57 +1,72 @@
 """Finds the size of a PDF's later page. A URL's steps and bounds follow from that size, and the row has only the first's."""
 
 import math
+import time
+from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import replace
+from uuid import UUID
 
 from common.domain.image import Upload
-from common.domain.job import Account
 from common.domain.processing import Processing
-from common.domain.rendition import Failure, FailureCode
-from common.errors import FileLost
+from common.domain.rendition import Failure, FailureCode, Measured
+from common.errors import FileLost, RateLimited
 from common.formats import Format
 from common.ports import Ports
-from common.ports.render_calls import MeasureReply, MeasureRequest
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
-from common.usecases.images.copies import located_original
+from common.usecases.images.call_worker import WorkerCall, measure_on_worker
 from common.usecases.images.fetch_content import processing_failed
+from common.usecases.links.wait_for_task import LONGEST_WAIT_SECONDS
+from common.usecases.rendering.render_request import MEASURE_SECONDS
 from common.usecases.sources.budget import Requester, spend_on_variant
+from common.usecases.sources.recent_failures import RenderFailures
 
 MAX_PAGES = 20_000
 
 
 class PageSizes:
-    """Measures the pages of PDFs, and caches their sizes."""
+    """Measures the pages of PDFs, and caches their sizes. It remembers a failure as long as that of a variant."""
 
     def __init__(self, ports: Ports, limits: WorkLimits) -> None:
         self._ports, self._limits = ports, limits
         # By the file's hash, so no entry is ever out of date.
-        self._known: Cache[tuple[str, int], MeasureReply] = Cache(MAX_PAGES, math.inf)
+        self._known: Cache[tuple[str, int], Measured] = Cache(MAX_PAGES, math.inf)
+        self._failures = RenderFailures(ports, limits)
         self._calls = Coalescer(self._measure)
 
     async def at_page(self, upload: Upload, page: int, requester: Requester) -> Upload:
         """Returns a PDF with the size of that page, and any other upload as it is. Measuring counts as a new variant.
 
-        Raises InvalidProcessing if the page isn't there, ProcessingFailed, RateLimited, and what `located_original` does."""
+        Raises InvalidProcessing if the page isn't there, ProcessingFailed, RateLimited, and what `measure_on_worker` does."""
         if page == 1 or upload.content_type != Format.PDF:
             return upload
         Processing(page=page).check_page(Format.PDF, upload.pages)
-        if (reply := self._known.get((upload.sha256, page))) is None:
+        reply = self._known.get((upload.sha256, page)) or await self._failures.of(upload, requester, page)
+        if reply is None:
             await spend_on_variant(self._ports, requester, 0)
-            reply = await self._calls.run((upload, page, requester))
+            async with self._limits.waits.slot(requester.account):
+                reply = await self._calls.run((upload, page, requester))
         if isinstance(reply, Failure):
             raise processing_failed(reply.code, reply.detail)
         return replace(upload, width=reply.width, height=reply.height)
 
-    async def _measure(self, key: tuple[Upload, int, Requester]) -> MeasureReply:
+    def forget(self, image_ids: Collection[UUID]) -> None:
+        """Drops these images' failures."""
+        self._failures.forget(image_ids)
+
+    async def _measure(self, key: tuple[Upload, int, Requester]) -> Measured | Failure:
         upload, page, requester = key
-        account = Account(upload.owner, is_linked=True, is_unsigned=not requester.is_signed)
-        async with self._limits.renders.slot(requester.account), located_original(self._ports, upload) as original:
-            reply = await self._ports.renders.call(MeasureRequest(account=account, original=original, page=page))
-        code = reply.code if isinstance(reply, Failure) else None
-        if code is FailureCode.SOURCE_MISSING:
-            raise FileLost
-        if code is not FailureCode.ATTEMPTS_EXHAUSTED:  # a crash may not be the file's fault
+        call, began = WorkerCall(requester.account, requester.workers_account(upload.owner), LONGEST_WAIT_SECONDS), time.monotonic()
+        reply = await measure_on_worker(self._ports, self._limits, call, upload, page)
+        if isinstance(reply, Measured):
             self._known.put((upload.sha256, page), reply)
+            return reply
+        if reply.code is FailureCode.SOURCE_MISSING:
+            raise FileLost
+        self._failures.remember(upload, requester, page, reply, began)
+        if reply.code is FailureCode.TIME_LIMIT:
+            with suppress(RateLimited):
+                await spend_on_variant(self._ports, requester, MEASURE_SECONDS)
         return reply

@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
+from urllib.parse import quote
 from uuid import UUID
 
 from common.domain.addresses import is_chosen_by_query
@@ -16,7 +17,7 @@ from common.domain.cache_tags import key_digest, key_stem, tags_to_purge
 from common.domain.image import Upload
 from common.domain.principal import Principal
 from common.domain.sentinels import HIDDEN_VALIDATOR, as_purged
-from common.domain.source import DIGEST_MARK, Source, SourcePath
+from common.domain.source import DIGEST_MARK, Source, SourcePath, decoded_path
 from common.errors import ImageNotFound, InvalidParameter, OriginFailed
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -61,20 +62,22 @@ def targets_of_key(ports: Ports, caller: Principal, key: str) -> list[Target]:
 async def purge_path(ports: Ports, pictures: SourcePictures, link_keys: Sequence[bytes], targets: list[Target]) -> list[str]:
     """Purges the paths, and returns their cache tags and those of their images. It is safe to repeat.
 
-    Raises InvalidParameter if a path has too many copies."""
+    Raises InvalidParameter if a path has too many copies, or stands for many files."""
     # Variants that this gateway has just made aren't recorded before that.
     await pictures.flush()
     tags: list[str] = []
-    done: set[tuple[str, str | None]] = set()
+    done: set[UUID] = set()
     for target in targets:
         owner = target.path.source.owner
         real, is_available = await _in_folder(ports, target.path)
         paths = {target.path, real}
         keys = sorted(each.source.key_prefix + each.path for each in paths)
-        images = await _images_of(ports, target, keys)
-        new = [each for each in images if (owner, each.key) not in done]
+        await _check_is_one_file(ports, target)
+        # First, so that a fetch on its way either finds this record or has written a copy that is read below.
         for key in keys:
             await ports.variants.note_purge(key_digest(owner, key))
+        images = await _images_of(ports, target, keys)
+        new = [each for each in images if each.id not in done]
         for image in new:
             # A folder's file isn't stored, so while the folder is unavailable, the variants are all that can be shown.
             await _outdate(ports, image, keeps_variants=image.is_copy and not is_available)
@@ -83,10 +86,22 @@ async def purge_path(ports: Ports, pictures: SourcePictures, link_keys: Sequence
         # Last, because the event makes a CDN ask again.
         for image_id in [each.id for each in new] if images else [None]:
             await ports.events.add_invalidation(owner, image_id, keys)
-        done |= {(owner, each.key) for each in images}
+        done |= {*image_ids}
         tags += tags_to_purge(link_keys, owner, image_ids, keys)
         log.info("path purged", source=target.path.source.name, images=len(images))
     return list(dict.fromkeys(tags))
+
+
+async def _check_is_one_file(ports: Ports, target: Target) -> None:
+    """Refuses a wildcard or a folder, which CDNs would take, unless an image or a file of the origin has that very name."""
+    source, path = target.path.source, target.path.path
+    if ("*" not in path and path.rpartition("/")[2]) or await ports.keys.by_key(source.owner, target.key):
+        return
+    if source.origin and "*" in path:
+        with suppress(ImageNotFound, OriginFailed, TimeoutError):
+            async with asyncio.timeout(TIMEOUT_SECONDS), ports.origins[source.name].open(decoded_path(quote(path))):
+                return
+    raise InvalidParameter("url", "names no file. A purge takes no wildcard and no folder, so purge each picture by its own URL")
 
 
 async def _in_folder(ports: Ports, asked: SourcePath) -> tuple[SourcePath, bool]:
@@ -103,9 +118,11 @@ async def _in_folder(ports: Ports, asked: SourcePath) -> tuple[SourcePath, bool]
 
 
 async def _images_of(ports: Ports, target: Target, keys: list[str]) -> list[Upload]:
-    """Returns the holders of the plain keys and of the target's own, and the path's other copies by query or by spelling."""
-    owner = target.path.source.owner
-    holders = [holder for key in dict.fromkeys([*keys, target.key]) if (holder := await ports.keys.by_key(owner, key))]
+    """Returns the images that hold or wait for the plain keys and the target's own, and the path's other copies."""
+    owner, own_keys = target.path.source.owner, dict.fromkeys([*keys, target.key])
+    # Before the holders, so that a copy which takes its key meanwhile is found as one or the other.
+    holders = [copy for key in own_keys for copy in await ports.keys.waiting_copies(owner, key)]
+    holders += [holder for key in own_keys if (holder := await ports.keys.by_key(owner, key))]
     others: dict[UUID, Upload] = {}
     wanted = ListFilter(owner=owner, key_prefix=key_stem(target.key) + DIGEST_MARK)
     while not target.is_one_of_many and len(others) <= MAX_COPIES:

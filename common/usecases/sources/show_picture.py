@@ -15,8 +15,9 @@ from uuid import UUID
 from common.dialects.url_parser import ParsedRequest
 from common.domain.ids import time_of
 from common.domain.image import Upload
+from common.domain.principal import VISITORS
 from common.domain.rendition import FailureCode
-from common.domain.sentinels import purged_at
+from common.domain.sentinels import HIDDEN_VALIDATOR, purged_at
 from common.domain.source import NO_PICTURE, SourcePath
 from common.domain.variant import Variant
 from common.errors import (
@@ -36,6 +37,7 @@ from common.ports.client import Client
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.usecases.images.fetch_content import Content, processing_failed
+from common.usecases.images.marks import find_mark
 from common.usecases.links.verify_link import seconds_left
 from common.usecases.sources.budget import Requester
 from common.usecases.sources.choose_processing import ProcessingChooser
@@ -44,7 +46,7 @@ from common.usecases.sources.documents import MarkCheck, check_shown
 from common.usecases.sources.fetch_copy import keeps_changing
 from common.usecases.sources.find_image import PAUSE_SECONDS, PathImages
 from common.usecases.sources.find_variant import VariantFailed, VariantRequest, Variants
-from common.usecases.sources.recent_failures import MAX_PATHS, MISSING_SECONDS
+from common.usecases.sources.recent_failures import MAX_PATHS, MISSING_SECONDS, was_purged
 from common.usecases.uploads.accept_upload import UploadPolicy
 
 # The picture and a watermark may each have lost its file.
@@ -78,6 +80,7 @@ class SourcePictures:
         self, ports: Ports, limits: WorkLimits, policy: UploadPolicy, fetch_seconds: float, stopping: asyncio.Event
     ) -> None:
         """`fetch_seconds`: the timeout of a fetch from an origin."""
+        self._ports, self._limits = ports, limits
         self._images = PathImages(ports, limits, policy, fetch_seconds, stopping)
         self._chooser = ProcessingChooser(ports, limits, policy.renditions)
         self._variants = Variants(ports, limits, policy.renditions, stopping)
@@ -120,6 +123,7 @@ class SourcePictures:
         """Drops what this gateway has in memory of these plain paths and their images."""
         self._images.forget(paths)
         self._variants.forget(image_ids)
+        self._chooser.pages.forget(image_ids)
 
     async def flush(self) -> None:
         """Finishes the background work. Call it before the gateway stops."""
@@ -146,7 +150,7 @@ class SourcePictures:
             try:
                 return file, *await self._variant(client, request, requester, upload, tuple(mark for _, mark in marks), began)
             except (FileLost, VariantFailed) as error:
-                cause_id = error.cause_id if isinstance(error, VariantFailed) else upload.id
+                cause_id = (error.failure.mark_id if isinstance(error, VariantFailed) else None) or upload.id
                 # A watermark by id has no path.
                 cause = next((each for each in (file, *marks) if each[1].id == cause_id), None)
                 if cause is None or cause_id in mended or not _is_lost(error):
@@ -163,7 +167,10 @@ class SourcePictures:
         """Returns the variant, and the ids of its watermarks."""
         is_first = began <= time_of(upload.id) <= time.time()
         if description := request.options.description:
-            return await describe_picture(self._variants, client, request, requester, upload, description, is_first=is_first), []
+            orientation = await self._chooser.orientation(upload) if description.needs_orientation else 1
+            return await describe_picture(
+                self._variants, client, request, requester, upload, description, is_first=is_first, orientation=orientation
+            ), []
         *better, last = await self._chooser.choose(request, upload, marks, client.accept, requester)
         if last.marks:
             await self._mark_check.check(requester, last.marks, marks)
@@ -179,9 +186,9 @@ class SourcePictures:
             return Unavailable("object store", "a copy's file is lost again")
         if isinstance(error, FileLost):
             return ImageNotFound(NO_PICTURE)
-        if error.failure_code is not FailureCode.CORRUPT_IMAGE:
-            return processing_failed(error.failure_code, error.detail)
-        damaged = UnsupportedMedia(error.detail)
+        if error.failure.code is not FailureCode.CORRUPT_IMAGE:
+            return processing_failed(error.failure.code, error.failure.detail)
+        damaged = UnsupportedMedia(error.failure.detail)
         if cause:
             await self._images.drop_corrupt(*cause, damaged)
         return damaged
@@ -193,15 +200,26 @@ class SourcePictures:
                 mark = await self._images.find(client, asked, Requester(asked.source, True, client.address))
                 check_shown(asked.source, mark[1])
             except (ImageNotFound, OriginRefused):
-                if last := self._last_marks.get(asked):
+                if (last := self._last_marks.get(asked)) and await self._is_lost_by_origin(asked, *last):
                     return last
+                self._last_marks.discard(asked)
                 raise
         self._last_marks.put(asked, mark)
         return mark
 
+    async def _is_lost_by_origin(self, asked: SourcePath, path: SourcePath, mark: Upload) -> bool:
+        """Whether a watermark is missing only because its origin says so, and not by anything that its owner has done."""
+        if mark.copy is None or purged_at(mark):
+            return False
+        confirmed = time.monotonic() - (time.time() - mark.copy.checked_at.timestamp())
+        async with self._limits.reads.slot(VISITORS):
+            now = await find_mark(self._ports, mark.owner, mark.id)
+            is_hidden = now is not None and now.copy is not None and now.copy.validator == HIDDEN_VALIDATOR
+            return is_hidden and not any([await was_purged(self._ports, mark.owner, each.key, confirmed) for each in {asked, path}])
+
 
 def _is_lost(error: FileLost | VariantFailed) -> bool:
-    return isinstance(error, FileLost) or error.failure_code is FailureCode.SOURCE_MISSING
+    return isinstance(error, FileLost) or error.failure.code is FailureCode.SOURCE_MISSING
 
 
 @contextmanager
@@ -227,4 +245,5 @@ def _content_of(upload: Upload, variant: Variant) -> Content:
         bucket=Bucket.PROCESSED,
         key=variant.key,
         is_variant=True,
+        is_disposable=not variant.is_rendition,
     )

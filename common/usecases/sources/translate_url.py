@@ -27,7 +27,6 @@ from common.usecases.sources.budget import Requester
 from common.usecases.sources.choose_processing import ProcessingChooser
 from common.usecases.sources.documents import check_shown
 from common.usecases.sources.fetch_copy import is_shown
-from common.usecases.sources.measure_page import PageSizes
 from common.usecases.sources.resolve_path import PathResolver
 
 NOT_YOURS = (
@@ -39,7 +38,8 @@ NOT_YOURS = (
 class UrlTranslator:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy) -> None:
         self._ports, self._limits, self._policy = ports, limits, policy
-        self._chooser, self._pages = ProcessingChooser(ports, limits, policy), PageSizes(ports, limits)
+        self._chooser = ProcessingChooser(ports, limits, policy)
+        self._pages = self._chooser.pages
         self._resolver = PathResolver(ports, limits)
 
     async def read(self, caller: Principal, parser: UrlParser, base_url: str, url: str) -> tuple[UUID, str]:

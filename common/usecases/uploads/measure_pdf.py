@@ -10,9 +10,9 @@ from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, sniff
 from common.formats.unsupported import NAMED_BY
 from common.ports import Ports
-from common.ports.render_calls import MeasureRequest
 from common.ports.renderer import Measured
 from common.ports.work_limits import WorkLimits
+from common.usecases.images.call_worker import WorkerCall, measure_on_worker
 
 Measure = Callable[[UUID], Awaitable[Measured]]
 """Measures the PDF that will become the image with this id, or refuses it. Tickets and sources have their own rules for that."""
@@ -33,8 +33,7 @@ async def measure_pdf(
 
     It takes a gateway slot of `sender`, and the workers charge `account`.
     Raises UnsupportedMedia if it is damaged or needs a password, TooLarge, and Unavailable if no worker replies in time."""
-    async with limits.renders.slot(sender):
-        reply = await ports.renders.call(MeasureRequest(account=account, original=content, page=page))
+    reply = await measure_on_worker(ports, limits, WorkerCall(sender, account), content, page)
     if isinstance(reply, Failure):
         raise (UnsupportedMedia if reply.code is FailureCode.CORRUPT_IMAGE else TooLarge)(reply.detail)
     return reply

@@ -129,6 +129,14 @@ async def test_secure_url_works_when_strangers_have_spent_the_sources_budget():
             assert (await shop.http.get((await shop.upload(content))["secure_url"])).status_code == 200
 
 
+async def test_secure_url_of_an_unsigned_upload_spends_the_budget():
+    async with cloud() as shop:
+        shop.world.ports.budgets._values["shop"] = WindowRateLimiter(1, 86_400)
+        urls = [(await shop.post(VISITOR)).json()["secure_url"] for _ in range(2)]
+        urls.append((await shop.upload(public_id="visitors-choice"))["secure_url"])
+        assert [(await shop.http.get(url)).status_code for url in urls] == [200, 429, 200]
+
+
 async def test_unsigned_upload_gets_a_random_id_in_the_presets_folder():
     async with cloud() as shop:
         logo = await shop.upload(public_id="visitors/logo")

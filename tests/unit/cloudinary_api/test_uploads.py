@@ -2,6 +2,7 @@
 
 import asyncio
 import hashlib
+import itertools
 import re
 from contextlib import asynccontextmanager
 from unittest.mock import patch
@@ -11,12 +12,14 @@ from PIL import Image
 from prometheus_client import REGISTRY
 
 from common.adapters.rates import WindowRateLimiter
+from common.domain.processing import parse
 from common.domain.variant import SMALL_BYTES
 from common.ports.blob_store import Bucket
 from common.ports.web_client import Download
 from common.usecases.cloudinary import transform_file, upload_picture
 from tests.support.fake_cloud import API, BLUE, RED, SECRET, cloud, refusal, signed
 from tests.support.gateway import unavailable
+from tests.support.origins import FakeOrigin
 from tests.support.pictures import coloured_pdf, photo_jpeg, png
 
 DAMAGED = photo_jpeg(640, 480)[:8000] + b"\xff\xd9"
@@ -136,7 +139,28 @@ async def test_damaged_file_is_refused_but_an_upload_needs_no_worker(monkeypatch
 @pytest.fixture
 def same_second(monkeypatch):
     """Spares an overwrite its wait for the next second."""
+    seconds = itertools.count()
+    monkeypatch.setattr(upload_picture, "version_of", lambda _: next(seconds))
+
+
+async def test_concurrent_uploads_under_one_public_id_get_different_versions():
+    async with cloud() as shop:
+        results = await asyncio.gather(shop.upload(RED, public_id="a"), shop.upload(BLUE, public_id="a"))
+        first, last = sorted(results, key=lambda each: each["version"])
+        assert (first["version"] < last["version"], last["overwritten"]) == (True, True)
+        assert await shop.colour(last["secure_url"]) == ("blue" if last is results[1] else "red")
+        assert len(shop.world.blobs.objects) == 2
+
+
+async def test_upload_that_gets_no_version_of_its_own_stores_nothing(monkeypatch):
     monkeypatch.setattr(upload_picture, "version_of", lambda _: 0)
+    async with cloud() as shop:
+        await shop.upload(public_id="a")
+        await shop.call("rename", from_public_id="a", to_public_id="b")
+        for content in (RED, BLUE):
+            status, message = refusal(await shop.post(signed({"public_id": "a"}), content))
+            assert (status, "Too many uploads have this public_id" in message) == (500, True)
+        assert len(shop.world.blobs.objects) == 1
 
 
 @pytest.mark.usefixtures("same_second")
@@ -225,6 +249,18 @@ async def test_no_url_in_a_response_is_rid_of_the_default_watermark():
         await shop.upload(BLUE, public_id="logo")
         result = await shop.upload(eager="w_30")
         assert [await shop.colour(each["secure_url"]) for each in (result, *result["eager"])] == ["blue", "blue"]
+
+
+async def test_named_transformation_may_have_a_folders_copy_as_its_watermark(tmp_path):
+    async with cloud(beside={"art": {"owner": "alice", "public": True, "origin": str(tmp_path)}}) as shop:
+        shop.world.ports.origins["art"] = FakeOrigin({"logo.png": BLUE})
+        await shop.shown("/s/art/logo.png")
+        (logo,) = await shop.images()
+        shop.world.settings.url_parser.presets["marked"] = parse(f"watermark:{logo['id']}:center:1")
+
+        result = await shop.upload(transformation="t_marked")
+
+        assert (await shop.shown(result["secure_url"])).convert("RGB").getpixel((30, 20)) == (0, 0, 255)
 
 
 async def test_url_is_signed_where_unsigned_ones_need_a_preset():

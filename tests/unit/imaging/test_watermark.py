@@ -171,4 +171,4 @@ def test_each_step_gets_its_own_mark(marked):
 def test_a_damaged_mark_is_named(marked):
     with pytest.raises(PictureRefused, match=f"watermark {ID}") as refused:
         marked(STEP, BLACK, MARK[:-30])
-    assert refused.value.failure_code == "corrupt-image"
+    assert (refused.value.failure_code, str(refused.value.failure.mark_id)) == ("corrupt-image", str(ID))
