@@ -187,6 +187,9 @@
 ## quality for imgproxy's URLs that name none
 # imgproxy_quality: 80
 
+## above 1, imgproxy's URLs keep all frames of an animation; with 1, only the first
+# imgproxy_max_animation_frames: 1
+
 ## imgproxy's URLs give WebP to browsers that accept it, also for JPEG, PNG or GIF
 # imgproxy_enforce_webp: false
 

@@ -41,6 +41,9 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
     imgproxy_auto_avif: bool = Field(False, description="imgproxy's URLs without a format give AVIF to browsers that accept it")
     imgproxy_auto_jxl: bool = Field(False, description="imgproxy's URLs without a format give JPEG XL to browsers that accept it")
     imgproxy_quality: int = Field(80, ge=1, le=100, description="quality for imgproxy's URLs that name none")
+    imgproxy_max_animation_frames: int = Field(
+        1, ge=1, description="above 1, imgproxy's URLs keep all frames of an animation; with 1, only the first"
+    )
     imgproxy_enforce_webp: bool = Field(
         False, description="imgproxy's URLs give WebP to browsers that accept it, also for JPEG, PNG or GIF"
     )
@@ -181,6 +184,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
             auto_avif=self.imgproxy_auto_avif,
             auto_jxl=self.imgproxy_auto_jxl,
             quality=self.imgproxy_quality,
+            max_animation_frames=self.imgproxy_max_animation_frames,
             only_presets=self.imgproxy_only_presets,
             enforce_webp=self.imgproxy_enforce_webp,
             ttl_seconds=self.imgproxy_ttl,

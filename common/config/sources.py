@@ -34,6 +34,18 @@ _OF_PEERS = re.compile(r"(?:imgproxy|thumbor)_.+")
 # Kubernetes sets these for each Service.
 _OF_SERVICES = re.compile(r"[a-z_]+_(?:service_(?:host|port.*)|port(?:_[0-9]+_.*)?)")
 _RENAMED = {f"imgproxy_enable_{name}_detection": f"imgproxy_auto_{name}" for name in ("webp", "avif")}
+_AS_A_PRESET = "Put its option into the preset `default`, as in IMGPROXY_PRESETS=default="
+_INSTEAD = {
+    "imgproxy_auto_rotate": f"{_AS_A_PRESET}ar:0.",
+    "imgproxy_format_quality": f"{_AS_A_PRESET}fq:jpeg:70:webp:60.",
+    "imgproxy_max_result_dimension": f"{_AS_A_PRESET}mrd:2000.",
+    "imgproxy_return_attachment": f"{_AS_A_PRESET}att:1.",
+    "imgproxy_presets_path": "Put the file's lines into IMGPROXY_PRESETS, separated by commas.",
+    "imgproxy_watermark_data": "Save the picture in a source, and name it in IMGPROXY_WATERMARK_PATH or IMGPROXY_WATERMARK_URL.",
+} | {
+    f"imgproxy_fallback_image_{form}": "Save the picture in each source, and name it in the source's field `fallback`."
+    for form in ("data", "path", "url")
+}
 
 logger = logging.getLogger(__name__)
 
@@ -109,9 +121,7 @@ def warn_of_misspellings(
 def _warn_of_peers_setting(name: str, known: frozenset[str], where: str) -> None:
     if not _OF_SERVICES.fullmatch(name):
         nearest = get_close_matches(_RENAMED.get(name, name), known, 1, 0.92)
-        advice = f"Did you mean {nearest[0].upper()}?" if nearest else "See docs/guides/move.md."
-        if name == "imgproxy_watermark_data":
-            advice = "Save the picture in a source, and name it in IMGPROXY_WATERMARK_PATH or IMGPROXY_WATERMARK_URL."
+        advice = _INSTEAD.get(name) or (f"Did you mean {nearest[0].upper()}?" if nearest else "See docs/guides/move.md.")
         warn_once(f"{name.upper()} in {where} is not a setting of this service and has no effect. {advice}")
 
 

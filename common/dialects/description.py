@@ -15,7 +15,8 @@ class Facts:
     """The facts that a description may contain. Anybody with the URL can read them, so there is no name, tag or metadata.
 
     `size` is upright. `result_size` returns the size of the picture that the URL would show otherwise.
-    `placeholder`: the mean colour and the ThumbHash, if the description needs them."""
+    `placeholder`: the mean colour and the ThumbHash, if the description needs them.
+    `orientation`: EXIF's, from 1 to 8, if the description needs it."""
 
     kind: Format
     size: Size
@@ -25,10 +26,12 @@ class Facts:
     focus: Point | None
     placeholder: tuple[str, str] | None
     result_size: Callable[[], Size]
+    orientation: int = 1
 
 
 class Description(NamedTuple):
-    """How a dialect writes its JSON description, and whether it needs the placeholder for that."""
+    """How a dialect writes its JSON description, and which of the facts it needs that the image's row doesn't have."""
 
     write: Callable[[Facts], Json]
     needs_placeholder: bool = False
+    needs_orientation: bool = False

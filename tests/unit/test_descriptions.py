@@ -3,12 +3,16 @@
 import hmac
 from base64 import urlsafe_b64encode
 from dataclasses import replace
+from io import BytesIO
 
 import pytest
+from PIL import Image
 from structlog.testing import capture_logs
 
 from common.adapters.rates import WindowRateLimiter
 from tests.support.gateway import ALICE, slug
+from tests.support.pictures import exif_block
+from tests.unit.test_gateway_pdf import office
 from tests.unit.test_gateway_sources import CAT, NEW, OLD, TellingRenderer, flush, images, shop, signed
 
 ADDRESS = "http://127.0.0.1:9/media/cat.jpg"
@@ -125,12 +129,35 @@ async def test_info_takes_its_own_options():
             "mime_type": "image/jpeg",
             "width": 64,
             "height": 48,
+            "orientation": 1,
             "size": len(OLD),
         }
-        assert await described(world, INFO.replace("plain", "s:0/f:false/exif:1/bh:0:0/cb:2/plain")) == {"width": 64, "height": 48}
+        dimensions = await described(world, INFO.replace("plain", "s:0/f:false/exif:1/bh:0:0/cb:2/pn:0/plain"))
+        assert dimensions == {"width": 64, "height": 48, "orientation": 1}
         refused = await world.http.get(INFO.replace("plain", "bh:4:3/plain"))
         assert refused.status_code == 422
         assert "bh in /info/" in refused.json()["detail"]
+
+
+@pytest.mark.parametrize(("kind", "orientation", "size"), [("JPEG", 6, (40, 60)), ("PNG", 3, (60, 40)), ("WEBP", 8, (40, 60))])
+async def test_info_has_the_files_orientation_and_the_upright_size(kind, orientation, size):
+    file = BytesIO()
+    Image.new("RGB", (60, 40)).save(file, kind, exif=b"Exif\0\0" + exif_block(orientation))
+    async with shop() as world:
+        world.origin.files["cat.jpg"] = file.getvalue()
+        info = await described(world, INFO)
+    assert (info["orientation"], (info["width"], info["height"])) == (orientation, size)
+
+
+@pytest.mark.parametrize(("name", "count"), [("cat.jpg", 1), ("moving.gif", 2), ("manual.pdf", 1000)])
+async def test_info_counts_pages_or_frames_if_it_is_asked(name, count):
+    animation = BytesIO()
+    Image.new("L", (60, 40)).save(animation, "GIF", save_all=True, append_images=[Image.new("L", (60, 40), 255)])
+    async with office(pdf=True) as world:
+        world.origin.files["moving.gif"] = animation.getvalue()
+        for option in ("pn:1", "pages_number:true"):
+            url = INFO.replace("plain", f"s:0/f:0/d:0/{option}/plain").replace("cat.jpg", name)
+            assert await described(world, url) == {"pages_number": count}
 
 
 @pytest.mark.parametrize("start", ["/imgproxy/media", "http://img.example.com/media"])

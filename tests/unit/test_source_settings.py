@@ -11,7 +11,10 @@ from common.adapters.dev_issuer import DevIssuer
 from common.config.one_source import OneSource
 from common.config.own_files import own_prefixes, store_of
 from common.config.settings import load
+from common.dialects import Original
+from common.dialects.imgproxy import parse
 from common.errors import WrongConfiguration
+from common.formats import Format
 from tests.unit.test_settings import empty_folder  # noqa: F401 - a fixture
 from tests.unit.test_settings_spelling import warned  # noqa: F401 - a fixture
 
@@ -202,6 +205,51 @@ def test_the_variables_of_imgproxy_and_thumbor_are_read_as_they_write_them(warne
     assert [line.split()[0] for line in warned] == ["IMGPROXY_ENABLE_WEBP_DETECTION", "IMGPROXY_WORKERS"]
     assert imgproxy.ttl_seconds == 60
     assert warned[0].endswith("Did you mean IMGPROXY_AUTO_WEBP?")
+
+
+@pytest.mark.parametrize(("presets", "options", "frames"), [("", "", 5), ("", "/maf:1", 1), ("default=maf:1", "", 1)])
+def test_imgproxys_max_animation_frames_applies_before_presets_and_options(presets, options, frames, monkeypatch, warned):  # noqa: F811 - a fixture
+    monkeypatch.setenv("IMGPROXY_MAX_ANIMATION_FRAMES", "300")
+    monkeypatch.setenv("IMGPROXY_PRESETS", presets)
+
+    made = parse(f"{options}/plain/a.gif", load().imgproxy).processing(Original(Format.GIF, (30, 20), frames=5))
+
+    assert (made.output_frames(Format.GIF, 5), warned) == (frames, [])
+
+
+# imgproxy 4's settings that change a picture, or decide which one is sent. docs.imgproxy.net/configuration/options lists them.
+CHANGE_PICTURES = """
+ALWAYS_RASTERIZE_SVG ARGUMENTS_SEPARATOR AUTO_ROTATE AVIF_SPEED AVIF_SUBSAMPLE BASE64_URL_INCLUDES_FILENAME COLOR_PROFILES_DIR
+AUTOQUALITY_ALLOWED_ERROR AUTOQUALITY_FORMAT_MAX AUTOQUALITY_FORMAT_MIN AUTOQUALITY_MAX AUTOQUALITY_MAX_RESOLUTION
+AUTOQUALITY_METHOD AUTOQUALITY_MIN AUTOQUALITY_TARGET BEST_FORMAT_ALLOW_SKIPS BEST_FORMAT_BY_DEFAULT
+BEST_FORMAT_COMPLEXITY_THRESHOLD BEST_FORMAT_MAX_RESOLUTION DISABLE_SHRINK_ON_LOAD ENABLE_AVIF_DETECTION ENABLE_CLIENT_HINTS
+ENABLE_RAW_FORMATS ENABLE_VIDEO_THUMBNAILS ENABLE_WEBP_DETECTION ENFORCE_AVIF ENFORCE_JXL ENFORCE_THUMBNAIL FALLBACK_IMAGE_DATA
+FALLBACK_IMAGE_HTTP_CODE FALLBACK_IMAGE_PATH FALLBACK_IMAGE_URL FORMAT_QUALITY JPEG_NO_SUBSAMPLE JPEG_OPTIMIZE_SCANS
+JPEG_OVERSHOOT_DERINGING JPEG_PROGRESSIVE JPEG_QUANT_TABLE JPEG_TRELLIS_QUANT JXL_EFFORT KEEP_COPYRIGHT
+MAX_ANIMATION_FRAME_RESOLUTION MAX_RESULT_DIMENSION MAX_SRC_FILE_SIZE MAX_SRC_RESOLUTION OBJECT_DETECTION_NET PDF_NO_BACKGROUND
+PNG_INTERLACED PNG_QUANTIZATION_COLORS PNG_QUANTIZE PREFERRED_FORMATS PRESERVE_HDR PRESETS_PATH PRESETS_SEPARATOR
+RETURN_ATTACHMENT SANITIZE_SVG SKIP_PROCESSING_FORMATS SMART_CROP_ADVANCED SMART_CROP_ADVANCED_MODE SMART_CROP_FACE_DETECTION
+SOURCE_URL_QUERY_SEPARATOR STRIP_COLOR_PROFILE STRIP_METADATA STRIP_METADATA_DPI UNSHARP_MASKING_DIVIDER UNSHARP_MASKING_MODE
+UNSHARP_MASKING_WEIGHT URL_REPLACEMENTS USE_LINEAR_COLORSPACE WATERMARK_DATA WATERMARK_PREPROCESS_URL WEBP_COMPRESSION
+WEBP_EFFORT WEBP_PRESET WEBP_SMART_SUBSAMPLE
+"""
+
+
+def test_each_setting_of_imgproxy_that_would_change_pictures_gets_a_warning(monkeypatch, warned):  # noqa: F811 - a fixture
+    names = {f"IMGPROXY_{name}" for name in CHANGE_PICTURES.split()}
+    for name in names:
+        monkeypatch.setenv(name, "1")
+
+    load()
+
+    lines = {line.split()[0]: line for line in warned}
+    assert lines.keys() == names
+    assert "IMGPROXY_PRESETS=default=ar:0" in lines["IMGPROXY_AUTO_ROTATE"]
+    # These are spelt correctly, so a similar setting would be the wrong advice.
+    assert {name for name, line in lines.items() if "Did you mean" in line} == {
+        "IMGPROXY_ENABLE_AVIF_DETECTION",
+        "IMGPROXY_ENABLE_WEBP_DETECTION",
+    }
 
 
 @pytest.mark.parametrize(

@@ -42,6 +42,7 @@ class Config:
     auto_avif: bool = False
     auto_jxl: bool = False
     quality: int = 80
+    max_animation_frames: int = 1
     only_presets: bool = False
     enforce_webp: bool = False
     ttl_seconds: int | None = None
@@ -80,7 +81,8 @@ def parse(path: str, config: Config, *, unsigned: Collection[str] | None = None)
     given, rest = options_and_address(segments, config.named_presets, only_presets=config.only_presets)
     is_encrypted = rest[:1] == ["enc"]
     address, extension = (b"", "") if is_encrypted else _address_and_extension(rest)
-    options = read_options([*given, *([f"format:{extension}"] if extension else [])], config.named_presets, unsigned)
+    given = [*given, f"format:{extension}"] if extension else given
+    options = read_options(given, config.named_presets, unsigned, max_animation_frames=config.max_animation_frames)
     if lacking := [*options.lacking.values(), *impossible_with_trim(options), *(["enc"] if is_encrypted else [])]:
         raise UnsupportedOptions(lacking)
     auto_formats = _auto_formats(options.format, config)

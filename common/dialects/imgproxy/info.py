@@ -9,6 +9,7 @@ from common.errors import UnsupportedOptions
 
 INFO = "info/"
 _PARTS = {"size": "size", "s": "size", "format": "format", "f": "format", "dimensions": "dimensions", "d": "dimensions"}
+_PARTS |= {"pages_number": "pages", "pn": "pages"}
 _AS_FOR_PICTURES = ("expires", "exp", "cachebuster", "cb", "preset", "pr")
 _METADATA = ("exif", "iptc", "xmp", "video_meta", "vm")
 _OFF = ("0", "f", "F", "false", "False", "FALSE")
@@ -24,7 +25,7 @@ class Info(NamedTuple):
 
 def read_info(options: list[str]) -> Info:
     """Reads the options, each written as `name:argument…`. Raises UnsupportedOptions."""
-    parts, shared = dict.fromkeys(_PARTS.values(), True), []
+    parts, shared = {part: part != "pages" for part in _PARTS.values()}, []
     ignored: list[str] = []
     lacking: list[str] = []
     for option in options:
@@ -39,13 +40,15 @@ def read_info(options: list[str]) -> Info:
     if lacking:
         raise UnsupportedOptions([*dict.fromkeys(lacking)])
     wanted = frozenset(part for part, is_on in parts.items() if is_on)
-    return Info(Description(partial(_write, wanted)), shared, tuple(dict.fromkeys(ignored)))
+    description = Description(partial(_write, wanted), needs_orientation="dimensions" in wanted)
+    return Info(description, shared, tuple(dict.fromkeys(ignored)))
 
 
 def _write(wanted: frozenset[str], facts: Facts) -> Json:
     parts: dict[str, Json] = {
         "format": {"format": facts.kind.label, "mime_type": facts.kind.value},
-        "dimensions": {"width": facts.size[0], "height": facts.size[1]},
+        "dimensions": {"width": facts.size[0], "height": facts.size[1], "orientation": facts.orientation},
         "size": {"size": facts.size_bytes},
+        "pages": {"pages_number": facts.pages or facts.frames},
     }
     return {name: value for part, fields in parts.items() if part in wanted for name, value in fields.items()}

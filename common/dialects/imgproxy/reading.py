@@ -38,16 +38,18 @@ Presets = Mapping[str, Sequence[Option]]
 Reader = Callable[[Options, list[str]], None]
 
 
-def read_options(segments: Sequence[str], presets: Presets, unsigned: Collection[str] | None = None) -> Options:
+def read_options(
+    segments: Sequence[str], presets: Presets, unsigned: Collection[str] | None = None, *, max_animation_frames: int = 1
+) -> Options:
     """Applies the preset `default`, then the segments, each `name:argument…`. Raises InvalidParameter.
 
-    `unsigned`: the source's, if the URL has no signature."""
+    `unsigned`: the source's, if the URL has no signature. `max_animation_frames`: that option's default."""
     given = [_option(segment) for segment in segments[: MAX_OPTIONS + 1]]
     if "default" in presets:
         given.insert(0, ("preset", ["default"]))
     is_preset = any(name == "preset" for name, _ in given) and all(name in _BESIDE_PRESETS for name, _ in given)
     skipped = [] if unsigned is None or is_preset else [name for name, step in names.OPT_IN.items() if step not in unsigned]
-    options = _applied(given, presets, skipped)
+    options = _applied(Options(max_animation_frames=max_animation_frames), given, presets, skipped)
     options.is_preset = is_preset
     options.names_mark = any(name == "watermark" for name, _ in given)
     # After another preset, `default` could undo that one's size.
@@ -71,7 +73,7 @@ def read_presets(lines: Iterable[str]) -> Presets:
                 raise ValueError(f"the preset {line.strip()!r} must be a name and options, as in thumb=rs:fill:100:100/q:70")
             presets[name] = [_option(segment) for segment in text.split("/")]
         for name in presets:
-            _applied([("preset", [name])], presets, names.OPT_IN)
+            _applied(Options(), [("preset", [name])], presets, names.OPT_IN)
     except InvalidParameter as error:
         raise ValueError(f"in the preset {name!r}, {error.detail}") from None
     return presets
@@ -91,11 +93,10 @@ def _shown(text: str) -> str:
     return "".join(char if char.isprintable() else "?" for char in text[:50])
 
 
-def _applied(given: Sequence[Option], presets: Presets, skipped: Collection[str]) -> Options:
+def _applied(options: Options, given: Sequence[Option], presets: Presets, skipped: Collection[str]) -> Options:
     expanded = [*islice(_expanded(given, presets, ()), MAX_OPTIONS + 1)]
     if len(expanded) > MAX_OPTIONS:
         raise InvalidParameter("options", f"a URL may have {MAX_OPTIONS}, with those of its presets")
-    options = Options()
     for name, arguments in expanded:
         try:
             _apply(options, name, arguments, skipped)
