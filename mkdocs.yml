@@ -42,7 +42,7 @@ nav:
   - Connect:
       - Events: guides/events.md
       - Webhooks: guides/webhooks.md
-      - Purge a CDN: guides/cdn.md
+      - Use a CDN: guides/cdn.md
       - Django: guides/django.md
       - Next.js: guides/nextjs.md
       - Your login: guides/login.md

@@ -13,6 +13,7 @@ _PLACES = ("*.md", "docs/**/*.md", "bench/*.md", "keycloak/*.md", "client/*.md",
 PAGES = [page for place in _PLACES for page in sorted(ROOT.glob(place))]
 _LINK = re.compile(r"\]\((?!https?:|mailto:)([^)#\s]*)(?:#([^)\s]+))?\)")
 _SOURCE = re.compile(r"`((?:bench|cli|client|common|gateway|migrations|scripts|tests|worker)/[\w/.-]*)`")
+_COMMAND = re.compile(r"(?:^|`|bin/|exec \w+ )image-processor ([a-z][a-z-]*)", re.MULTILINE)
 
 
 @cache
@@ -53,3 +54,12 @@ def test_the_source_files_that_pages_name_exist() -> None:
 
     assert named
     assert not [(page, path) for page, path in named if not (ROOT / path).exists()]
+
+
+def test_the_commands_that_pages_name_exist() -> None:
+    reference = (ROOT / "docs/reference/commands.md").read_text()
+    commands = {*re.findall(r"^## `image-processor ([a-z-]+)", reference, re.MULTILINE), "dead", "accounts"}
+    named = {(page.name, name) for page in PAGES if page.name != "CHANGELOG.md" for name in _COMMAND.findall(page.read_text())}
+
+    assert named
+    assert not [(page, name) for page, name in named if name not in commands]
