@@ -24,11 +24,12 @@ _JAPANESE = (
 async def test_fonts_that_are_not_embedded_have_substitutes(tmp_path):
     (tmp_path / "Heavy.ttf").write_bytes((files("font_source_sans_pro") / "files/SourceSansPro-Black.ttf").read_bytes())
     names = "Helvetica", "Times-Roman", "Courier", "ZapfDingbats", "Unheard", "Heavy"
-    data = pdf(*(text_page(f"/Subtype /Type1 /BaseFont /{name}") for name in names), text_page(_JAPANESE, "<65e5672c3042>"))
+    polish = text_page("/Subtype /Type1 /BaseFont /Helvetica /Encoding <</Differences [129 /aogonek /zdotaccent]>>", "<8182>")
+    data = pdf(*(text_page(f"/Subtype /Type1 /BaseFont /{name}") for name in names), text_page(_JAPANESE, "<65e5672c3042>"), polish)
     ink = []
     async with RenderPool(Settings(worker_processes=1, fonts_dir=tmp_path)) as pool:
-        assert await pool.measure(data, "owner", 3, page=2) == Measured(width=400, height=200, pages=7)
-        for number in range(1, 8):
+        assert await pool.measure(data, "owner", 3, page=2) == Measured(width=400, height=200, pages=8)
+        for number in range(1, 9):
             await pool.render(data, tmp_path / "out", parse(f"page:{number}|grayscale"), "owner")
             with Image.open(tmp_path / "out") as image:
                 ink.append(255 - ImageStat.Stat(image.convert("L")).mean[0])
@@ -37,6 +38,7 @@ async def test_fonts_that_are_not_embedded_have_substitutes(tmp_path):
     assert len(set(ink[:6])) == 6
     assert ink[5] > 1.3 * ink[4]
     assert ink[6] > 5 or not fonts.file_with("あ")
+    assert ink[7] > 2
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux limits a render's memory")

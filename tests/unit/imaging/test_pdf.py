@@ -1,6 +1,7 @@
 """Measuring and drawing the pages of a PDF."""
 
 import io
+from importlib.resources import files
 from uuid import uuid4
 
 import pytest
@@ -9,9 +10,10 @@ from PIL import Image, ImageChops, ImageStat
 from common.domain.rendition import FailureCode, Measured
 from common.errors import PictureRefused
 from common.formats import Limits
-from tests.support.pdf_files import encrypted, page, pdf, stream
+from tests.support.pdf_files import encrypted, page, pdf, stream, text_page
 from worker.imaging.pdf.pages import measure_page
 from worker.imaging.rendering import render
+from worker.imaging.text import fonts
 from worker.pool.files import Files
 
 RED, GREEN, BLUE, WHITE = (255, 0, 0), (0, 255, 0), (0, 0, 255), (255, 255, 255)
@@ -24,6 +26,10 @@ def drawn(data, steps="page:1", marks=()):
 
 def corners(image):
     return [image.convert("RGB").getpixel((x, y)) for y in (0, -1) for x in (0, -1)]
+
+
+def ink(image, box=None):
+    return 255 - ImageStat.Stat(image.convert("L").crop(box)).mean[0]
 
 
 def refusal(data, steps="page:1"):
@@ -94,6 +100,90 @@ def test_annotations_and_forms_are_drawn_and_scripts_do_not_run():
     assert corners(image)[:2] == [WHITE, GREEN]
     assert 200 < ImageStat.Stat(image.crop((0, 100, 200, 200))).mean[0] < 245
     assert ImageChops.difference(image, form("this.getField('a').value = ''")).getbbox() is None
+
+
+@pytest.mark.parametrize("catalog", ["", "/AcroForm <</Fields []>>"])
+@pytest.mark.parametrize(
+    ("field", "colour"),
+    [
+        ("/FT /Tx /T (a) /AP <</N 3 0 R>>", GREEN),
+        ("/FT /Tx /AP <</N 3 0 R>>", GREEN),
+        ("/T (b) /Parent <</T (a) /Parent <</FT /Tx>> >> /AP <</N 3 0 R>>", GREEN),
+        ("/FT /Btn /T (a) /V /Yes /AS /Yes /AP <</N <</Yes 3 0 R>> >>", GREEN),
+        ("/FT /Tx /T (a) /MK <</BG [0 1 0]>>", GREEN),
+        ("/FT /Tx /F 2 /AP <</N 3 0 R>>", WHITE),
+    ],
+)
+def test_fields_are_drawn_although_the_document_does_not_list_them(catalog, field, colour):
+    look = stream("0 1 0 rg 0 0 1 1 re f", "/Subtype /Form /BBox [0 0 1 1]")
+    widget = f"<</Type /Annot /Subtype /Widget /Rect [0 0 150 75] {field}>>"
+    image = drawn(pdf(page("", more="/Annots [4 0 R]"), catalog=catalog, objects=[look, widget]))
+    assert image.convert("RGB").getpixel((100, 150)) == colour
+
+
+@pytest.mark.parametrize(
+    ("appearance", "more", "steps", "box"),
+    [
+        ("", "", "page:1", (40, 120, 200, 160)),
+        ("/AP <</N 3 0 R>>", "", "page:1", (40, 120, 200, 160)),
+        ("", "/Rotate 90", "page:1", (40, 40, 80, 200)),
+        ("", "", "crop:100x100+100+100|mirror|resize:200", (0, 40, 200, 120)),
+    ],
+)
+def test_a_redaction_is_a_black_box(appearance, more, steps, box):
+    frame = stream("", "/Subtype /Form /BBox [0 0 1 1]")
+    redaction = f"/Annots [<</Subtype /Redact /Rect [30 30 150 60] {appearance}>>] {more}"
+    image = drawn(pdf(page("1 0 0 rg 40 40 50 10 re f", more=redaction), objects=[frame]), steps).convert("RGB")
+    assert (ImageChops.invert(image).getbbox(), ink(image, box)) == (box, 255)
+
+
+@pytest.mark.parametrize("steps", ["resize:40", "resize:200", "rotate:90|resize:30x30:fill"])
+def test_a_thumbnail_with_thin_lines_is_as_light_as_the_page(steps):
+    data = pdf(page("0.1 w " + " ".join(f"{x} 0 m {x} 150 l" for x in range(0, 300, 5)) + " S"))
+    assert ink(drawn(data, steps)) == pytest.approx(ink(drawn(data)), abs=5)
+
+
+def test_a_thumbnail_of_a_poster_is_not_drawn_at_the_posters_size():
+    assert drawn(pdf(page("1 0 0 rg 0 0 720000 720000 re f", (720000, 720000))), "resize:10").convert("RGB").getcolors() == [
+        (100, RED)
+    ]
+
+
+_ENCODING = "/Encoding <</BaseEncoding /WinAnsiEncoding /Differences [129 /aogonek /afii10024 /omega]>>"
+
+
+@pytest.mark.parametrize("kind", ["TrueType", "TrueType /FontDescriptor <</Flags 32>>", "Type1"])
+@pytest.mark.parametrize("name", ["ArialMT", "Arial,Bold", "TimesNewRomanPS-ItalicMT", "Courier", "ArialNarrow", "Unheard-Bold"])
+def test_a_letter_that_the_built_in_font_lacks_comes_from_another(kind, name):
+    font = f"/Subtype /{kind} /BaseFont /{name} {_ENCODING}"
+    letters = [drawn(pdf(text_page(font, f"<8{code}>"))) for code in (1, 2, 3)]
+    assert min(map(ink, letters)) > 1
+    assert len({letter.tobytes() for letter in letters}) == 3
+
+
+def test_a_field_gets_such_a_letter_too():
+    resources = f"/Resources <</Font <</F <</Type /Font /Subtype /Type1 /BaseFont /Helvetica {_ENCODING}>> >> >>"
+    look = stream("BT /F 60 Tf 10 20 Td <81> Tj ET", f"/Subtype /Form /BBox [0 0 150 75] {resources}")
+    widget = "<</Subtype /Widget /FT /Tx /T (a) /V <feff0105> /Rect [0 0 150 75] /AP <</N 3 0 R>> >>"
+    assert ink(drawn(pdf(page("", more="/Annots [4 0 R]"), objects=[look, widget]))) > 1
+
+
+def test_a_file_named_arial_is_preferred_but_only_where_a_letter_is_lacking(tmp_path):
+    (tmp_path / "arial.ttf").write_bytes((files("font_source_sans_pro") / "files/SourceSansPro-Black.ttf").read_bytes())
+    pages = [pdf(text_page(f"/Subtype /TrueType /BaseFont /ArialMT {_ENCODING}", text)) for text in ("<81>", "(Hello)")]
+    try:
+        fonts.load(None, ())
+        before = [ink(drawn(data)) for data in pages]
+        fonts.load(str(tmp_path), ())
+        after = [ink(drawn(data)) for data in pages]
+    finally:
+        fonts.load(None)
+    assert after[0] > 1.3 * before[0]
+    assert after[1] == before[1]
+
+
+def test_other_bytes_may_stand_before_the_header():
+    assert corners(drawn(b"\n" * 1019 + pdf(page()))) == [RED, GREEN, BLUE, WHITE]
 
 
 def test_the_first_page_is_a_watermark():

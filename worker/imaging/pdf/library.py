@@ -7,22 +7,29 @@ This uses pypdfium2's plain bindings. Its classes take longer to import, and wou
 """
 
 import ctypes
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import cache, lru_cache, partial
 from importlib import import_module
 from typing import Any
 
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
+from worker.imaging.pdf.substitutes import FontRequest
 from worker.imaging.text import fonts
 
-# A letter of each character set: Japanese, Korean, simplified and traditional Chinese. Source: PDFium's fpdf_sysfontinfo.h.
-_LETTERS = {128: "あ", 129: "한", 134: "这", 136: "體"}
 _WHOLE_FILE = 0
+_BOLD = 600
+# The platform and encoding of a font's map of letters.
+_MAC_ROMAN, _MAC_UNINTERPRETED, _UNICODE = b"\0\1\0\0", b"\0\1\0\x20", b"\0\3\0\1"
+
+Chooser = Callable[[FontRequest], fonts.FontFile | None]
+"""Returns the file for a font that isn't embedded, or None to leave the choice to PDFium."""
 
 # A font's handle is its index in this list, plus 1.
 _offered: list[fonts.FontFile] = []
 _errors: list[Exception] = []
+_choosers: list[Chooser] = []
 
 
 def load() -> Any:
@@ -55,6 +62,16 @@ def _font_callbacks(library: Any) -> Any:
     return callbacks
 
 
+@contextmanager
+def choosing_fonts(chooser: Chooser) -> Iterator[None]:
+    """Lets the function choose the files for the fonts that PDFium loads in the block."""
+    _choosers.append(chooser)
+    try:
+        yield
+    finally:
+        _choosers.pop()
+
+
 def raise_font_error() -> None:
     """Re-raises a font callback's exception, such as MemoryError, if there was one. Otherwise the page would lack its text."""
     if _errors:
@@ -70,10 +87,10 @@ def _guarded(callback: Callable[..., int], *arguments: Any) -> int:
         return 0
 
 
-def _map_font(_callbacks: Any, _weight: int, _is_italic: int, charset: int, _pitch: int, name: Any, _exact: Any) -> int:
+def _map_font(_callbacks: Any, weight: int, is_italic: int, charset: int, _pitch: int, face: Any, _exact: Any) -> int:
     """Returns the handle of a font, or 0 to leave the choice to PDFium."""
-    letter = _LETTERS.get(charset)
-    file = fonts.file_with(letter) if letter else fonts.file_named(ctypes.string_at(name).decode("latin-1"))
+    request = FontRequest(ctypes.string_at(face).decode("latin-1"), charset, weight >= _BOLD, bool(is_italic))
+    file = _choosers[-1](request) if _choosers else None
     if file is None:
         return 0
     if file not in _offered:
@@ -94,7 +111,20 @@ def _face_name(_callbacks: Any, handle: int, buffer: Any, room: int) -> int:
 @lru_cache(maxsize=1)
 def _content(file: fonts.FontFile) -> bytes:
     """Returns a font's bytes. They are cached, because PDFium asks for the length first, and then for the bytes."""
-    return bytes(file.blob.data)
+    return _without_mac_letters(bytes(file.blob.data))
+
+
+def _without_mac_letters(font: bytes) -> bytes:
+    """Hides a font's map for Mac Roman if it has one for Unicode. PDFium would prefer it to the encoding that the PDF gives.
+
+    Source: OpenType 1.9, "Table directory" and "cmap". The bytes of a collection or a damaged file stay as they are."""
+    entries = (font[at : at + 16] for at in range(12, 12 + 16 * int.from_bytes(font[4:6]), 16))
+    if (start := next((int.from_bytes(entry[8:12]) for entry in entries if entry.startswith(b"cmap")), None)) is None:
+        return font
+    maps = {font[at : at + 4]: at for at in range(start + 4, start + 4 + 8 * int.from_bytes(font[start + 2 : start + 4]), 8)}
+    if _MAC_ROMAN not in maps or _UNICODE not in maps:
+        return font
+    return font[: maps[_MAC_ROMAN]] + _MAC_UNINTERPRETED + font[maps[_MAC_ROMAN] + 4 :]
 
 
 def _copy(content: bytes, buffer: Any, room: int) -> int:

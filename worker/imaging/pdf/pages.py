@@ -5,8 +5,10 @@ Scripts never run: the library gets no JavaScript platform, and no action of the
 """
 
 import ctypes
+import math
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import Any
 
 from PIL import Image
@@ -17,7 +19,10 @@ from common.errors import PictureRefused
 from common.formats import Limits, Size
 from common.formats.header import Box
 from worker.imaging.decoding.picture import check_memory
-from worker.imaging.pdf.library import pdfium, raise_font_error
+from worker.imaging.pdf.annotations import cover_redactions, show_unknown_fields
+from worker.imaging.pdf.letters import LetterSurvey
+from worker.imaging.pdf.library import choosing_fonts, pdfium, raise_font_error
+from worker.imaging.pdf.substitutes import file_for
 from worker.imaging.view import View
 from worker.pool.files import Files
 
@@ -29,6 +34,8 @@ MAX_PAGE_SIDE = 1_000_000
 _MAX_ENLARGED_SIDE = 1 << 30
 # PDFium's bitmap, and Pillow's copy.
 _BYTES_A_PIXEL = 8
+# A page is drawn this large at most before it is made smaller. An A2 page has 3.6 million pixels.
+_MAX_UNREDUCED_PIXELS = 4_000_000
 _WHITE = 0xFFFFFFFF
 
 
@@ -58,7 +65,19 @@ def measure_page(data: bytes, number: int) -> Measured:
 def draw_page(data: bytes, number: int, size: Size, view: View) -> Image.Image:
     """Returns the view of a page of that size, on white. Raises PictureRefused and MemoryError.
 
-    PDFium draws forms only into an upright box. So the page is drawn upright, and its pixels are turned."""
+    PDFium draws no line thinner than a pixel, which would darken a thumbnail. So that is drawn at the page's size, and reduced."""
+    a, b, _, d, e, _ = view.transform
+    width, height = view.size
+    scale = max(abs(a + b), abs(d + e))
+    factor = min(1 / scale, math.sqrt(_MAX_UNREDUCED_PIXELS / (width * height)))
+    if factor <= 1:
+        return _turned(data, number, size, view)
+    larger = view.resized((round(width * factor), round(height * factor)))
+    return _turned(data, number, size, larger).resize(view.size, Image.Resampling.LANCZOS)
+
+
+def _turned(data: bytes, number: int, size: Size, view: View) -> Image.Image:
+    """PDFium draws forms only into an upright box. So the page is drawn upright, and its pixels are turned."""
     a, b, c, d, e, f = view.transform
     is_transposed = a == 0
     (width, height), across, left, down, top = (view.size[::-1], d, f, b, c) if is_transposed else (view.size, a, c, e, f)
@@ -76,15 +95,48 @@ def draw_page(data: bytes, number: int, size: Size, view: View) -> Image.Image:
 
 def _drawn(data: bytes, number: int, canvas: Size, box: Box) -> Image.Image:
     """Draws the page on a canvas. `box`: where the whole page lies, in the canvas's pixels."""
+    check_memory(canvas[0] * canvas[1] * _BYTES_A_PIXEL)
+    # PDFium chooses a font's file when it loads the page, before the letters are known. So such a page is loaded twice.
+    survey = LetterSurvey()
+    with choosing_fonts(partial(file_for, survey.letters_by_family)), ExitStack() as loaded:
+        with choosing_fonts(survey.file_for):
+            page, forms = loaded.enter_context(_loaded(data, number))
+            survey.read(page, forms)
+        if survey.has_chosen:
+            loaded.close()
+            page, forms = loaded.enter_context(_loaded(data, number))
+        pixels = _pixels(page, forms, canvas, box)
+    return Image.frombytes("RGB", canvas, pixels, "raw", "BGRX")
+
+
+def _pixels(page: Any, forms: Any, canvas: Size, box: Box) -> bytearray:
     library, (width, height) = pdfium(), canvas
-    check_memory(width * height * _BYTES_A_PIXEL)
     pixels = bytearray(width * height * 4)
     address = (ctypes.c_ubyte * len(pixels)).from_buffer(pixels)
+    if not (bitmap := library.FPDFBitmap_CreateEx(width, height, library.FPDFBitmap_BGRx, address, width * 4)):
+        raise MemoryError("a page's bitmap")
+    try:
+        show_unknown_fields(page, forms)
+        library.FPDFBitmap_FillRect(bitmap, 0, 0, width, height, _WHITE)
+        placement = *box[:2], box[2] - box[0], box[3] - box[1], 0, library.FPDF_ANNOT | library.FPDF_RENDER_LIMITEDIMAGECACHE
+        library.FPDF_RenderPageBitmap(bitmap, page, *placement)
+        if forms:
+            library.FPDF_FFLDraw(forms, bitmap, page, *placement)
+        cover_redactions(bitmap, canvas, page, box)
+    finally:
+        library.FPDFBitmap_Destroy(bitmap)
+    return pixels
+
+
+@contextmanager
+def _loaded(data: bytes, number: int) -> Iterator[tuple[Any, Any]]:
+    """Yields a page, and the environment that draws its fields. A page may have fields although the document lists none."""
+    library = pdfium()
+    callbacks = library.FPDF_FORMFILLINFO(version=2)
     # Closing these in another order leaks memory, or crashes.
     with _opened(data) as document, ExitStack() as closing:
         closing.callback(raise_font_error)
-        callbacks, forms = library.FPDF_FORMFILLINFO(version=2), None
-        if library.FPDF_GetFormType(document) and (forms := library.FPDFDOC_InitFormFillEnvironment(document, callbacks)):
+        if forms := library.FPDFDOC_InitFormFillEnvironment(document, callbacks):
             closing.callback(library.FPDFDOC_ExitFormFillEnvironment, forms)
         if not (page := library.FPDF_LoadPage(document, number - 1)):
             raise _damaged_page(number)
@@ -92,15 +144,7 @@ def _drawn(data: bytes, number: int, canvas: Size, box: Box) -> Image.Image:
         if forms:
             library.FORM_OnAfterLoadPage(page, forms)
             closing.callback(library.FORM_OnBeforeClosePage, page, forms)
-        if not (bitmap := library.FPDFBitmap_CreateEx(width, height, library.FPDFBitmap_BGRx, address, width * 4)):
-            raise MemoryError("a page's bitmap")
-        closing.callback(library.FPDFBitmap_Destroy, bitmap)
-        library.FPDFBitmap_FillRect(bitmap, 0, 0, width, height, _WHITE)
-        placement = *box[:2], box[2] - box[0], box[3] - box[1], 0, library.FPDF_ANNOT | library.FPDF_RENDER_LIMITEDIMAGECACHE
-        library.FPDF_RenderPageBitmap(bitmap, page, *placement)
-        if forms:
-            library.FPDF_FFLDraw(forms, bitmap, page, *placement)
-    return Image.frombytes("RGB", canvas, pixels, "raw", "BGRX")
+        yield page, forms
 
 
 @contextmanager

@@ -1,0 +1,75 @@
+"""Chooses the file that stands in for a font which a PDF doesn't embed. PDFium takes one file for all letters of a font."""
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from worker.imaging.text import fonts
+
+BUILT_IN = frozenset(bytes(range(32, 256)).decode("cp1252", "ignore") + "ıŁłˇ˘˙˚˛˝⁄−ﬁﬂ")
+"""The letters of PDFium's own fonts. Source: ISO 32000-1, D.2, the Latin character set."""
+
+# A letter of each character set: Japanese, Korean, simplified and traditional Chinese. Source: PDFium's fpdf_sysfontinfo.h.
+_EAST_ASIAN = {128: "あ", 129: "한", 134: "这", 136: "體"}
+# PDFium has its own substitutes for these.
+_SYMBOLS = ("symbol", "wingdings", "webdings")
+# PDFium gives these families one name each, whatever the PDF calls them.
+_FAMILIES = {"narrow": "narrow|condensed", "helvetica": "^(arial|helvetica)", "times": "^times", "courier": "^courier"}
+# The files whose letters are as wide as those of a standard font, without the style.
+_TWINS = {
+    "helvetica": ("Arial", "ArialMT", "LiberationSans", "Arimo"),
+    "times": ("Times", "TimesNewRoman", "TimesNewRomanPSMT", "LiberationSerif", "Tinos"),
+    "courier": ("Cour", "CourierNew", "CourierNewPSMT", "LiberationMono", "Cousine", "NotoSansMono", "DejaVuSansMono"),
+}
+# How the names of files end for upright, bold, italic, and both.
+_STYLES = (("",), ("-Bold", "Bold", "bd"), ("-Italic", "-It", "Italic", "i"), ("-BoldItalic", "-BoldIt", "BoldItalic", "bi"))
+_MAX_SEARCHES = 8
+
+
+class FontRequest(NamedTuple):
+    """A font that PDFium asks for."""
+
+    name: str
+    charset: int
+    is_bold: bool
+    is_italic: bool
+
+
+def family_of(name: str) -> str:
+    """Returns the same text for a font's name in the PDF, and for the name by which PDFium asks for that font."""
+    name = name.lower().replace(" ", "").removeprefix("@")
+    known = (family for family, pattern in _FAMILIES.items() if re.search(pattern, name))
+    return next(known, None) or re.split("[-,]|bold|italic|reg", name)[0]
+
+
+def file_for(letters_by_family: dict[str, set[str]], font: FontRequest) -> fonts.FontFile | None:
+    """Returns the font's substitute, or None for a built-in one. `letters_by_family`: for the fonts that need more letters."""
+    if letter := _EAST_ASIAN.get(font.charset):
+        return fonts.file_with(letter)
+    family = family_of(font.name)
+    if family in letters_by_family and not family.startswith(_SYMBOLS):
+        return _file_with_most(letters_by_family[family], font)
+    return fonts.file_named(font.name)
+
+
+def _file_with_most(letters: set[str], font: FontRequest) -> fonts.FontFile | None:
+    """Returns None if no file has more of the letters than the built-in fonts."""
+    best, most = None, len(letters & BUILT_IN)
+    for file in _candidates(font.name, letters, _STYLES[font.is_bold + 2 * font.is_italic]):
+        if file and file.fonts and (count := sum(bool(file.fonts[0].get_nominal_glyph(ord(each))) for each in letters)) > most:
+            best, most = file, count
+        if most == len(letters):
+            break
+    return best
+
+
+def _candidates(name: str, letters: set[str], endings: tuple[str, ...]) -> Iterator[fonts.FontFile | None]:
+    """Yields the best first. The bundled font comes before the system's, which may be so wide that letters overlap."""
+    yield fonts.file_named(name)
+    for stem in (*_TWINS.get(family_of(name), ()), fonts.FAMILY):
+        for ending in (*endings, ""):
+            yield fonts.file_named(stem + ending)
+    one_of_each_script = {fonts.script_of(letter): letter for letter in sorted(letters - BUILT_IN)}
+    for letter in sorted(one_of_each_script.values(), key=lambda each: not each.isalpha())[:_MAX_SEARCHES]:
+        yield fonts.file_with(letter)
+    yield fonts.file_named("DejaVuSans")  # unlike Noto, it has Latin, Hebrew and Arabic in one file
