@@ -26,6 +26,10 @@ _SIGNATURES = [(re.compile(kind.traits.signature, re.DOTALL), kind) for kind in 
 _BRANDS = dict.fromkeys((b"avif", b"avis"), Format.AVIF) | dict.fromkeys(
     (b"heic", b"heix", b"heim", b"heis", b"hevc", b"hevx", b"hevm", b"hevs", b"heif"), Format.HEIC
 )
+PDF_HEADER_BYTES = 1024
+"""A PDF's header may stand anywhere in this many first bytes. Source: Adobe's PDF Reference 1.7, appendix H, note 13."""
+# ZIP, tar and XML.
+_NO_PDF = re.compile(rb"PK\x03\x04|.{257}ustar|(?:\xef\xbb\xbf)?\s*<(?:\?xml|!--)", re.DOTALL)
 SNIFFED_BYTES = 64 * 1024
 """How many of a file's first bytes `sniff` needs at most. Long comments may come before an SVG's root element."""
 
@@ -51,4 +55,11 @@ def sniff(head: bytes) -> Format | None:
         # The main brand comes first, then a version, then the compatible brands. In a short header, the version is a brand.
         brands = (head[at : at + 4] for at in (8, *range(12, end, 4)))
         return next((_BRANDS[brand] for brand in brands if brand in _BRANDS), None)
+    if _has_late_pdf_header(head[:PDF_HEADER_BYTES]):
+        return Format.PDF
     return Format.SVG if first_name(head[:SNIFFED_BYTES]) == "svg" else None
+
+
+def _has_late_pdf_header(head: bytes) -> bool:
+    """Whether a PDF's header follows other bytes. It doesn't count in an archive, or in what may be an SVG."""
+    return b"%PDF-" in head and not _NO_PDF.match(head) and first_name(head) != "svg"

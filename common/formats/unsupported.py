@@ -1,10 +1,11 @@
 """Refuses formats that aren't supported. Recognizes many of them by their first bytes, and says what to do instead."""
 
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from itertools import chain
 
 from common.errors import UnsupportedMedia
-from common.formats import ALLOWED
+from common.formats import ALLOWED, Format, sniff
 from common.formats.header import FileBytes
 from common.formats.markup import first_name
 from common.formats.tiff_directory import Directory
@@ -12,6 +13,7 @@ from common.formats.tiff_directory import Directory
 NAMED_BY = 1024
 """How many of a file's first bytes `refusal_of` looks at."""
 
+_ALLOWED_LIST = f"; allowed: {ALLOWED}."
 _EXPORT = "Export it as JPEG or TIFF, and send that"
 _SAVE = "Save it as PNG or JPEG, and send that"
 _ONE_PAGE = "Save the page you need as PNG or JPEG, and send that"
@@ -23,7 +25,6 @@ _OF_SENSORS = (32803, 34892)
 _RAW_KINDS = {b"NIKON": "NEF", b"SONY": "ARW", b"PENTAX": "PEF", b"RICOH": "PEF", b"SAMSUNG": "SRW", b"Hasselblad": "3FR"}
 # A position, the bytes there, the format that they show, and what to do.
 _SIGNATURES = (
-    (0, b"%PDF-", "a PDF document", _ONE_PAGE),
     (0, b"%!PS", "a PostScript document", _ONE_PAGE),
     (0, b"\xc5\xd0\xd3\xc6", "a PostScript document", _ONE_PAGE),
     (0, b"8BPS", "a Photoshop document (PSD)", _SAVE),
@@ -60,12 +61,26 @@ _SIGNATURES = (
 
 def refusal_of(head: bytes) -> UnsupportedMedia:
     """Returns the error for a file of an unknown format. `head`: the file's first NAMED_BY bytes."""
+    if sniff(head) is Format.PDF:
+        return _refusal("a PDF document", _ONE_PAGE)
     for start, signature, name, instead in _SIGNATURES:
         if head.startswith(signature, start):
             return _refusal(name, instead)
     if (first_name(head) or "").lower() in ("html", "head", "body"):
         return _refusal("a web page (HTML)", "Save the picture itself, not the page that shows it, and send that")
-    return UnsupportedMedia(f"The file is not an image of an allowed format, whatever its name says; allowed: {ALLOWED}.")
+    return UnsupportedMedia(f"The file is not an image of an allowed format, whatever its name says{_ALLOWED_LIST}")
+
+
+@contextmanager
+def allowing(kinds: Iterable[Format]) -> Iterator[None]:
+    """Makes the refusals that are raised in the block list these formats as allowed. Readers don't know what their caller takes."""
+    try:
+        yield
+    except UnsupportedMedia as error:
+        reason, has_list, _ = error.detail.partition(_ALLOWED_LIST)
+        if not has_list:
+            raise
+        raise UnsupportedMedia(f"{reason}; allowed: {', '.join(kind.name for kind in kinds)}.") from None
 
 
 def refuse_raw(data: FileBytes, directory: Directory) -> None:
@@ -90,4 +105,4 @@ def _raw_kind(data: FileBytes, directory: Directory) -> str | None:
 
 
 def _refusal(name: str, instead: str) -> UnsupportedMedia:
-    return UnsupportedMedia(f"The file is {name}, which is not supported. {instead}; allowed: {ALLOWED}.")
+    return UnsupportedMedia(f"The file is {name}, which is not supported. {instead}{_ALLOWED_LIST}")

@@ -299,7 +299,7 @@ class OtherFiles(TestCase):
         with pytest.raises(Refused, match='option "pdf"'):
             ImageProcessorStorage().save("manuals/refused.pdf", ContentFile(content))
         with pytest.raises(Refused, match='option "pdf"'):
-            ImageProcessorStorage().try_upload(ContentFile(content))
+            ImageProcessorStorage().try_upload(ContentFile(b"\n" * 100 + content))
         earlier = default_storage.save("manuals/earlier.pdf", ContentFile(content))
 
         name = storage.save("manuals/new.pdf", ContentFile(content))

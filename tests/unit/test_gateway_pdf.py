@@ -73,6 +73,24 @@ async def test_a_refusal_leaves_nothing_behind(content, status, detail):
         assert (world.images.rows, world.blobs.objects) == ({}, {})
 
 
+@pytest.mark.parametrize("padding", [0, 2_000_000])
+async def test_the_header_may_follow_other_bytes(padding):
+    async with office() as world:
+        assert (await world.upload(b"\r\n" + PDF + bytes(padding), "manual.pdf")).json()["pages"] == 1000
+
+
+@pytest.mark.parametrize("pdf", [False, True])
+async def test_the_allowed_formats_name_pdf_where_it_is_taken(pdf):
+    async with office(pdf=pdf) as world:
+        world.origin.files["manual.pdf"] = other = b"8BPS" + bytes(100)
+
+        responses = await world.upload(other), await send(world, await ticket(world, pdf=pdf), other), await world.http.get(MANUAL)
+
+        assert [each.status_code for each in responses] == [415] * 3
+        assert [each.json()["detail"].endswith(", PDF.") for each in responses] == [True, pdf, pdf]
+        assert ["SVG" in each.json()["detail"] for each in responses] == [True, False, True]
+
+
 async def test_a_direct_upload_can_be_completed_after_an_outage():
     async with office() as world:
         content = PDF + bytes(200_000)

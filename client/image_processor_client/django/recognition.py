@@ -14,6 +14,8 @@ SIGNATURES = re.compile(
     re.DOTALL | re.VERBOSE,
 )
 HEAD_BYTES = 40
+# A PDF's header may stand anywhere in these.
+PDF_HEADER_BYTES = 1024
 
 
 def has_picture_extension(name: str) -> bool:
@@ -31,11 +33,12 @@ def begins_as_picture(file: BinaryIO) -> bool:
 
 def begins_as_pdf(file: BinaryIO) -> bool:
     """Leaves the file at its beginning."""
-    return _head_of(file).startswith(b"%PDF-")
+    head = _head_of(file, PDF_HEADER_BYTES)
+    return head.startswith(b"%PDF-") or (b"%PDF-" in head and not SIGNATURES.match(head[:HEAD_BYTES]) and b"<svg" not in head)
 
 
-def _head_of(file: BinaryIO) -> bytes:
+def _head_of(file: BinaryIO, size: int = HEAD_BYTES) -> bytes:
     file.seek(0)
-    head = file.read(HEAD_BYTES)
+    head = file.read(size)
     file.seek(0)
     return head

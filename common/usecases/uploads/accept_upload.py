@@ -17,6 +17,7 @@ from common.errors import UnsupportedMedia, too_large
 from common.formats import Format
 from common.formats.header import Header
 from common.formats.inspection import inspect, inspect_quickly
+from common.formats.unsupported import allowing
 from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, log
 from common.observability.tracing import traceparent
 from common.ports import Ports
@@ -102,8 +103,9 @@ async def check_upload(
     is_short = sum(len(each.steps) for each in options.renditions.values()) <= QUICK_PROCESSING_STEPS
     if is_short and isinstance(content, bytes) and not is_pdf(content) and (header := inspect_quickly(content, rules.limits)):
         return check(header)
-    if image := await limits.in_thread(sender, lambda: None if is_pdf(content) else check(inspect(content, rules.limits))):
-        return image
+    with allowing(options.allowed_formats):
+        if image := await limits.in_thread(sender, lambda: None if is_pdf(content) else check(inspect(content, rules.limits))):
+            return image
     _check_taken(options, Format.PDF)
     found = await (measure(image_id) if measure else measure_pdf(ports, limits, content, sender, Account(owner)))
     return await limits.in_thread(sender, partial(check, Header(kind=Format.PDF, size=(found.width, found.height)), found.pages))

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from common.errors import UnsupportedMedia
+from common.formats import Format, sniff
 from tests.support.hostile_files import tiff
 from tests.unit.inspection.conftest import Inspect
 
@@ -37,6 +38,25 @@ def test_the_format_is_named(content: bytes, name: str, inspected: Inspect) -> N
         UnsupportedMedia, match=rf"The file is .*{name}.*not supported\. (Save|Export|Send|Unpack) .*allowed: JPEG, PNG"
     ):
         inspected(content)
+
+
+@pytest.mark.parametrize(
+    ("before", "kind"),
+    [
+        (b"\xef\xbb\xbf", Format.PDF),
+        (b"<br />\n<b>Warning</b>: ", Format.PDF),
+        (bytes(1019), Format.PDF),
+        (bytes(1020), None),
+        (b"PK\3\4" + bytes(40), None),
+        (bytes(257) + b"ustar" + bytes(250), None),
+        (b"\xff\xd8\xff\xfe\0\x10", Format.JPEG),
+        (b"<svg><desc>", Format.SVG),
+        (b"<!-- ", Format.SVG),
+    ],
+    ids=lambda value: repr(value)[:24],
+)
+def test_a_pdfs_header_may_stand_in_the_first_kilobyte_of_what_is_nothing_else(before: bytes, kind: Format | None) -> None:
+    assert sniff(before + b"%PDF-1.7" + b" " * 2000 + b"--><svg>") is kind
 
 
 def _raw(maker: bytes, *, on_next_page: bool = False) -> bytes:
