@@ -55,7 +55,7 @@ class Limit:
 
     One account may use nine tenths of both. A slot that comes free goes to the waiting account that has fewest, and accounts with
     equally many alternate. `what` names the work in messages, in the plural. `on_refusal` is called for each refusal.
-    `size_each` and `queue_each` give one account less than the nine tenths."""
+    `size_each` and `queue_each` give one account less than the nine tenths. `on_waiting` gets each new length of the queue."""
 
     def __init__(
         self,
@@ -67,10 +67,12 @@ class Limit:
         *,
         size_each: int | None = None,
         queue_each: int | None = None,
+        on_waiting: Callable[[int], None] = lambda _: None,
     ) -> None:
         self._what, self._size, self._deadline_seconds, self._on_refusal = what, size, deadline_seconds, on_refusal
         self._running, self._queued = _Slots(size, size_each), _Slots(queue, queue_each)
         self._waiting: dict[str, deque[asyncio.Event]] = {}
+        self._queue, self._on_waiting = queue, on_waiting
 
     @property
     def running(self) -> int:
@@ -78,7 +80,7 @@ class Limit:
 
     @property
     def waiting(self) -> int:
-        return self._queued.held.total()
+        return self._queue - self._queued.free
 
     def is_free_for(self, account: str) -> bool:
         """Returns whether the account would get a slot without waiting."""
@@ -104,6 +106,7 @@ class Limit:
         granted = asyncio.Event()
         self._waiting.setdefault(account, deque()).append(granted)
         self._queued.add(account, 1)
+        self._on_waiting(self.waiting)
         try:
             async with asyncio.timeout(self._deadline_seconds):
                 await granted.wait()
@@ -128,6 +131,7 @@ class Limit:
 
     def _dequeue(self, account: str, granted: asyncio.Event) -> None:
         self._queued.add(account, -1)
+        self._on_waiting(self.waiting)
         self._waiting[account].remove(granted)
         if not self._waiting[account]:
             del self._waiting[account]
@@ -150,7 +154,7 @@ def _pseudonym(account: str) -> str:
 class Limits:
     """All limits of one process. Use cases get them as the port `WorkLimits`."""
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, on_queued_renders: Callable[[int], None] = lambda _: None) -> None:
         uploads = settings.max_concurrent_uploads
         # The client decides how long these take. A waiting upload has up to 0.8 MB of its body in buffers.
         self.uploads = Limit("uploads", uploads, 2 * uploads, on_refusal=UPLOADS_SHED.inc)
@@ -158,7 +162,8 @@ class Limits:
         self.fetches = Limit("fetches from origins", MAX_FETCHES, LONG_QUEUE)
         # An unsigned request passes this first, so it leaves some of its source's slots to signed ones.
         self.unsigned_fetches = Limit("fetches for unsigned URLs", MAX_FETCHES * 3 // 4, LONG_QUEUE)
-        self.renders = Limit("new pictures by path", MAX_RENDERS, LONG_QUEUE)
+        # Its queue counts in the backlog, by which workers are scaled.
+        self.renders = Limit("new pictures by path", MAX_RENDERS, LONG_QUEUE, on_waiting=on_queued_renders)
         self.memory = MemoryBudget(FILES_IN_MEMORY_BYTES)
         self.downloads = Limit("downloads", MAX_DOWNLOADS, 2 * MAX_DOWNLOADS)
         # A ZIP passes this before it asks for a download's slot. A request for its address passes only the second.

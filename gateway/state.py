@@ -44,7 +44,7 @@ class Gateway:
         self.settings = settings
         self.ports = ports
         self.stopping = stopping or asyncio.Event()
-        self.limits = Limits(settings)
+        self.limits = Limits(settings, ports.renders.report_queued)
         self.renditions = rendition_policy(settings)
         self.uploads = UploadPolicy(
             renditions=self.renditions, max_file_bytes=settings.max_file_bytes, max_form_bytes=settings.max_upload_bytes

@@ -29,7 +29,7 @@ class MemoryRenderCalls:
     def __init__(self) -> None:
         self._handle: RenderHandler
         self._is_served = asyncio.Event()
-        self._calls = 0
+        self._calls = self._queued = 0
 
     @overload
     async def call(self, request: RenderRequest) -> RenderReply: ...
@@ -55,8 +55,11 @@ class MemoryRenderCalls:
         finally:
             self._is_served.clear()
 
+    def report_queued(self, count: int) -> None:
+        self._queued = count
+
     async def waiting(self) -> int:
-        return self._calls
+        return self._calls + self._queued
 
 
 class MemoryStatusCache:

@@ -79,5 +79,8 @@ class RenderCalls(Protocol):
 
         `processes`: how many pictures this worker renders at once. It leaves further requests to other workers."""
 
+    def report_queued(self, count: int) -> None:
+        """Says how many requests wait in this process until they may `call`. Returns at once, and raises nothing."""
+
     async def waiting(self) -> int:
-        """Returns how many requests of all gateways have no reply yet."""
+        """Returns how many requests of all gateways have no reply yet. It includes the queued ones, as of a few seconds ago."""

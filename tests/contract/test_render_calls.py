@@ -182,6 +182,34 @@ async def test_a_worker_that_stops_finishes_its_requests(stack):
 
 
 @everywhere
+async def test_requests_that_queue_in_a_gateway_count_as_waiting(stack, monkeypatch):
+    monkeypatch.setattr(remote, "REPORT_SECONDS", 0.01)
+    gateway, worker = stack.open_calls(), stack.start_worker()
+    gateway.report_queued(52)
+    await stack.until_waiting(52)
+
+    call = asyncio.create_task(stack.picture_of(request_for("slow")))
+    await worker.until_called()
+    gateway.report_queued(7)
+    await stack.until_waiting(1 + 7)
+
+    worker.go.set()
+    await call
+    gateway.report_queued(0)
+    await stack.until_waiting(0)
+
+
+async def test_the_queues_of_gateways_add_up_until_they_expire_and_are_no_calls(stack):
+    database = Database(stack.postgres, 1, 20)
+    queue = SqlCallQueue(database)
+    assert await queue.take([]) is None  # the first one deletes expired rows
+    for count, seconds in ((3, 60), (40, 60), (500, -1)):
+        await queue.report_queued(uuid4(), count, seconds)
+    assert (await queue.count(), await queue.take([])) == (43, None)
+    await database.close()
+
+
+@everywhere
 async def test_a_flood_does_not_hold_up_another_account(stack):
     worker = stack.start_worker()
     flood = asyncio.gather(*(stack.picture_of(request_for(f"slow{n}")) for n in range(8)))

@@ -1,6 +1,8 @@
 """What the workers say of the whole system."""
 
+import asyncio
 import math
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -9,11 +11,16 @@ from uuid import uuid4
 import pytest
 from prometheus_client import REGISTRY
 
+from common.adapters.memory import MemoryRenderCalls
+from common.config.settings import Settings
 from common.domain.image import Priority
+from common.domain.job import Account
 from common.domain.message import JobMessage
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
+from common.ports.render_calls import MeasureRequest
 from common.usecases.upkeep.measure import measure
+from gateway.state import Gateway
 from tests.support.world import STALE, World
 
 
@@ -56,6 +63,26 @@ async def test_waiting_render_calls_count_in_the_backlog_but_hide_no_surplus(wor
 
     assert await measure(world.ports) == 1
     assert value("backlog", status="queued") == 6
+
+
+async def test_requests_behind_a_gateways_render_slots_count_in_the_backlog(world):
+    ports = replace(world.ports, renders=MemoryRenderCalls())  # no worker serves these
+    slots = Gateway(Settings(_env_file=None), ports).limits.renders
+
+    async def visit():
+        async with slots.slot("shop"):
+            await ports.renders.call(MeasureRequest(account=Account("shop"), original=b"%PDF-", page=1))
+
+    visitors = [asyncio.create_task(visit()) for _ in range(110)]
+    await asyncio.sleep(0)
+    await measure(ports)
+    assert (slots.running, value("backlog", status="queued")) == (58, 110)
+
+    for visitor in visitors:
+        visitor.cancel()
+    await asyncio.wait(visitors)
+    await measure(ports)
+    assert value("backlog", status="queued") == 0
 
 
 async def test_what_is_in_the_queues(world: World) -> None:

@@ -20,6 +20,7 @@ from common.adapters.calls import queue as messages
 from common.adapters.calls.queue import MAX_FILE_BYTES, ROOM_BYTES, CallQueue, Measure, NoReply, Outage, Picture, Request
 from common.adapters.calls.serving import serve_queue
 from common.adapters.redis.calls import RedisCallQueue
+from common.adapters.sql.calls import SqlCallQueue
 from common.domain.image import RawObject
 from common.domain.rendition import Failure
 from common.domain.ticket import INCOMING
@@ -42,12 +43,15 @@ from common.ports.renderer import Measured
 # If two workers die during the same request, the request may be the cause.
 ATTEMPTS = 2
 PROBE_SECONDS = 1.0
+REPORT_SECONDS = 1.0
+# A report counts for this long, so the requests of a gateway that has died drop out.
+REPORT_VALID_SECONDS = 10.0
 
 
 class RemoteRenderCalls:
     """Sends render calls to workers in other processes. `timeout_seconds`: how long a call waits for its reply."""
 
-    def __init__(self, redis: RedisCallQueue, table: CallQueue, blobs: BlobStore, timeout_seconds: float) -> None:
+    def __init__(self, redis: RedisCallQueue, table: SqlCallQueue, blobs: BlobStore, timeout_seconds: float) -> None:
         self._redis = redis
         self._table = table
         self._blobs = blobs
@@ -56,11 +60,16 @@ class RemoteRenderCalls:
         # Runs while calls go through the table.
         self._probing: asyncio.Task[None] | None = None
         self._cleanups: set[asyncio.Task[None]] = set()
+        self._process_id = uuid4()
+        self._queued = 0
+        # Runs while requests are queued.
+        self._reporting: asyncio.Task[None] | None = None
 
     async def close(self) -> None:
-        if self._probing:
-            self._probing.cancel()
-        await asyncio.gather(*self._cleanups, *filter(None, [self._probing]), return_exceptions=True)
+        loops = [task for task in (self._probing, self._reporting) if task]
+        for task in loops:
+            task.cancel()
+        await asyncio.gather(*self._cleanups, *loops, return_exceptions=True)
         await self._redis.close()
 
     @overload
@@ -89,6 +98,21 @@ class RemoteRenderCalls:
 
     async def serve(self, handle: RenderHandler, processes: int, stop: asyncio.Event) -> None:
         await asyncio.gather(*(serve_queue(queue, self._blobs, handle, processes, stop) for queue in (self._redis, self._table)))
+
+    def report_queued(self, count: int) -> None:
+        self._queued = count
+        if count and (self._reporting is None or self._reporting.done()):
+            self._reporting = asyncio.create_task(self._report(), context=Context())
+
+    async def _report(self) -> None:
+        """Writes to the table, which also works without Redis. A queue that empties within REPORT_SECONDS costs no query."""
+        reported = 0
+        while self._queued or reported:
+            await asyncio.sleep(REPORT_SECONDS)
+            if self._queued or reported:
+                reported = self._queued
+                with suppress(Unavailable):
+                    await self._table.report_queued(self._process_id, reported, REPORT_VALID_SECONDS)
 
     async def waiting(self) -> int:
         count = await self._table.count()

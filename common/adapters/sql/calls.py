@@ -1,4 +1,8 @@
-"""Render calls in a table of PostgreSQL, which both sides poll. See CallQueue in common/adapters/calls/queue.py."""
+"""Render calls in a table of PostgreSQL, which both sides poll. See CallQueue in common/adapters/calls/queue.py.
+
+A gateway process whose requests queue for its render slots also has a row, whose `request` is their number. That row has a reply
+and a lease, so no release takes it for a call.
+"""
 
 import asyncio
 import time
@@ -6,7 +10,8 @@ from collections.abc import Collection
 from datetime import timedelta
 from uuid import UUID
 
-from sqlalchemy import ARRAY, Text, all_, bindparam, delete, func, insert, select, update
+from sqlalchemy import ARRAY, Integer, Text, all_, bindparam, cast, delete, func, select, update
+from sqlalchemy.dialects.postgresql import insert
 
 from common.adapters.calls.queue import LEASE_SECONDS, NoReply, Taken
 from common.adapters.sql.database import Database
@@ -19,6 +24,8 @@ POLL_SECONDS = 0.05
 IDLE_POLL_SECONDS = 0.4
 IN_USE_SECONDS = 30.0
 TIDY_SECONDS = 60.0
+# The `account` of the rows that count queued requests. A call's account is a hash.
+QUEUED = "queued"
 
 
 class SqlCallQueue:
@@ -48,7 +55,11 @@ class SqlCallQueue:
         self._read = prepared(select(_C.reply, (_C.leased_until < func.now()).label("is_lost")).where(is_it))
         self._remove = prepared(delete(RENDER_CALLS).where(is_it))
         self._tidy = prepared(delete(RENDER_CALLS).where(_C.expires_at < func.now()))
-        self._count = prepared(select(func.count().label("calls")).where(is_open))
+        queued = func.sum(cast(_C.request, Integer)).filter(_C.account == QUEUED, _C.expires_at > func.now())
+        self._count = prepared(select(func.count().filter(is_open).label("calls"), queued.label("queued")))
+        report = insert(RENDER_CALLS).values(account=QUEUED, turn=0, reply="", leased_until=func.now(), expires_at=database.due())
+        newer = {"request": report.excluded.request, "expires_at": report.excluded.expires_at}
+        self._report = prepared(report.on_conflict_do_update(index_elements=[_C.id], set_=newer))
         taken = update(RENDER_CALLS).where(_C.id == best.scalar_subquery()).values(lease)
         self._take = prepared(taken.returning(_C.id, _C.account, _C.request))
         self._renew = prepared(update(RENDER_CALLS).where(is_it).values(lease))
@@ -72,7 +83,13 @@ class SqlCallQueue:
         await self._database.rows(self._remove, {"call_id": call_id}, durable=False)
 
     async def count(self) -> int:
-        return int((await self._database.rows(self._count, {}))[0]["calls"])
+        row = (await self._database.rows(self._count, {}))[0]
+        return int(row["calls"] + (row["queued"] or 0))
+
+    async def report_queued(self, process_id: UUID, count: int, seconds: float) -> None:
+        """Replaces the process's number of queued requests, which `count` includes for `seconds`. Raises Unavailable."""
+        values = {"id": process_id, "request": str(count), "due_in": timedelta(seconds=seconds)}
+        await self._database.rows(self._report, values, durable=False)
 
     async def wait(self) -> None:
         await asyncio.sleep(POLL_SECONDS if time.monotonic() < self._in_use_until else IDLE_POLL_SECONDS)
