@@ -283,25 +283,32 @@ async def test_stale_keys_serve_for_days_while_the_realm_is_unavailable(
     assert realm.call_count == 1 + 3
 
 
-async def test_without_any_keys_ever_it_is_unavailable_at_one_fetch_a_cooldown(
-    remote: RemoteJwks, realm: respx.Route, clock: FakeClock
-) -> None:
+@in_virtual_time
+async def test_without_any_keys_the_first_token_after_an_outage_is_accepted(remote: RemoteJwks, realm: respx.Route) -> None:
     realm.mock(side_effect=httpx.ConnectError("refused"))
+    with pytest.raises(Unavailable):
+        await remote.check()
+    with pytest.raises(Unavailable) as error:
+        await remote.find("old")
+    assert error.value.service == "identity provider"
+    assert "refused" in error.value.reason
 
-    for _ in range(3):
-        with pytest.raises(Unavailable) as error:
-            await remote.find("old")
-        assert error.value.service == "identity provider"
-        assert "refused" in error.value.reason
-        with pytest.raises(Unavailable):
-            await remote.check()
-    assert realm.call_count == 1
-
-    clock.now += 10
     realm.mock(return_value=httpx.Response(200, content=OLD), side_effect=None)
-    await remote.check()
+
     assert await remote.find("old")
-    assert realm.call_count == 2
+
+
+@in_virtual_time
+async def test_without_any_keys_a_flood_costs_two_fetches_a_second(remote: RemoteJwks, realm: respx.Route) -> None:
+    realm.mock(side_effect=httpx.ConnectError("refused"))
+    now = asyncio.get_running_loop().time
+    started = now()
+
+    for _ in range(5):
+        errors = await asyncio.gather(*(remote.find("old") for _ in range(20)), return_exceptions=True)
+        assert {type(error) for error in errors} == {Unavailable}
+
+    assert (realm.call_count, now() - started) == (5, pytest.approx(2))
 
 
 async def test_a_response_without_keys_is_named_in_the_error(remote: RemoteJwks, realm: respx.Route) -> None:

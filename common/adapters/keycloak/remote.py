@@ -19,12 +19,18 @@ from common.ports.issuer import IssuerKeyStore
 from common.runtime.loopback import DIRECT
 from common.runtime.tls import trusting
 
+# Replaces the cooldown while there are no keys.
+RETRY_SECONDS = 0.5
+
 
 class RemoteJwks:
     """Fetches the keys when they are first needed, when they are `refresh_seconds` old, and when a token names an unknown key.
 
     Only one fetch runs at a time, and `cooldown_seconds` pass before the next one, so made-up tokens can't flood Keycloak. Tokens
     with a known key never wait for a fetch. After a failed fetch the old keys stay in use. `clock` is monotonic, in seconds.
+
+    While there are no keys, every caller waits for a fetch instead, so tokens work as soon as Keycloak does. Those fetches are
+    RETRY_SECONDS apart.
 
     Each fetched key set goes to `store`. It is read only after a failed fetch, and only if there are no keys yet."""
 
@@ -48,7 +54,7 @@ class RemoteJwks:
         self._shared = SharedKeys(store, url) if store else None
         self._keys: Keys | None = None
         self._fetched_at = -math.inf
-        self._next_fetch_at = -math.inf
+        self._ended_at = -math.inf
         self._failure = "not asked yet"
         self._fetching: asyncio.Task[None] | None = None
         self._client = httpx.AsyncClient(timeout=timeout_seconds, mounts=DIRECT, verify=self._trusting(ca_file))
@@ -80,7 +86,7 @@ class RemoteJwks:
         await self._client.aclose()
 
     async def _fetched(self) -> None:
-        """Waits for the running fetch, or for a new one if the cooldown is over. Cancelling a caller doesn't stop the fetch."""
+        """Waits for the running fetch, or for a new one if one may start. Cancelling a caller doesn't stop the fetch."""
         self._start_fetch()
         if self._fetching is not None:
             await asyncio.wait([self._fetching])
@@ -90,10 +96,12 @@ class RemoteJwks:
             self._start_fetch()
 
     def _start_fetch(self) -> None:
-        if self._fetching is None and self._clock() >= self._next_fetch_at:
+        if self._fetching is None and (self._keys is None or self._clock() >= self._ended_at + self._cooldown_seconds):
             self._fetching = asyncio.create_task(self._fetch())
 
     async def _fetch(self) -> None:
+        if self._keys is None and (pause := self._ended_at + RETRY_SECONDS - self._clock()) > 0:
+            await asyncio.sleep(pause)
         started = self._clock()
         try:
             async with asyncio.timeout(self._timeout_seconds):
@@ -110,7 +118,7 @@ class RemoteJwks:
             log.warning("the realm's keys could not be fetched", reason=self._failure, have_keys=self._keys is not None)
             await self._fall_back()
         finally:
-            self._next_fetch_at = self._clock() + self._cooldown_seconds
+            self._ended_at = self._clock()
             self._fetching = None
 
     async def _fall_back(self) -> None:
