@@ -16,6 +16,7 @@ from uvicorn.supervisors import Multiprocess
 from cli.scratch import scratch_folder
 from common.config.settings import Settings
 from common.errors import NotMigrated, Unavailable
+from common.observability.loop_errors import log_loop_error
 from common.observability.telemetry import configure_logging, log
 from common.observability.tracing import exporting
 from common.runtime.freed_memory import releasing_freed_memory
@@ -111,6 +112,7 @@ class GatewayProcess:
 
         settings = self._settings
         configure_logging(settings.log_level, settings.log_format)
+        asyncio.get_running_loop().set_exception_handler(log_loop_error)
         _end_with_parent()
         load_plugins()
         LimitedProtocol.max_memory_bytes = settings.max_connections_bytes

@@ -11,6 +11,7 @@ import uvloop
 from cli.errors import FORESEEN
 from cli.installation import configure_logging
 from cli.scratch import scratch_folder
+from common.observability.loop_errors import log_loop_error
 from common.observability.tracing import exporting
 
 if TYPE_CHECKING:
@@ -23,6 +24,7 @@ def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awai
     gc.freeze()  # what the imports made stays anyway, and searching it for garbage stops everything else
 
     async def until_signal() -> None:
+        asyncio.get_running_loop().set_exception_handler(log_loop_error)
         stop = asyncio.Event()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
