@@ -318,7 +318,8 @@ services:
   redis:
     <<: *service
     image: ${REDIS_IMAGE:-redis:8}
-    command: [redis-server, --aclfile, /run/secrets/users.acl, --save, "", --appendonly, "no", --maxmemory, 128mb, --maxmemory-policy, allkeys-lru]
+    # 16 MiB for each of 24 gateway and worker processes, and 128 MiB for the cache.
+    command: [redis-server, --aclfile, /run/secrets/users.acl, --save, "", --appendonly, "no", --maxmemory, "${REDIS_MAXMEMORY:-512mb}", --maxmemory-policy, allkeys-lru]
     volumes: ["secrets-redis:/run/secrets:ro"]
     tmpfs: [/data]
     networks: [internal]
@@ -329,7 +330,7 @@ services:
       interval: 3s
       timeout: 5s
       retries: 20
-    mem_limit: 256m
+    mem_limit: ${REDIS_MEMORY:-768m}
     cpus: 1
     pids_limit: 256
 

@@ -12,5 +12,4 @@ services:
 
   redis:
     # When it is full, it drops the cache's entries, which expire, and keeps the streams.
-    command: [redis-server, --aclfile, /run/secrets/users.acl, --save, "", --appendonly, "no", --maxmemory, 256mb, --maxmemory-policy, volatile-lru]
-    mem_limit: 384m
+    command: [redis-server, --aclfile, /run/secrets/users.acl, --save, "", --appendonly, "no", --maxmemory, "${REDIS_MAXMEMORY:-512mb}", --maxmemory-policy, volatile-lru]

@@ -5,6 +5,7 @@ import re
 import pytest
 import yaml
 
+from common.adapters.calls.queue import ROOM_BYTES
 from tests.support.manifests import ROOT, composed
 
 PRODUCTION = dict(composed("docker-compose.prod.yml"))
@@ -66,3 +67,12 @@ def test_the_steps_for_leaving_kafka_remove_all_that_it_adds():
     for kind in ("volume", "network"):
         for name in added[f"{kind}s"]:
             assert f"docker {kind} rm image-processor_{name}" in steps
+
+
+@pytest.mark.parametrize("file", ["docker-compose.prod.yml", "compose/redis.yml"])
+def test_redis_has_room_for_24_processes_and_the_cache(file):
+    redis = dict(composed(file))["redis"]
+    data = re.fullmatch(r"\$\{REDIS_MAXMEMORY:-(\d+)mb\}", redis["command"][redis["command"].index("--maxmemory") + 1])
+    container = re.fullmatch(r"\$\{REDIS_MEMORY:-(\d+)m\}", PRODUCTION["redis"]["mem_limit"])
+
+    assert 24 * ROOM_BYTES / 2**20 + 128 <= int(data[1]) <= int(container[1]) / 1.5
