@@ -436,6 +436,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 100m
+            ephemeral-storage: 512Mi
             memory: 384Mi
         securityContext:
           allowPrivilegeEscalation: false
@@ -547,6 +548,7 @@ spec:
             memory: 2560Mi
           requests:
             cpu: 100m
+            ephemeral-storage: 512Mi
             memory: 1Gi
         securityContext:
           allowPrivilegeEscalation: false
@@ -657,6 +659,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 100m
+            ephemeral-storage: 1Gi
             memory: 640Mi
         securityContext:
           allowPrivilegeEscalation: false
@@ -800,6 +803,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 50m
+            ephemeral-storage: 256Mi
             memory: 256Mi
         securityContext:
           allowPrivilegeEscalation: false
@@ -894,6 +898,7 @@ spec:
             memory: 512Mi
           requests:
             cpu: 100m
+            ephemeral-storage: 80Mi
             memory: 256Mi
         securityContext:
           allowPrivilegeEscalation: false
@@ -989,6 +994,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 100m
+            ephemeral-storage: 192Mi
             memory: 512Mi
         securityContext:
           allowPrivilegeEscalation: false
@@ -1171,6 +1177,7 @@ spec:
             memory: 256Mi
           requests:
             cpu: 100m
+            ephemeral-storage: 16Mi
             memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false

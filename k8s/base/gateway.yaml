@@ -71,7 +71,8 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           resources:
-            requests: { cpu: 500m, memory: 384Mi }
+            # The disk space is enough for 80 of the largest files at once. `tmp` may grow beyond it while the node has room.
+            requests: { cpu: 500m, memory: 384Mi, ephemeral-storage: 4Gi }
             limits: { memory: 1Gi }
           startupProbe:
             httpGet: { path: /health, port: http }

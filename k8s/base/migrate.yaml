@@ -40,7 +40,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           resources:
-            requests: { cpu: 100m, memory: 128Mi }
+            requests: { cpu: 100m, memory: 128Mi, ephemeral-storage: 16Mi }
             limits: { memory: 256Mi }
           volumeMounts:
             - { name: tmp, mountPath: /tmp }

@@ -63,7 +63,7 @@ spec:
           resources:
             # RENDER_MEMORY_BYTES (1 GiB) for each process and for the spare one, and 512 MiB for the worker itself. Request and
             # limit are one: a picture may want it all at any moment, and a node that has promised it to others would kill somebody.
-            requests: { cpu: "1", memory: 2560Mi }
+            requests: { cpu: "1", memory: 2560Mi, ephemeral-storage: 2Gi }
             limits: { memory: 2560Mi }
           startupProbe:
             httpGet: { path: /health, port: http }

@@ -4,8 +4,9 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+import yaml
 
-from tests.support.manifests import ALL, Pods, of_kind, pods_named, pods_of, rendered, selects
+from tests.support.manifests import ALL, Pods, chosen, of_kind, pods_named, pods_of, rendered, selects, shown
 
 PROGRAMS = ("gateway", "worker")
 SERVICES = {("postgres", 5432), ("redis", 6379), ("rabbitmq", 5672)}
@@ -119,3 +120,14 @@ def test_production_reaches_the_ports_of_its_services_and_no_other(name: str) ->
     assert reached("worker") == {5432, 6379, 9093 if "kafka" in name else 5671, 443} | traces
     assert reached("gateway") == reached("worker") | ({80} if name == "prod with origins" else set())
     assert reached("migrate") == {5432}
+
+
+def test_once_production_is_narrowed_only_dns_and_origins_are_open_to_any_address(tmp_path):
+    overlay = chosen("prod with origins", tmp_path)
+    network = overlay / "network.yaml"
+    network.write_text(network.read_text().replace("# to:", "to:"))
+
+    policies = of_kind(list(yaml.safe_load_all(shown(overlay).stdout)), "NetworkPolicy")
+
+    unlimited = {each["metadata"]["name"] for each in policies for rule in each["spec"].get("egress", []) if "to" not in rule}
+    assert unlimited == {"dns", "origins"}

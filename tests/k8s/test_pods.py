@@ -65,7 +65,9 @@ def test_every_pod_meets_the_restricted_standard_and_can_write_to_its_volumes_al
                 "readOnlyRootFilesystem": True,
                 "capabilities": {"drop": ["ALL"]},
             }, f"{pods.name}: {container['name']}"
-            assert set(container["resources"]["requests"]) == {"cpu", "memory"}
+            # The main container requests the disk space for all of the pod's emptyDirs.
+            needs_disk = container == pods.main and any("emptyDir" in volume for volume in spec.get("volumes", []))
+            assert set(container["resources"]["requests"]) == {"cpu", "memory"} | ({"ephemeral-storage"} if needs_disk else set())
             assert "memory" in container["resources"]["limits"]
             assert not [port for port in container.get("ports", []) if "hostPort" in port]
 

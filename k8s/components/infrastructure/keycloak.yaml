@@ -71,7 +71,7 @@ spec:
             - { name: management, containerPort: 9000 }
           securityContext: *container
           resources:
-            requests: { cpu: 100m, memory: 640Mi }
+            requests: { cpu: 100m, memory: 640Mi, ephemeral-storage: 1Gi }
             limits: { memory: 1Gi }
           readinessProbe:
             httpGet: { path: /health/ready, port: management }

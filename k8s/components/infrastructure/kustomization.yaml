@@ -47,9 +47,10 @@ patches:
   - target: { kind: Deployment, name: gateway }
     patch: |-
       - { op: replace, path: /spec/template/spec/containers/0/resources/requests/cpu, value: 100m }
+      - { op: replace, path: /spec/template/spec/containers/0/resources/requests/ephemeral-storage, value: 512Mi }
   - target: { kind: Deployment, name: worker }
     patch: |-
-      - { op: replace, path: /spec/template/spec/containers/0/resources/requests, value: { cpu: 100m, memory: 1Gi } }
+      - { op: replace, path: /spec/template/spec/containers/0/resources/requests, value: { cpu: 100m, memory: 1Gi, ephemeral-storage: 512Mi } }
   # A first start pulls images for minutes; the Job need not fail and back off meanwhile.
   - target: { kind: Job }
     patch: |-

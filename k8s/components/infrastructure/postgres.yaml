@@ -57,7 +57,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           resources:
-            requests: { cpu: 100m, memory: 256Mi }
+            requests: { cpu: 100m, memory: 256Mi, ephemeral-storage: 80Mi }
             limits: { memory: 512Mi }
           readinessProbe:
             # Over TCP: during initialisation the image runs a server on its Unix socket alone, which is not yet the real one.

@@ -59,7 +59,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           resources:
-            requests: { cpu: 100m, memory: 512Mi }
+            requests: { cpu: 100m, memory: 512Mi, ephemeral-storage: 192Mi }
             limits: { memory: 1Gi }
           readinessProbe:
             # Open only when the broker has booted. rabbitmq-diagnostics starts an Erlang machine each time, for seconds of a core.

@@ -59,7 +59,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           resources:
-            requests: { cpu: 50m, memory: 256Mi }
+            requests: { cpu: 50m, memory: 256Mi, ephemeral-storage: 256Mi }
             limits: { memory: 1Gi }
           readinessProbe:
             httpGet: { path: /minio/health/ready, port: s3 }

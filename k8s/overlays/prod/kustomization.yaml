@@ -13,7 +13,7 @@ components:
   # Or ../../components/backlog-hpa, without KEDA; never both. Besides, each by a line of its own: ../../components/monitoring for the
   # Prometheus Operator, ../../components/tracing, ../../components/volume for pictures on a volume, and, after KEDA's,
   # ../../components/private-ca, and ../../components/kafka-broker or redis-broker. ../../components/gateway-api puts an HTTPRoute in
-  # the place of the Ingress. ../../components/origins lets gateways reach the origins of sources on port 80 too.
+  # the place of the Ingress. ../../components/origins lets gateways reach the origins of sources, on the ports 80 and 443.
   - ../../components/keda
 images:
   - { name: image-processor-api, newName: registry.example.com/image-processor-api }

@@ -1,4 +1,5 @@
-# The services are outside the cluster: by port, to any address. Where theirs are known, `to: [{ ipBlock: { cidr: … } }]` narrows it.
+# The services are outside the cluster. Put their addresses into the two `to` lines below, and remove the `#`.
+# Until then, these ports are open to any address. Policies add up, so `webhooks` in the base then keeps workers out of no private network.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -15,6 +16,7 @@ spec:
         - { port: 6379, protocol: TCP }
         - { port: 5671, protocol: TCP }
         - { port: 443, protocol: TCP }
+      # to: [{ ipBlock: { cidr: 192.0.2.0/28 } }, { ipBlock: { cidr: 198.51.100.7/32 } }]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -27,6 +29,7 @@ spec:
   egress:
     - ports:
         - { port: 5432, protocol: TCP }
+      # to: [{ ipBlock: { cidr: 192.0.2.1/32 } }]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -14,6 +14,7 @@ stringData:
   minio_secret_key: PASSWORD
   # As `openssl rand -hex 32` makes it.
   link_keys: KEY
+  # With sources, also `sources`: their JSON, which the setting SOURCES_FILE names.
   # With components/kafka-broker, in place of rabbitmq_url.
   kafka_password: PASSWORD
 ---
