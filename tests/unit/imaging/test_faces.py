@@ -1,4 +1,4 @@
-"""`fill:face` and `fill:faces`. A fake detector takes red squares for faces; `scripts/bench faces` measures the real one on photos."""
+"""`fill:face` and `fill:faces`. A fake detector takes red squares for faces; `scripts/bench faces` measures the real one."""
 
 import io
 from types import SimpleNamespace
