@@ -32,6 +32,7 @@ MAX_FIELDS = 300
 MAX_HEADER_BYTES = 8 * 1024
 LONGEST_ADDRESS = 4096
 _ADDRESS = re.compile(rb"(?:https?|ftp|s3|gs)://", re.IGNORECASE)
+_CHUNK = re.compile(r"bytes ([0-9]{1,18})-([0-9]{1,18})/([0-9]{1,18})")
 _FIELDS_TOO_LARGE = f"The fields beside the file may have {FORM_ALLOWANCE_BYTES} bytes. A file as text must be a data URI."
 
 
@@ -49,6 +50,19 @@ class Body:
         self._max_sent_bytes = self._max_bytes * 3 // 2 + FORM_ALLOWANCE_BYTES
         self._account, self._sent, self._data_uri = "", list[ReceivedFile](), range(0)
         self._add_query(request.scope["query_string"])
+
+    def check_one_chunk(self) -> None:
+        """Refuses a part of a file that an SDK has split."""
+        if (chunk := self._request.headers.get("Content-Range")) is None:
+            return
+        found = _CHUNK.fullmatch(chunk.strip())
+        if found and int(found[3]) > self._max_bytes:
+            raise self._too_large()
+        if not found or int(found[1]) or int(found[2]) + 1 != int(found[3]):
+            raise BadRequest(
+                f"A file in several chunks isn't supported. In Go and PHP, add chunk_size={self._max_bytes} to the query of "
+                "CLOUDINARY_URL. In other SDKs, pass that chunk_size to upload_large."
+            )
 
     async def read_leading_fields(self) -> None:
         """Reads the fields that come before the file. Only a multipart form has such."""

@@ -14,11 +14,14 @@ Buffer = bytes | mmap.mmap
 # By whether the body is JSON: what comes before the data URI, and what ends it.
 _FIELD = {True: (re.compile(rb'"file"\s{0,16}:\s{0,16}"(?=data:)'), b'"'), False: (re.compile(rb"(?:^|&)file=(?=data[:%])"), b"&")}
 _HEADER = re.compile(rb"data(?::|%3A).{0,250}?base64(?:,|%2C)", re.IGNORECASE)
-# How forms and JSON write characters of base64.
+# How forms and JSON write the signs of base64, and the spaces between them.
+_FORMS = ("%%%02X", "%%%02x", "\\u%04X", "\\u%04x")
 _ESCAPES = {
-    **{(form % code).encode(): bytes([code]) for code in b"+/=\r\n" for form in ("%%%02X", "%%%02x", "\\u%04X", "\\u%04x")},
-    **dict.fromkeys((b"\\n", b"\\r"), b""),
+    **{(form % code).encode(): bytes([code]) for code in b"+/=-_ \t\n\v\f\r" for form in _FORMS},
+    **dict.fromkeys((b"\\t", b"\\n", b"\\f", b"\\r"), b""),
+    b"\\/": b"/",
 }
+_ADVICE = "A data URI must be in base64, as in data:image/png;base64,iVBOR…"
 _LONGEST_ESCAPE = 6
 _URL_SAFE = bytes.maketrans(b"-_", b"+/")
 _NOT_BASE64 = bytes(code for code in range(256) if not re.fullmatch(rb"[\w+/-]", bytes([code])))
@@ -48,7 +51,7 @@ def decoded(content: bytes | Path, span: range) -> Iterator[bytes]:
     with opened(content) as body:
         header = _HEADER.match(body[span.start : min(span.stop, span.start + 300)])
     if header is None:
-        raise BadRequest("A data URI must be in base64, as in data:image/png;base64,iVBOR…")
+        raise BadRequest(_ADVICE)
     start, left_over = span.start + header.end(), b""
     while start < span.stop:
         with opened(content) as body:
@@ -58,7 +61,10 @@ def decoded(content: bytes | Path, span: range) -> Iterator[bytes]:
             text = text[:last_escape]
         start += len(text)
         for escape, character in _ESCAPES.items():
-            text = text.replace(escape, character)
+            if escape[:1] in text:  # much faster than a search for the whole escape
+                text = text.replace(escape, character)
+        if b"%" in text or b"\\" in text:
+            raise BadRequest(_ADVICE)
         text = left_over + text.translate(_URL_SAFE, _NOT_BASE64)
         whole = len(text) // 4 * 4
         left_over = text[whole:]

@@ -21,7 +21,6 @@ from gateway.routes.sources import show_by_path
 from gateway.state import Gateway, gateway_of
 
 Action = Callable[[Request, Gateway, CloudPictures], Awaitable[Json]]
-_WHOLE_FILE = re.compile(r"bytes 0-([0-9]{1,18})/([0-9]{1,18})")
 _NOT_IMAGES = re.compile(r"(?:resources/)?(?:video|raw)(?:/|$)")
 _NOT_UPLOADS = re.compile(r"resources/image/(?:private|authenticated)(?:/|$)")
 
@@ -64,12 +63,9 @@ def _endpoint(action: Action) -> Callable[[Request], Awaitable[Response]]:
 
 
 async def _upload(request: Request, gateway: Gateway, pictures: CloudPictures) -> Json:
-    if (chunk := request.headers.get("Content-Range")) is not None:
-        found = _WHOLE_FILE.fullmatch(chunk.strip())
-        if not found or int(found[1]) + 1 != int(found[2]):
-            raise BadRequest("A file in several chunks isn't supported. Raise chunk_size until one chunk holds the whole file.")
     client = HttpClient(request, gateway.settings.proxy_networks)
     async with body_of(request, gateway) as body:
+        body.check_one_chunk()
         await body.read_leading_fields()
         uploaded = await gateway.cloud_uploads[pictures.cloud.name].upload(client, body, request.state.request_id)
     return upload_result(gateway.settings, pictures, uploaded, body.fields.text("signature"))

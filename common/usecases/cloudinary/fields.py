@@ -19,9 +19,12 @@ class Fields:
 
     def __init__(self) -> None:
         self._values: dict[str, list[str]] = {}
+        self._lists: set[str] = set()
 
     def add(self, name: str, value: str) -> None:
         values = self._values.setdefault(_INDEX.sub("", name), [])
+        if name.endswith("]"):
+            self._lists.add(_INDEX.sub("", name))
         # Pages often send the same value in the query and in the form.
         if value and (name.endswith("]") or value not in values):
             values.append(value)
@@ -32,6 +35,10 @@ class Fields:
 
     def values(self, name: str) -> list[str]:
         return self._values.get(name, [])
+
+    def is_list(self, name: str) -> bool:
+        """Whether the sender has kept the values apart, so that a comma is a part of its value."""
+        return name in self._lists or len(self.values(name)) > 1
 
     def text(self, name: str) -> str:
         """Returns the values as a signature has them: joined by commas."""
@@ -59,9 +66,14 @@ class Fields:
                 raise InvalidParameter(name, "only upload is supported. This server has no private or authenticated pictures")
 
 
+def without_dot_folder(public_id: str) -> str:
+    """Laravel names a file at the root `./name`."""
+    return public_id.removeprefix("./")
+
+
 def checked_public_id(field: str, *parts: str) -> str:
     """Joins folders and a name to a new picture's public id. Drops spaces and slashes at the ends, as Cloudinary does."""
-    joined = "/".join(filter(None, (part.strip().strip("/").strip() for part in parts)))
+    joined = "/".join(filter(None, (without_dot_folder(part.strip().strip("/").strip()) for part in parts)))
     if not 1 <= len(joined) <= LONGEST_PUBLIC_ID:
         raise InvalidParameter(field, f"must have 1 to {LONGEST_PUBLIC_ID} characters, with its folder")
     try:

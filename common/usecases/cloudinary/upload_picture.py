@@ -1,6 +1,7 @@
 """Accept an upload in Cloudinary's form. Once this returns, the image is as safe as after a 202, and its URL shows it."""
 
 import asyncio
+import hashlib
 import time
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext, suppress
 from dataclasses import dataclass, replace
@@ -14,7 +15,7 @@ from common.domain.image import Image, Priority, Upload
 from common.domain.job import Account
 from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
-from common.errors import BadRequest, ImageNotFound, InvalidParameter, KeyTaken, Unavailable, UnsupportedMedia
+from common.errors import BadRequest, IdempotencyMismatch, ImageNotFound, InvalidParameter, KeyTaken, Unavailable, UnsupportedMedia
 from common.formats import Format
 from common.ports import Ports
 from common.ports.client import Client
@@ -41,6 +42,8 @@ from common.usecases.uploads.submit_upload import submit_upload
 
 # How long an overwrite waits for a worker to read the new file. The SDKs give up after a minute.
 OVERWRITE_SECONDS = 30.0
+# Concurrent uploads under one public id are stored a second apart. Each tries this many seconds.
+MAX_VERSION_ATTEMPTS = 20
 _NOT_UNSIGNED = "An unsigned upload takes no SVG or PDF. Send a PNG or JPEG."
 
 
@@ -95,8 +98,7 @@ class CloudUploads:
             if holder and not asked.overwrite:
                 return Uploaded(image=holder, public_id=asked.public_id, existing=True)
             if holder:
-                # Caches tell the two pictures apart by the version in their URLs, which counts seconds.
-                await asyncio.sleep(min(1.0, version_of(holder) + 1.002 - time.time()))
+                await _wait_for_next_version(holder)
             sent = replace(file, filename=asked.filename)
             new, file = await self._checked(sent, asked, preset, request_id, stack)
             # A worker has read a transformed file, and will read one that overwrites.
@@ -105,17 +107,18 @@ class CloudUploads:
             for each in asked.eager:
                 self._transformer.plan(new, asked.public_id, each)
             try:
-                image = await self._store(new, file, preset)
+                new, image = await self._store_version(new, file, asked, preset)
             except KeyTaken:
                 if not asked.is_named:
                     raise BadRequest("The random public_id is taken. Try again.") from None
                 return Uploaded(image=await self._pictures.get(asked.public_id), public_id=asked.public_id, existing=True)
         if image.id != new.id and not asked.overwrite:
             return Uploaded(image=image, public_id=asked.public_id, existing=True)
+        is_overwrite = holder is not None or (image.id == new.id and image.replaces is not None)
         image = await self._in_place(image, new, asked)
         eager = [self._transformer.plan(image, asked.public_id, each) for each in asked.eager]
         made = eager if asked.eager_async else [await self._transformer.make(client, each) for each in eager]
-        return Uploaded(image=image, public_id=asked.public_id, overwritten=holder is not None, eager=tuple(made))
+        return Uploaded(image=image, public_id=asked.public_id, overwritten=is_overwrite, eager=tuple(made))
 
     async def _admit(self, client: Client, body: UploadBody, stack: AsyncExitStack) -> UploadPreset | None:
         """Receives the body in a slot. Returns the preset of an unsigned upload. The SDKs sign before the file; pages may not."""
@@ -137,6 +140,18 @@ class CloudUploads:
         self, file: ReceivedFile, asked: UploadRequest, preset: UploadPreset | None, request_id: str, stack: AsyncExitStack
     ) -> tuple[Image, ReceivedFile]:
         """Returns the new image and its file, after its transformation."""
+        new = await self._new_image(file, asked, preset, request_id)
+        kind = Format(new.content_type)
+        if preset and kind.traits.is_opt_in:
+            raise BadRequest(_NOT_UNSIGNED)
+        extension = _new_extension(kind, asked)
+        if asked.transformation or extension:
+            file = await stack.enter_async_context(self._transformer.transformed(file, new, asked.transformation, extension))
+            new = await self._new_image(file, asked, preset, request_id)
+        return new, file
+
+    async def _new_image(self, file: ReceivedFile, asked: UploadRequest, preset: UploadPreset | None, request_id: str) -> Image:
+        """Returns an image that isn't stored yet. Its version is the current second."""
         options = UploadOptions(
             renditions={},
             priority=Priority.NORMAL,
@@ -144,18 +159,11 @@ class CloudUploads:
             metadata=asked.context,
             key=self._pictures.new_key(asked.public_id, "public_id"),
             replace=asked.overwrite,
+            lists_pdf=self._pictures.source.pdf and not preset,
         )
         sender, rules = self._sender(preset), self._policy.renditions
         measure = partial(self._measure, file, preset)
-        new = await check_upload(self._ports, self._limits, rules, self._owner, file, options, request_id, sender, measure)
-        kind = Format(new.content_type)
-        if preset and kind.traits.is_opt_in:
-            raise BadRequest(_NOT_UNSIGNED)
-        extension = _new_extension(kind, asked)
-        if asked.transformation or extension:
-            file = await stack.enter_async_context(self._transformer.transformed(file, new, asked.transformation, extension))
-            new = await check_upload(self._ports, self._limits, rules, self._owner, file, options, request_id, sender)
-        return new, file
+        return await check_upload(self._ports, self._limits, rules, self._owner, file, options, request_id, sender, measure)
 
     def _sender(self, preset: UploadPreset | None) -> str:
         """Returns the account whose slots the upload's work takes."""
@@ -166,11 +174,30 @@ class CloudUploads:
             raise BadRequest(_NOT_UNSIGNED if preset else NO_PDF)
         return await measure_pdf(self._ports, self._limits, file.content, self._owner, Account(self._owner))
 
-    async def _store(self, new: Image, file: ReceivedFile, preset: UploadPreset | None) -> Image:
+    async def _store_version(
+        self, new: Image, file: ReceivedFile, asked: UploadRequest, preset: UploadPreset | None
+    ) -> tuple[Image, Image]:
+        """Stores the file under a version that no other file of its public id has. Returns the new image and the stored one.
+
+        The version is the idempotency key, so the database gives it to one upload, whichever gateways take them."""
+        if not asked.is_named:
+            return new, await self._store(new, file, preset)
+        name = hashlib.sha256(f"{new.key}".encode()).hexdigest()
+        for _ in range(MAX_VERSION_ATTEMPTS):
+            with suppress(IdempotencyMismatch):
+                image = await self._store(new, file, preset, f"cloudinary {name} v{version_of(new)}")
+                # Otherwise this repeats an upload of the same second, which was renamed since.
+                if image.id == new.id or new.key in (image.key, image.wanted_key):
+                    return new, image
+            await _wait_for_next_version(new)
+            new = await self._new_image(file, asked, preset, new.request_id)
+        raise Unavailable("database", "a picture keeps changing", "Too many uploads have this public_id at once. Try again.")
+
+    async def _store(self, new: Image, file: ReceivedFile, preset: UploadPreset | None, key: str | None = None) -> Image:
         rules = self._policy.renditions
         slot = self._limits.transfers.slot(self._sender(preset))
         async with self._strangers.room_for(preset, new.size_bytes) if preset else nullcontext():
-            image = await submit_upload(self._ports, new, file.content, rules.stale_after, None, rules.max_stored_bytes, slot)
+            image = await submit_upload(self._ports, new, file.content, rules.stale_after, key, rules.max_stored_bytes, slot)
         if preset:
             await count_for_owner(self._ports, self._limits, self._owner)
         count_accepted(image)
@@ -204,6 +231,11 @@ class CloudUploads:
             detail = "The picture is stored, and replaces the earlier one once a worker has read it. It is safe to send it again."
             raise Unavailable("workers", "no worker has read an overwriting upload", detail)
         return image
+
+
+async def _wait_for_next_version(image: Upload) -> None:
+    """Caches tell two pictures apart by the version in their URLs, which counts seconds."""
+    await asyncio.sleep(min(1.002, version_of(image) + 1.002 - time.time()))
 
 
 def _new_extension(kind: Format, asked: UploadRequest) -> str:

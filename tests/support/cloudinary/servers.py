@@ -42,7 +42,7 @@ def started(stack):
 def variable(stack):
     """The application's CLOUDINARY_URL."""
     host = f"localhost:{stack.port}/cloudinary"
-    return f"{_account_url(ACCOUNT)}?upload_prefix=http://{host}&secure=true&secure_distribution={host}&cname={host}"
+    return f"{_account_url(ACCOUNT)}?upload_prefix=http://{host}&secure=true&secure_distribution={host}&secure_cname={host}&cname={host}"
 
 
 def get(stack, url):

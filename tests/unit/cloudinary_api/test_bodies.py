@@ -45,6 +45,9 @@ def test_data_uri_decodes_the_same_wherever_a_slice_ends(monkeypatch):
         lambda text: quote(text, safe=""),
         lambda text: json.dumps(text)[1:-1].replace("/", "\\/").replace("+", "\\u002B"),
         lambda text: text.replace("+", "-").rstrip("=\r\n"),
+        lambda text: text.replace("+", "%2d").replace("/", "%5F"),
+        lambda text: quote(text.replace("\n", " \t\f\v\r\n"), safe=""),
+        lambda text: json.dumps(text.replace("\n", " \t\f\v\r\n"))[1:-1].replace(" ", "\\u0020"),
     ]
     for _ in range(500):
         monkeypatch.setattr(data_uri, "SLICE_BYTES", dice.randint(7, 40))
@@ -77,6 +80,7 @@ MULTIPART, JSON = ({"Content-Type": each} for each in ("multipart/form-data; bou
         (form(VISITOR | {"file": "undefined"}), "Invalid image file"),
         ({"json": VISITOR | {"file": "/etc/passwd"}}, "file: must be a file, a data URI, or an address"),
         (form(VISITOR | {"file": "data:image/svg+xml,<svg/>"}), "must be in base64"),
+        (form(VISITOR | {"file": uri(RED).replace("iVBOR", "iV%2CBOR")}), "must be in base64"),
         (form({"tags": "a" * 70_000}), "The fields beside the file"),
         ({"json": {"tags": "a" * 70_000}}, "The fields beside the file"),
         (form({f"{'n' * 100}{number}": "a" for number in range(90)}), "The headers of the form's parts"),
@@ -86,7 +90,8 @@ MULTIPART, JSON = ({"Content-Type": each} for each in ("multipart/form-data; bou
         ({"content": "[" * 50_000, "headers": JSON}, "JSON object"),
         ({"json": {"context": {"a": "b"}}}, "must be a text"),
         ({"content": "--b\r\nContent-Disposition: form-data; name=file\r\n\r\nabc", "headers": MULTIPART}, "well-formed"),
-        ({"data": VISITOR, "files": {"file": RED}, "headers": {"Content-Range": "bytes 0-9/20"}}, "chunk_size"),
+        ({"data": VISITOR, "files": {"file": RED}, "headers": {"Content-Range": "bytes 0-9/20"}}, "chunk_size=100000"),
+        ({"data": VISITOR, "files": {"file": RED}, "headers": {"Content-Range": "bytes 0-9/100001"}}, "File size too large"),
         ({"data": VISITOR, "files": {"file": RED}, "headers": {"Content-Range": "bytes 10-19/20"}}, "chunk_size"),
     ],
 )

@@ -131,6 +131,37 @@ async def test_delete_resources_takes_only_whole_pictures_by_id():
         assert response.json()["deleted"] == {"a,b": "deleted", "c": "not_found"}
 
 
+async def test_public_ids_may_be_joined_by_commas_as_in_go():
+    async with cloud() as shop:
+        for public_id in ("a", "b", "c", "a,b"):
+            await shop.upload(public_id=public_id)
+
+        async def deleted(public_ids):
+            return (await shop.http.request("DELETE", RESOURCES, json={"public_ids": public_ids}, auth=LOGIN)).json()
+
+        assert await listed(shop, public_ids="b,c,d") == (["b", "c"], None)
+        assert (await deleted(["b,c"]))["deleted"] == {"b,c": "not_found"}
+        assert (await deleted("a,b"))["deleted"] == {"a,b": "deleted"}
+        assert "1 to 100" in (await deleted(",".join(["a", *map(str, range(100))])))["error"]["message"]
+        assert (await deleted("a,c,d"))["deleted"] == {"a": "deleted", "c": "deleted", "d": "not_found"}
+        assert await listed(shop) == (["b"], None)
+
+
+async def test_public_id_may_begin_with_a_dot_and_a_slash_as_in_laravel():
+    async with cloud(beside={"inner": {"owner": "alice", "key_prefix": "shop/inner/"}}) as shop:
+        assert (await shop.upload(public_id="./a"))["public_id"] == "a"
+        assert (await shop.http.get(f"{RESOURCES}/%2E/a", auth=LOGIN)).json()["public_id"] == "a"
+        assert await listed(shop, prefix="./a") == await listed(shop, public_ids="./a") == (["a"], None)
+        assert await shop.colour(A) == "red"
+        assert (await shop.call("rename", from_public_id="./a", to_public_id="./b")).json()["public_id"] == "b"
+        assert ((await shop.http.get(A)).status_code, await shop.colour(B)) == (404, "red")
+        assert (await shop.call("destroy", public_id="./b")).json() == {"result": "ok"}
+        assert (await shop.http.get(B)).status_code == 404
+
+        await shop.world.uploaded(key="shop/inner/a", processing="none")
+        assert (await shop.call("destroy", public_id="./inner/a")).json() == {"result": "not found"}
+
+
 @pytest.mark.parametrize(
     ("method", "path", "says"),
     [

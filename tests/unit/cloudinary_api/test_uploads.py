@@ -149,7 +149,7 @@ async def test_concurrent_uploads_under_one_public_id_get_different_versions():
         first, last = sorted(results, key=lambda each: each["version"])
         assert (first["version"] < last["version"], last["overwritten"]) == (True, True)
         assert await shop.colour(last["secure_url"]) == ("blue" if last is results[1] else "red")
-        assert len(shop.world.blobs.objects) == 2
+        assert [bucket for bucket, _ in shop.world.blobs.objects].count(Bucket.RAW) == 2
 
 
 async def test_upload_that_gets_no_version_of_its_own_stores_nothing(monkeypatch):
