@@ -1,6 +1,7 @@
 """Cloudinary's URLs: their forms and signatures, the steps of their parameters, and what they may reach."""
 
 import random
+from dataclasses import replace
 from functools import cache
 from types import SimpleNamespace
 from uuid import UUID
@@ -18,6 +19,7 @@ from common.domain.processing import parse
 from common.domain.steps import Text
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded, UnsupportedOptions
 from common.formats import Format
+from tests.support.rendering import LIMITS
 from tests.unit.test_gateway_previews import ask
 from tests.unit.test_gateway_sources import NEW, OLD, made, shop, shown
 
@@ -94,6 +96,27 @@ def test_signed_urls_of_the_sdks(path, public_id, version):
 @pytest.mark.parametrize(
     ("covered", "sent"),
     [
+        # Ruby decodes until nothing changes.
+        ("l_text:Arial_9:Hi, you,o_50/a b.jpg", "l_text:Arial_9:Hi%252C%20you,o_50/a%20b.jpg"),
+        ("co_red,l_text:Arial_9:1,000 at 50% off,/a b.jpg", "co_red,l_text:Arial_9:1%252C000%20at%2050%25%20off%252C/a%20b.jpg"),
+        # Go encodes the public id after it has signed.
+        ("l_text:Arial_9:Hi%252F%20you/a b.jpg", "l_text:Arial_9:Hi%252F%20you/a%20b.jpg"),
+    ],
+)
+def test_signed_texts_of_ruby_and_go(covered, sent):
+    request = read(f"image/upload/{signature_segment(CLOUD, covered)}/{sent}", public=False)
+
+    assert (request.is_signed, request.path) == (True, "a b")
+
+
+@pytest.mark.parametrize(
+    ("covered", "sent"),
+    [
+        ("l_text:Arial_9:Hi,o_50/a.jpg", "l_text:Arial_9:Hi%252Co_50/a.jpg"),
+        ("l_text:Arial_9:Hi,o_50/a.jpg", "l_text:Arial_9:Hi%252C%256F_50/a.jpg"),
+        ("l_text:Arial_9:Hi/own/a.jpg", "l_text:Arial_9:Hi%252Fown/a.jpg"),
+        ("l_a,b/a.jpg", "l_a%252Cb/a.jpg"),
+        ("l_text:a,b.jpg", "l_text:a%252Cb.jpg"),
         ("e_blur/a.jpg", "a.jpg"),
         ("a.jpg", "b.jpg"),
         ("a.jpg", "a.png"),
@@ -155,7 +178,10 @@ def test_delivery_path_takes_only_transformations(transformation):
         ("c_fill,w_300,h_300,g_xy_center,x_480,y_9", "resize:300x300:fill:0.4x0.5"),
         ("c_lfill,w_2000,h_2000", "resize:800x800:fill"),
         ("c_thumb,g_face,w_99,h_99,z_0.5", "resize:99x99:fill:face:4"),
-        ("c_fill,g_faces,w_99,h_99", "resize:99x99:fill:face:10"),
+        ("c_fill,g_face,w_99,h_99", "resize:99x99:fill:face:10"),
+        ("c_fill,g_faces,w_99,h_99", "resize:99x99:fill:faces"),
+        ("c_thumb,g_adv_faces:auto,w_99,h_99", "resize:99x99:fill:faces"),
+        ("c_crop,g_faces,w_99,h_99", "resize:99x99:fill:faces"),
         ("c_pad,w_300,h_300,g_north,b_rgb:f80", "resize:300|pad:300x300:top|background:ff8800"),
         ("c_lpad,w_1500,h_1500", "pad:1500x1500"),
         ("c_pad,ar_1", "pad:1200x1200"),
@@ -246,6 +272,25 @@ def test_unsigned_urls_are_bounded_unless_they_only_name_a_preset():
         read("a", presets_only=True)
 
 
+@pytest.mark.parametrize(
+    ("path", "original", "output"),
+    [
+        ("a.avif", Original(Format.AVIF, (6000, 5000)), Format.WEBP),
+        ("a", Original(Format.JXL, (6000, 5000)), Format.WEBP),
+        ("a.avif", Original(Format.AVIF, (2500, 2000), 2), Format.WEBP),
+        ("a.avif", Original(Format.AVIF, (20_000, 2000)), Format.PNG),
+        ("a.ico", Original(Format.ICO, (512, 512)), Format.PNG),
+        ("a.avif", Original(Format.AVIF, (5000, 5000)), Format.AVIF),
+        ("w_600/a.avif", Original(Format.AVIF, (6000, 5000)), Format.AVIF),
+    ],
+)
+def test_picture_that_is_too_large_for_its_own_format_gets_another(path, original, output):
+    processing = read(path).processing(original)
+
+    assert processing.output_format(original.kind) is output
+    assert processing.check_size(original.kind, original.size, original.frames, replace(LIMITS, pixels=50_000_000))
+
+
 def test_default_watermark_cannot_be_dodged():
     mark = "mark:end+5:end+5:100p:100p:1:down"
 
@@ -307,7 +352,7 @@ def test_any_url_is_refused_or_gives_steps_that_workers_can_parse():
         "x": [*sizes, "0", "-40"],
         "y": [*sizes, "-0.5"],
         "c": ["scale", "fit", "limit", "mfit", "fill", "lfill", "pad", "lpad", "mpad", "crop", "thumb", "auto"],
-        "g": ["north", "south_east", "auto", "face", "xy_center"],
+        "g": ["north", "south_east", "auto", "face", "faces", "xy_center"],
         "ar": ["1", "16:9", "0.0001", "10000"],
         "dpr": ["0", "0.01", "2", "10"],
         "a": ["90", "vflip.-90"],

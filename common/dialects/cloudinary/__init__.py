@@ -65,7 +65,7 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
         page=round(checked_number("pg", page, 1, MAX_PAGE)) if page else output.page,
     )
     is_preset = reading.preset_count == 1 and not (reading.adds_to_preset or as_stored)
-    make = partial(_processing, tuple(reading.actions), output)
+    make = partial(_processing, tuple(reading.actions), output, bool(named_format or reading.output.format))
     return UrlOptions(
         processing=make if bounds is None or is_preset else lambda original: _checked_chain(make(original), bounds),
         address=url.target if url.is_fetch else "",
@@ -152,7 +152,7 @@ def _with_layers_joined(chain: list[Parameters]) -> list[Parameters]:
     return joined
 
 
-def _processing(actions: Sequence[Action], output: Processing, original: Original) -> Processing:
+def _processing(actions: Sequence[Action], output: Processing, names_format: bool, original: Original) -> Processing:
     processing = output
     for action in actions:
         if len(processing.steps) > MAX_STEPS:
@@ -168,7 +168,19 @@ def _processing(actions: Sequence[Action], output: Processing, original: Origina
     if text.count("|") + 1 >= MAX_STEPS:
         raise InvalidParameter("transformation", f"may make {MAX_STEPS - 1} steps; chain fewer")
     grammar.parse(text)
-    return processing
+    return processing if names_format else _in_writable_format(processing, original)
+
+
+def _in_writable_format(processing: Processing, original: Original) -> Processing:
+    """Picks another format for a picture that is too large to be written in its own, so that an upload's URL always works."""
+    kind = original.kind
+    if not kind.is_written or processing.output_format(kind) is not kind:
+        return processing
+    size = [original.size, *(size for _, size in processing.sizes(original.size))][-1]
+    max_pixels = (processing.output_frames(kind, original.frames) > 1 and kind.traits.max_moving_pixels) or kind.max_pixels
+    if max(size) <= kind.max_side and size[0] * size[1] <= max_pixels:
+        return processing
+    return replace(processing, format=Format.WEBP if kind.traits.is_lossy and max(size) <= Format.WEBP.max_side else Format.PNG)
 
 
 def _checked_chain(processing: Processing, source: Source) -> Processing:

@@ -21,6 +21,9 @@ _VERSION = re.compile(r"v[0-9]{1,20}")
 _KIND = re.compile(r"(?:(?:image|video|raw)/[a-z0-9_]+|iu|images|videos|files|(?:private|authenticated)_images)/")
 _ADDRESS = re.compile(r"(?:\A|/|%2F)(https?(?::|%3A))", re.IGNORECASE)
 _FONT = re.compile(r"(?<=l_text:)[^:]*")
+_TEXT = re.compile(r"(?<![^,/])l_text:[^,/]*")
+# No parameter follows this comma, so the signer can only have meant it as a part of the text.
+_COMMA_IN_TEXT = re.compile(r"%2C(?![\w$]{0,40}_)")
 
 
 class Url(NamedTuple):
@@ -74,14 +77,8 @@ def without_extension(name: str) -> tuple[str, str]:
 
 
 def is_signed(cloud: Cloud, url: Url) -> bool:
-    """Returns whether one of the SDKs could have made the URL's signature with the cloud's secret.
-
-    Most sign the text as it is sent, but with a font's name unencoded. Some decode all of it."""
-    texts = {url.signed_text, _FONT.sub(lambda font: unquote(font[0]), url.signed_text)}
-    # Decoded twice, a text could swallow the transformation after it, and the signature would still fit.
-    if "%" not in (decoded := unquote(url.signed_text)):
-        texts.add(decoded)
-    length = len(url.signature)
+    """Returns whether one of the SDKs could have made the URL's signature with the cloud's secret."""
+    length, texts = len(url.signature), _signable_texts(url)
     made = [_signature(cloud, text, name)[:length] for text in texts for name in ("sha256", "sha1")[: 2 if length == 8 else 1]]
     return bool(length) and any(hmac.compare_digest(each, url.signature) for each in made)
 
@@ -105,6 +102,19 @@ def delivery_path(cloud: Cloud, public_id: str, version: int, extension: str, tr
         name = "%2E".join(parts)
     signature = [signature_segment(cloud, "/".join([*chain, name]))] * is_signed
     return "/".join([cloud.name, "image/upload", *signature, *chain, f"v{version}", name])
+
+
+def _signable_texts(url: Url) -> set[str]:
+    """Most SDKs sign the path as it is sent, but with a font's name unencoded. Go's decodes the public id, and Ruby's all of it."""
+    *chain, target = url.signed_text.split("/", len(url.transformations))
+    texts = {url.signed_text, _FONT.sub(lambda font: unquote(font[0]), url.signed_text)}
+    with_commas = [_TEXT.sub(lambda text: _COMMA_IN_TEXT.sub(",", text[0]), each) for each in url.transformations]
+    # With any other escape that is left, a text could swallow what follows it, and the signature would still fit.
+    if unquote(target := unquote(target)) == target:
+        texts.add("/".join([*chain, target]))
+        if all(unquote(each) == each for each in with_commas):
+            texts.add("/".join([*with_commas, target]))
+    return texts
 
 
 def _before_public_id(segments: list[str], is_fetch: bool) -> tuple[list[str], str, list[str]]:
