@@ -115,7 +115,7 @@ def _reason_to_skip(asset: Mapping[str, Any]) -> str:
 
 def _tags(given: object) -> tuple[str, ...]:
     if isinstance(given, list):
-        return tuple(map(_text, given))
+        return tuple(_text(each) for each in given if each is not None)
     try:
         return tags_in(_text(given or ""), ",")
     except ValueError:
@@ -127,9 +127,10 @@ def _metadata(context: object) -> dict[str, str]:
     if not isinstance(context, dict):
         return {"context": _text(context)} if context else {}
     values = context["custom"] if isinstance(context.get("custom"), dict) else context
-    return {_text(name): composed(_text(value)) for name, value in values.items()}
+    return {_text(name): composed(_text(value)) for name, value in values.items() if value is not None}
 
 
 def _text(value: object) -> str:
-    """Replaces half a surrogate pair, which JSON can spell and UTF-8 can't."""
-    return str(value).encode(errors="replace").decode()
+    """Writes other values than texts as JSON does. Replaces half a surrogate pair, which JSON can spell and UTF-8 can't."""
+    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, skipkeys=True, default=str)
+    return text.encode(errors="replace").decode()

@@ -12,16 +12,21 @@ from common.domain.source import decoded_path
 from common.errors import ImageNotFound
 
 PRESET_NAME = re.compile(r"[A-Za-z0-9_.-]{1,128}")
-# Cloudinary's console shows the variable's name, too. The query is for the application's SDK.
-_URL = re.compile(
-    r"(?:(?:export )?CLOUDINARY_URL=)?(?i:cloudinary)://([\w-]{1,128}):([^\s@<>?#]{1,256})@([\w-]{1,128})(?:[/?].*)?", re.ASCII
-)
+# Cloudinary's console and our guide show the variable's name, too.
+_NAME = re.compile(r"\A(?:export +)?CLOUDINARY_URL *=")
+# The query is for the application's SDK.
+_URL = re.compile(r"(?i:cloudinary)://([\w-]{1,128}):([^\s@<>?#]{1,256})@([\w-]{1,128})(?:[/?].*)?", re.ASCII)
+_MASK = re.compile(r"[*•●]{3}")
 
 
 def credentials(url: str) -> tuple[str, str, str]:
     """Returns the API key, the secret and the cloud's name. Raises ValueError, which doesn't show them."""
-    if (found := _URL.fullmatch(str(understood("cloudinary_url", str, url)))) is None:
+    # Quotes may be around the whole line, or around its value.
+    value = _NAME.sub("", str(understood("cloudinary_url", str, url)))
+    if (found := _URL.fullmatch(str(understood("cloudinary_url", str, value)))) is None:
         raise ValueError("must be cloudinary://API_KEY:API_SECRET@CLOUD_NAME, with the values that your application has")
+    if _MASK.search(unquote(found[2])):
+        raise ValueError("its secret is masked. Reveal it in Cloudinary's console, or copy your application's value")
     if found[3] == API_VERSION:
         raise ValueError(f"the cloud's name can't be {API_VERSION}")
     return found[1], unquote(found[2]), found[3]

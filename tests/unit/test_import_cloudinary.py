@@ -62,6 +62,14 @@ def test_a_picture_has_its_public_id_tags_and_context(read, form, encoding):
 
 
 @every_form
+def test_null_is_left_out_and_other_values_are_written_as_in_json(read, form):
+    tags = ["a"] if form is table else ["a", None]
+    (entry,) = read(form([asset(tags=tags, context={"alt": None, "new": True, "size": 0, "sides": ["ü", None]})]))
+
+    assert (entry.tags, entry.metadata) == (("a",), {"new": "true", "size": "0", "sides": '["ü", null]'})
+
+
+@every_form
 @pytest.mark.parametrize(
     ("fields", "reason"),
     [

@@ -11,7 +11,11 @@ URL = "cloudinary://123:hunter2@demo"
 
 
 @pytest.mark.parametrize(
-    "url", [URL, f" '{URL}' ", f"CLOUDINARY_URL={URL}", f"{URL}?upload_prefix=http://localhost/a@b", f"{URL}/"]
+    "url",
+    [
+        *(URL, f" '{URL}' ", f"CLOUDINARY_URL={URL}", f"{URL}?upload_prefix=http://localhost/a@b", f"{URL}/"),
+        *(f"CLOUDINARY_URL='{URL}?secure=true&cname=a/b'", f'export CLOUDINARY_URL="{URL}"', f'"CLOUDINARY_URL={URL}"'),
+    ],
 )
 def test_url_may_be_pasted_as_the_application_has_it(url):
     found = source(cloudinary_url=url)
@@ -34,6 +38,7 @@ def test_presets():
     [
         ({"cloudinary_url": "cloudinary://hunter2@demo"}, "cloudinary_url: must be cloudinary://API_KEY"),
         ({"cloudinary_url": "cloudinary://<your_api_key>:<your_api_secret>@demo"}, "with the values"),
+        *(({"cloudinary_url": f"cloudinary://1:{mask}@demo"}, "is masked") for mask in ("*" * 27, "ab****yz", "•" * 10, "%2A" * 9)),
         ({"cloudinary_url": "cloudinary://1:hunter2@v1_1"}, "can't be v1_1"),
         ({"cloudinary_url": URL, "origin": "http://127.0.0.1:9/"}, "image-processor import"),
         ({"upload_presets": ["a"]}, "only for a source with cloudinary_url"),
