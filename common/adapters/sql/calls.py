@@ -56,7 +56,7 @@ class SqlCallQueue:
         self._remove = prepared(delete(RENDER_CALLS).where(is_it))
         self._tidy = prepared(delete(RENDER_CALLS).where(_C.expires_at < func.now()))
         queued = func.sum(cast(_C.request, Integer)).filter(_C.account == QUEUED, _C.expires_at > func.now())
-        self._count = prepared(select(func.count().filter(is_open).label("calls"), queued.label("queued")))
+        self._count = prepared(select((func.count().filter(is_open) + func.coalesce(queued, 0)).label("calls")))
         report = insert(RENDER_CALLS).values(account=QUEUED, turn=0, reply="", leased_until=func.now(), expires_at=database.due())
         newer = {"request": report.excluded.request, "expires_at": report.excluded.expires_at}
         self._report = prepared(report.on_conflict_do_update(index_elements=[_C.id], set_=newer))
@@ -83,8 +83,7 @@ class SqlCallQueue:
         await self._database.rows(self._remove, {"call_id": call_id}, durable=False)
 
     async def count(self) -> int:
-        row = (await self._database.rows(self._count, {}))[0]
-        return int(row["calls"] + (row["queued"] or 0))
+        return int((await self._database.rows(self._count, {}))[0]["calls"])
 
     async def report_queued(self, process_id: UUID, count: int, seconds: float) -> None:
         """Replaces the process's number of queued requests, which `count` includes for `seconds`. Raises Unavailable."""
