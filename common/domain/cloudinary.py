@@ -51,15 +51,19 @@ def is_overwritten(image: Upload, version: str) -> bool:
     return len(version) == 10 and version.isdecimal() and int(version) > version_of(image)
 
 
-def is_free(cloud: Cloud, public_id: str, steps: Processing, kind: Format) -> bool:
+def is_free(cloud: Cloud, public_id: str, image: Upload, steps: Processing) -> bool:
     """Whether no budget limits this variant: the whole picture in its usual format, with any default watermark.
 
-    An application counts on an upload's own URL, and an image has at most two such variants. But anybody can fill the folder of
+    An application counts on an upload's own URL, and an image has only a few such variants. But anybody can fill the folder of
     an unsigned preset, so its pictures aren't free."""
     if any(preset.unsigned and public_id.startswith(f"{preset.folder}/") for preset in cloud.presets.values()):
         return False
     own = replace(steps, steps=tuple(each for each in steps.steps if not isinstance(each, Watermark)), format=None)
-    return own == Processing() and steps.output_format(kind) in (kind, Processing().output_format(kind))
+    kind = Format(image.content_type)
+    usual = {kind, Processing().output_format(kind)}
+    if image.width * image.height > kind.max_pixels or max(image.width, image.height) > kind.max_side:
+        usual |= {Format.WEBP, Format.PNG}  # it can't be written in its own format
+    return own == Processing() and steps.output_format(kind) in usual
 
 
 def budget_name(source_name: str, preset: UploadPreset) -> str:

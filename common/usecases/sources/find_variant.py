@@ -180,7 +180,7 @@ class Variants:
         cpu_seconds = DRAWING_SECONDS + DRAWING_FACTOR * seconds if kind.is_drawn and not requester.is_signed else None
 
         async def pay(size_bytes: int) -> None:
-            if not (source.cloud and is_free(source.cloud, (upload.key or "").removeprefix(source.key_prefix), steps, kind)):
+            if not (source.cloud and is_free(source.cloud, (upload.key or "").removeprefix(source.key_prefix), upload, steps)):
                 await spend_on_variant(ports, requester, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND, size_bytes)
 
         made = await render_on_worker(

@@ -3,6 +3,7 @@
 import asyncio
 import re
 import time
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import httpx
@@ -10,7 +11,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.adapters.rates import WindowRateLimiter
-from common.domain.cloudinary import API_PREFIX
+from common.domain.cloudinary import API_PREFIX, Cloud, is_free
+from common.domain.processing import parse
 from common.usecases.cloudinary.admit_sender import MIN_COUNTED_BYTES
 from common.usecases.tickets.admit_holder import holders_of
 from tests.support.fake_cloud import API, BLUE, KEY, LOGIN, RED, SECRET, cloud, refusal, signed
@@ -127,6 +129,12 @@ async def test_secure_url_works_when_strangers_have_spent_the_sources_budget():
             assert (await shop.http.get(f"/cloudinary/demo/{path}", headers={"Accept": "image/avif"})).status_code == status
         for content in (RED, photo_jpeg(60, 40), SVG, coloured_pdf("red")):
             assert (await shop.http.get((await shop.upload(content))["secure_url"])).status_code == 200
+
+
+@pytest.mark.parametrize(("side", "expected"), [(5000, False), (5200, True)])
+def test_another_format_is_free_only_for_a_picture_that_is_too_large_for_its_own(side, expected):
+    image = SimpleNamespace(content_type="image/avif", width=side, height=side - 300)
+    assert is_free(Cloud(name="demo", api_key=KEY, api_secret=SECRET), "a", image, parse("format:webp")) is expected
 
 
 async def test_secure_url_of_an_unsigned_upload_spends_the_budget():
