@@ -18,6 +18,10 @@ def file_at(parser: UrlParser, url: str, base_url: str) -> SourcePath:
     path, sources = _gateway_path(parser, url, base_url), parser.sources
     if path.startswith(PREFIX):
         name, _, within = path.removeprefix(PREFIX).partition("/")
+        if not within.rpartition("/")[2]:
+            raise InvalidParameter(
+                "url", "names no file. A purge takes no wildcard and no folder, so purge each picture by its own URL"
+            )
         if (named := sources.get(name)) is None:
             raise ImageNotFound(NO_PICTURE)
         if address := proxied_address(within):

@@ -308,7 +308,8 @@ async def test_a_purge_ends_a_404_that_was_on_its_way():
 
 
 @pytest.mark.parametrize(
-    "body", [{"url": "/s/shop/*"}, {"url": "/s/shop/shoes/%2A.jpg"}, {"key": "shop/*"}, {"key": "shop/shoes/"}]
+    "body",
+    [{"url": "/s/shop/*"}, {"url": "/s/shop/shoes/"}, {"url": "/s/shop/shoes/%2A.jpg"}, {"key": "shop/*"}, {"key": "shop/shoes/"}],
 )
 async def test_a_wildcard_is_refused(body):
     async with shop() as world:

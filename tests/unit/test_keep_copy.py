@@ -272,7 +272,7 @@ async def test_a_copy_that_loses_its_file_keeps_the_owners_work():
 
 
 async def test_an_uploads_size_is_made_once_its_file_is_back(monkeypatch):
-    monkeypatch.setattr("common.usecases.sources.find_variant.FAILURE_SECONDS", 0)
+    monkeypatch.setattr("common.usecases.sources.recent_failures.FAILURE_SECONDS", 0)
     async with shop() as world:
         await world.uploaded(content=OLD, processing="none", key="shop/cat.jpg")
         original = Bucket.RAW, (await images(world))[0]["id"]

@@ -193,9 +193,13 @@ class CloudPictures:
                 raise BadRequest(f"Missing required parameter - {name}")
 
     async def _public_ids(self, fields: Fields) -> list[str]:
-        """Go's SDK joins the ids with commas. An id may have one too, so the picture that has the whole text comes first."""
+        """Go's SDK joins the ids with commas. An id may have one too, so a text that could mean either is refused."""
         given = fields.values("public_ids")
-        if not fields.is_list("public_ids") and "," in (text := fields.text("public_ids")) and not await self.find(text):
+        if not fields.is_list("public_ids") and "," in (text := fields.text("public_ids")):
+            if await self.find(text):
+                raise InvalidParameter(
+                    "public_ids", "is one picture's id, and also several with commas. Send a list, or use destroy"
+                )
             given = fields.items("public_ids")
         public_ids = list(dict.fromkeys(given))
         if not 1 <= len(public_ids) <= MAX_PUBLIC_IDS:

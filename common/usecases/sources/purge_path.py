@@ -18,7 +18,7 @@ from common.domain.image import Upload
 from common.domain.principal import Principal
 from common.domain.sentinels import HIDDEN_VALIDATOR, as_purged
 from common.domain.source import DIGEST_MARK, Source, SourcePath, decoded_path
-from common.errors import ImageNotFound, InvalidParameter, OriginFailed
+from common.errors import ImageNotFound, InvalidParameter, OriginFailed, OriginRefused
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -98,8 +98,8 @@ async def _check_is_one_file(ports: Ports, target: Target) -> None:
     if ("*" not in path and path.rpartition("/")[2]) or await ports.keys.by_key(source.owner, target.key):
         return
     if source.origin and "*" in path:
-        with suppress(ImageNotFound, OriginFailed, TimeoutError):
-            async with asyncio.timeout(TIMEOUT_SECONDS), ports.origins[source.name].open(decoded_path(quote(path))):
+        with suppress(ImageNotFound, OriginRefused):
+            async with ports.origins[source.name].open(decoded_path(quote(path))):
                 return
     raise InvalidParameter("url", "names no file. A purge takes no wildcard and no folder, so purge each picture by its own URL")
 

@@ -141,7 +141,8 @@ async def test_public_ids_may_be_joined_by_commas_as_in_go():
 
         assert await listed(shop, public_ids="b,c,d") == (["b", "c"], None)
         assert (await deleted(["b,c"]))["deleted"] == {"b,c": "not_found"}
-        assert (await deleted("a,b"))["deleted"] == {"a,b": "deleted"}
+        assert "Send a list" in (await deleted("a,b"))["error"]["message"]
+        assert (await deleted(["a,b"]))["deleted"] == {"a,b": "deleted"}
         assert "1 to 100" in (await deleted(",".join(["a", *map(str, range(100))])))["error"]["message"]
         assert (await deleted("a,c,d"))["deleted"] == {"a": "deleted", "c": "deleted", "d": "not_found"}
         assert await listed(shop) == (["b"], None)
