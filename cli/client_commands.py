@@ -58,7 +58,7 @@ def token(
     """Print an access token for a user, or with --client-id and --client-secret for a backend.
 
     An API key needs no token: send the key in its place."""
-    from cli.connection import login_of, token_from_issuer
+    from cli.api_client import login_of, token_from_issuer
     from common.config.settings import load
 
     settings = load()
@@ -95,7 +95,7 @@ def push(
     moved. --tag also tags what was sent before, and sends it again if its image is gone or unknown.
 
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."""
-    from cli.connection import key_or_login
+    from cli.api_client import key_or_login
     from cli.push.command import requested_renditions, requested_tags, run_push
     from common.config.settings import load
 
@@ -157,7 +157,7 @@ def import_(
     With --replace, a changed file takes over its key, tags and metadata. The old image and its links stay.
 
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options or an unreadable list, 130 after Ctrl-C."""
-    from cli.connection import key_or_login
+    from cli.api_client import key_or_login
     from cli.importing.columns import ListOptions
     from cli.importing.command import run_import
     from cli.importing.sources import open_source
@@ -193,7 +193,7 @@ def purge(
     Log in as the source's owner, or as an admin. Prints each URL with the tags by which a CDN drops its pictures.
 
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."""
-    from cli.connection import key_or_login
+    from cli.api_client import key_or_login
     from cli.purge import run_purge
     from common.config.settings import load
 

@@ -23,7 +23,7 @@ from common.runtime.freed_memory import releasing_freed_memory
 from common.runtime.loopback import is_loopback
 from common.runtime.plugins import load_plugins, plugin_names
 from common.runtime.serving import allow_open_files, copies_of, listen, measured_lag, server_config
-from common.usecases.upkeep.guard_database import MAKE_KEY, DatabaseGuard
+from common.usecases.guard_database import MAKE_KEY, DatabaseGuard
 from common.wiring import open_ports
 
 PROTOCOL = "gateway.server:LimitedProtocol"
@@ -107,8 +107,8 @@ class GatewayProcess:
         """Opens the services before the first request, and closes them after the last one."""
         # Imported here because it takes seconds. By now, this process responds to the supervisor's health checks.
         from gateway.app import create_app
-        from gateway.bucket_cors import applying_bucket_cors
         from gateway.server import LimitedProtocol
+        from gateway.tickets.routes.bucket_cors import applying_bucket_cors
 
         settings = self._settings
         configure_logging(settings.log_level, settings.log_format)

@@ -22,7 +22,7 @@ def settings_for(data: Path | None) -> "Settings":
     """Without a folder, returns the settings of the full stack, or those of a server in DATA_DIR if they name no database.
 
     Raises WrongConfiguration if the embedded mode has never used the folder."""
-    from cli.embedded import folder_settings
+    from cli.embedded.settings import folder_settings
     from common.config.settings import load
 
     data = data or served_folder()
@@ -35,8 +35,8 @@ def settings_for(data: Path | None) -> "Settings":
 
 def signing_settings(data: Path | None) -> "Settings":
     """Only `serve` gives a folder a link key of its own. Links to any other folder are signed as `standalone` signs them."""
-    from cli.embedded import embedded_settings
-    from cli.served_folder import is_served
+    from cli.embedded.served_folder import is_served
+    from cli.embedded.settings import embedded_settings
 
     settings = settings_for(data)
     return embedded_settings(settings.gateway_port, data) if data and not is_served(data) else settings
@@ -44,8 +44,8 @@ def signing_settings(data: Path | None) -> "Settings":
 
 def served_folder() -> Path | None:
     """Returns DATA_DIR if `serve` has used it, unless the settings name a database."""
-    from cli.served_folder import is_served
-    from cli.server_settings import configured_settings, data_folder
+    from cli.embedded.served_folder import is_served
+    from cli.embedded.server_settings import configured_settings, data_folder
 
     configured = configured_settings()
     data = data_folder(configured)

@@ -16,10 +16,13 @@ from uuid import UUID
 import typer
 from typer.core import TyperGroup
 
-from cli import client_commands, copying, failed, keys, models, released, renditions, webhooks
+from cli import client_commands, copying, legacy_commands, models, webhooks
 from cli.client_commands import OUT, PROCESSING
 from cli.errors import FORESEEN, last_words
+from cli.failed import command
 from cli.installation import DATA, configure_logging, quiet_settings, settings_for, signing_settings
+from cli.keys import command as keys
+from cli.renditions import command as renditions
 from cli.running import run
 from common.domain.link import canonical_linked, with_bars
 from common.observability.tracing import propagate_w3c_alone
@@ -52,12 +55,12 @@ app = typer.Typer(
 )
 app.add_typer(client_commands.app)
 app.add_typer(copying.app)
-app.add_typer(failed.app, name="failed")
+app.add_typer(command.app, name="failed")
 app.add_typer(keys.app, name="keys")
 app.add_typer(models.app, name="models")
 app.add_typer(renditions.app, name="renditions")
 app.add_typer(webhooks.app, name="webhooks")
-app.add_typer(released.app)
+app.add_typer(legacy_commands.app)
 
 
 def _print_version(is_requested: bool) -> None:
@@ -129,7 +132,7 @@ def standalone(
     ] = None,
 ) -> None:
     """Run everything in this one process, without other services, to try it out or to develop."""
-    from cli.sources import with_sources
+    from cli.embedded.source_options import with_sources
     from cli.standalone import embedded_settings, run_standalone
     from common.config.settings import load_draft, warn_of_overridden
 
@@ -184,8 +187,8 @@ def doctor(
     """Check every service that this installation needs, and say what to do if something is wrong. Exits with 1 if a check
     failed. If POSTGRES_URL isn't set, and DATA_DIR belongs to `serve` or a running `standalone`, that is checked, with the
     `--source` options of its last start."""
-    from cli.doctor import run_doctor, running_embedded_folder
-    from cli.source_record import with_all_sources
+    from cli.doctor.command import run_doctor, running_embedded_folder
+    from cli.embedded.source_record import with_all_sources
 
     settings = with_all_sources(quiet_settings(data or running_embedded_folder()), source or [], public_source or [])
     if not asyncio.run(run_doctor(settings, as_json=as_json)):
@@ -250,7 +253,7 @@ def check_urls(
     It fetches nothing, and needs no settings. With sources and keys, it also judges origins and signatures.
 
     Exit codes: 0 after a report, 1 if a file is damaged or there are no picture URLs, 2 for wrong options."""
-    from cli.check_urls import run_check_urls
+    from cli.check_urls.command import run_check_urls
     from common.config.settings import load
 
     if not run_check_urls(load(), files, dialect):

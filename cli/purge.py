@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 import typer
 
-from cli.connection import Login, check_login, connect
+from cli.api_client import Login, check_login, connect
 from cli.errors import RequestFailed
 from cli.push.command import service_address
 from cli.running import finishes

@@ -8,11 +8,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cli.embedded import only_user_of
-from cli.gateway import SWITCH_SECONDS
-from cli.one_process import address_of, running_service
-from cli.running import run
-from cli.served_folder import (
+from cli.embedded.check_objects import check_objects
+from cli.embedded.one_process import address_of, running_service
+from cli.embedded.served_folder import (
     DATABASE,
     LINK_KEY,
     OF_BUCKET,
@@ -26,8 +24,11 @@ from cli.served_folder import (
     recorded_settings,
     stored_link_key,
 )
-from cli.server_settings import IN_CONTAINER, configured_settings, server_settings
-from cli.sources import named_sources
+from cli.embedded.server_settings import IN_CONTAINER, configured_settings, server_settings
+from cli.embedded.settings import only_user_of
+from cli.embedded.source_options import named_sources
+from cli.gateway import SWITCH_SECONDS
+from cli.running import run
 from common.adapters.sorted_files import has_files
 from common.adapters.sql.sqlite_files import find_damage, has_log
 from common.config.links import DEVELOPMENT_LINK_KEY
@@ -35,7 +36,6 @@ from common.config.settings import Settings, warn_of_overridden
 from common.errors import Full, Unavailable, WrongConfiguration
 from common.observability.telemetry import configure_logging, log
 from common.ports import Ports
-from common.usecases.upkeep.check_objects import check_objects
 from common.wiring import migrate_with_copy
 
 

@@ -12,15 +12,15 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from cli.connection import connect, token_url_of
-from cli.embedded import embedded_settings, on_free_port, only_user_of, service_using
+from cli.api_client import connect, token_url_of
+from cli.embedded.one_process import address_of, running_service
+from cli.embedded.served_folder import is_served
+from cli.embedded.settings import embedded_settings, on_free_port, only_user_of, service_using
+from cli.embedded.source_options import how_to_see
 from cli.errors import RequestFailed
 from cli.gateway import SWITCH_SECONDS
-from cli.one_process import address_of, running_service
 from cli.push import push
 from cli.push.report import Report
-from cli.served_folder import is_served
-from cli.sources import how_to_see
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.errors import WrongConfiguration

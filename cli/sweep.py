@@ -10,7 +10,7 @@ from cli.installation import run_with_ports
 from cli.text import counted
 from common.config.settings import Settings
 from common.ports import Ports
-from common.usecases.upkeep.sweep import Findings, sweep
+from worker.upkeep.sweep import Findings, sweep
 
 
 def run_sweep(settings: Settings, grace_seconds: float, *, dry_run: bool, however_many: bool) -> None:

@@ -18,32 +18,32 @@ from common.domain.cloudinary import API_PREFIX
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
 from common.runtime.imports import without_extras
-from common.usecases.upkeep.check_dependencies import Dependencies
-from common.usecases.upkeep.guard_database import DatabaseGuard
-from gateway.cloudinary.routes import cloudinary_router
+from common.usecases.check_dependencies import Dependencies
+from common.usecases.guard_database import DatabaseGuard
+from gateway.archives.routes import archives_router
+from gateway.await_database import AwaitDatabase
+from gateway.cloudinary.routes.api import cloudinary_router
+from gateway.events.routes.events import events_router
 from gateway.http.shortcut import Shortcut
+from gateway.images.routes.image import images_router
+from gateway.images.routes.listing import listing_router
+from gateway.images.routes.renditions import renditions_router
+from gateway.links.routes import links_router, show_picture, shown_router
 from gateway.middleware import RequestRecord, middleware
-from gateway.migration import AwaitDatabase
+from gateway.pages.api_docs import add_docs
+from gateway.pages.openapi import DescribedApi
+from gateway.pages.web_page import add_page
+from gateway.playground.routes import processing_router
+from gateway.previews.routes import previews_router
 from gateway.problems import DOCUMENTED, install_problems
 from gateway.responses.reading import add_read
-from gateway.routes.archives import archives_router
-from gateway.routes.description import DescribedApi
-from gateway.routes.direct_uploads import announced_files_router, direct_uploads_router
-from gateway.routes.documentation import add_docs
-from gateway.routes.events import events_router
-from gateway.routes.images import images_router
-from gateway.routes.links import links_router, show_picture, shown_router
-from gateway.routes.listing import listing_router
-from gateway.routes.page import add_page
-from gateway.routes.previews import previews_router
-from gateway.routes.processing import processing_router
-from gateway.routes.purges import purges_router
-from gateway.routes.renditions import renditions_router
-from gateway.routes.sources import show_by_path, sources_router, thumbor_healthcheck
-from gateway.routes.tickets import by_ticket_router, tickets_router
-from gateway.routes.uploads import uploads_router
-from gateway.routes.webhooks import webhooks_router
+from gateway.sources.routes.pictures import show_by_path, sources_router, thumbor_healthcheck
+from gateway.sources.routes.purges import purges_router
 from gateway.state import Gateway, gateway_of
+from gateway.tickets.routes.direct_uploads import announced_files_router, direct_uploads_router
+from gateway.tickets.routes.tickets import by_ticket_router, tickets_router
+from gateway.uploads.routes import uploads_router
+from gateway.webhooks.routes import webhooks_router
 
 if TYPE_CHECKING:
     from common.adapters.dev_issuer import DevIssuer
@@ -134,7 +134,7 @@ def create_app(
     add_docs(app, settings)
     add_page(app, settings)
     if issuer is not None:
-        from gateway.routes.dev_issuer import router
+        from gateway.pages.dev_issuer import router
 
         app.include_router(router(issuer))
     return app

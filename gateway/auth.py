@@ -12,7 +12,7 @@ from fastapi.security.base import SecurityBase
 
 from common.domain.principal import Principal, Role
 from common.errors import Forbidden, Unauthorized
-from common.usecases.rates.check_rate import check_rate
+from gateway.rate_limit import check_rate
 from gateway.requests.parameters import only_known_parameters
 from gateway.state import gateway_of
 

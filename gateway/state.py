@@ -15,21 +15,21 @@ from common.domain.principal import Principal
 from common.observability.telemetry import count_source_from_zero
 from common.ports import Ports
 from common.runtime.face_models import are_installed
-from common.usecases.archives.issue_archive import Selections
-from common.usecases.cloudinary.manage_pictures import CloudPictures
-from common.usecases.cloudinary.transform_file import Transformer
-from common.usecases.cloudinary.upload_picture import CloudUploads
-from common.usecases.events.follow_events import EventFeed
-from common.usecases.events.read_events import DescribedEvent, read_events
-from common.usecases.images.add_rendition import RenditionPolicy
-from common.usecases.images.get_image import get_image
-from common.usecases.links.find_picture import LinkedPictures
-from common.usecases.links.preview_image import Previews
-from common.usecases.sources.show_picture import SourcePictures
-from common.usecases.sources.translate_url import UrlTranslator
-from common.usecases.uploads.accept_upload import UploadPolicy
+from gateway.archives.issue_archive import Selections
+from gateway.cloudinary.manage_pictures import CloudPictures
+from gateway.cloudinary.transform_file import Transformer
+from gateway.cloudinary.upload_picture import CloudUploads
+from gateway.events.follow_events import EventFeed
+from gateway.events.read_events import DescribedEvent, read_events
 from gateway.http.streaming import server_sent_event
+from gateway.images.add_rendition import RenditionPolicy
+from gateway.images.get_image import get_image
 from gateway.limits import Limits
+from gateway.links.find_picture import LinkedPictures
+from gateway.playground.translate_url import UrlTranslator
+from gateway.previews.preview_image import Previews
+from gateway.sources.show_picture import SourcePictures
+from gateway.uploads.accept_upload import UploadPolicy
 
 # How many renditions of an image a request may keep in memory while it waits. Each can take 9 KiB.
 MAX_HELD_RENDITIONS = 2

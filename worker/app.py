@@ -19,20 +19,20 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS, Renderer
 from common.runtime.serving import listen, serve
-from common.usecases.images.delete_image import finish_due_deletions
-from common.usecases.jobs.claim_job import JobSlots
-from common.usecases.jobs.dispatch_due import DispatchPolicy, dispatch_due, notice_lost_messages
-from common.usecases.jobs.process_job import ProcessPolicy, process_job
-from common.usecases.rendering.fetch_file import MarkFiles
-from common.usecases.rendering.render_request import RequestRenderer
-from common.usecases.upkeep.check_dependencies import Dependencies
-from common.usecases.upkeep.do_chores import UpkeepPolicy, do_chores
-from common.usecases.upkeep.guard_database import sleep_or_stop, wait_for_database
-from common.usecases.upkeep.measure import measure
-from common.usecases.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy
+from common.usecases.check_dependencies import Dependencies
+from common.usecases.fetch_file import MarkFiles
+from common.usecases.finish_deletion import finish_due_deletions
+from common.usecases.guard_database import sleep_or_stop, wait_for_database
 from worker.consume import consume
+from worker.jobs.claim_job import JobSlots
+from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, notice_lost_messages
+from worker.jobs.process_job import ProcessPolicy, process_job
 from worker.pool.renderer import RENDER, RENDER_WITH_CREDIT, RenderPool
+from worker.renders.serve_call import RequestRenderer
 from worker.selftest import check_rendering
+from worker.upkeep.do_chores import UpkeepPolicy, do_chores
+from worker.upkeep.measure_backlog import measure
+from worker.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy
 
 # The longest pause between two checks of whether the periodic upkeep is due.
 LONGEST_TICK_SECONDS = 30.0

@@ -18,7 +18,7 @@ def backup(
     """Copy a server's data, also while it runs. Run again, it copies only new pictures. `serve --data TARGET` is the restore.
 
     Exits with 1 if a picture that the backup doesn't have yet is lost or damaged on the server."""
-    from cli.copying.backing_up import run_backup
+    from cli.copying.backup import run_backup
     from cli.copying.folder import used_folder
 
     run_backup(used_folder(data), target)
@@ -31,7 +31,7 @@ def transfer(
 ) -> None:
     """Copy a stopped server's data to the PostgreSQL and object store of the settings. Run it again after an interruption."""
     from cli.copying.folder import used_folder
-    from cli.copying.transferring import run_transfer
+    from cli.copying.transfer import run_transfer
 
     run_transfer(used_folder(data), skip_damaged=skip_damaged)
 

@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 
 import typer
 
-from cli.connection import Login, check_login, connect
+from cli.api_client import Login, check_login, connect
 from cli.errors import RequestFailed, WrongUsage
 from cli.importing.entry import Source
 from cli.importing.report import open_report

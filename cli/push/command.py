@@ -7,16 +7,16 @@ from pathlib import Path
 
 import typer
 
-from cli.connection import Login, check_login, connect, is_service, with_scheme
-from cli.embedded import on_free_port, service_using
+from cli.api_client import Login, check_login, connect, is_service, with_scheme
+from cli.embedded.settings import on_free_port, service_using
 from cli.errors import RequestFailed, WrongUsage
 from cli.push import push
 from cli.push.report import Report
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.domain.labels import checked_tags
+from common.domain.upload_options import check_name
 from common.errors import InvalidParameter
-from common.usecases.uploads.options import check_name
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
 EXIT_FAILED, EXIT_STOPPED = 1, 130

@@ -105,7 +105,7 @@ class Rendition:
     `attempts` counts how often it was tried since it was asked for, or last retried.
     `expected_bytes`: how large the result of a new rendition may become. A store counts that for the quota, and needn't return it.
     `is_legacy`: a release added it whose `format:auto` neither translated qualities nor avoided rare formats.
-    `by_source`: an earlier release stored it for a source (see common/usecases/images/earlier_sizes.py).
+    `by_source`: an earlier release stored it for a source (see gateway/images/legacy_variants.py).
     `version` grows with each change that readers can see. Times are UTC."""
 
     id: UUID

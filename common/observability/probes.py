@@ -10,7 +10,7 @@ from prometheus_client.multiprocess import MultiProcessCollector
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from common.usecases.upkeep.check_dependencies import Dependencies
+from common.usecases.check_dependencies import Dependencies
 
 READY_SECONDS = 3.0
 NO_STORE = {"Cache-Control": "no-store"}

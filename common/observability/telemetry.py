@@ -3,8 +3,9 @@
 import logging
 import math
 import sys
-from collections.abc import Sequence
-from contextlib import AbstractContextManager
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any, Literal, TextIO, TypeVar
 
 from prometheus_client import Counter, Gauge, Histogram
@@ -342,3 +343,17 @@ def configure_logging(level: str, form: Literal["auto", "json", "text"]) -> None
     for name, least in QUIETENED.items():
         logging.getLogger(name).setLevel(least)
     logging.getLogger("uvicorn.access").propagate = False
+
+
+_STAGE_SECONDS = {name: PROCESS_SECONDS.labels(name) for name in ("fetch", "render", "put", "complete")}
+
+
+@contextmanager
+def stage(name: str) -> Iterator[None]:
+    """Measures and traces one stage of making a picture."""
+    began = time.perf_counter()
+    try:
+        with tracing.span(name):
+            yield
+    finally:
+        _STAGE_SECONDS[name].observe(time.perf_counter() - began)

@@ -84,3 +84,7 @@ class RenderCalls(Protocol):
 
     async def waiting(self) -> int:
         """Returns how many requests of all gateways have no reply yet. It includes the queued ones, as of a few seconds ago."""
+
+
+# Measuring a PDF takes milliseconds, unless its table of objects has to be rebuilt.
+MEASURE_SECONDS = 3.0

@@ -44,7 +44,7 @@ class VariantStore(Protocol):
 
     Only purges and evictions of rows wait for the disk. common/domain/variant.py explains the use score.
 
-    common/usecases/images/earlier_sizes.py explains *earlier sizes*."""
+    gateway/images/legacy_variants.py explains *earlier sizes*."""
 
     async def record(self, source: str, uses: Mapping[VariantId, VariantUse], today: int, max_per_image: int) -> Recorded:
         """Charges new variants to the source, and raises the use score of known ones. An image that then has more than

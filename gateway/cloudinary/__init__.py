@@ -1,1 +1,1 @@
-"""Cloudinary's API over HTTP: its routes, its bodies and its responses. common/usecases/cloudinary/ makes the decisions."""
+"""Cloudinary's API, translated onto our own use cases. A public id is an image key below a source's key prefix."""

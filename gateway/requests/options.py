@@ -10,7 +10,7 @@ from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME, Priority
 from common.domain.labels import checked_key, checked_metadata, checked_tags
 from common.domain.principal import Principal
-from common.usecases.uploads.options import UploadOptions, checked_priority
+from common.domain.upload_options import UploadOptions, checked_priority
 from gateway.http.bodies import json_body
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES
 from gateway.requests.renditions import DESCRIBED

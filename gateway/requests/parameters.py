@@ -4,12 +4,12 @@ from collections import Counter
 from typing import Annotated, get_origin
 from uuid import UUID
 
-from fastapi import Path, Request
-from pydantic import BeforeValidator
+from fastapi import Path, Query, Request
+from pydantic import BeforeValidator, StringConstraints
 
 from common.errors import InvalidParameter
-from common.usecases.images.get_image import image_id_of
 from gateway.http.filenames import readable
+from gateway.images.get_image import image_id_of
 
 
 def only_known_parameters(request: Request) -> None:
@@ -26,3 +26,9 @@ def only_known_parameters(request: Request) -> None:
 
 
 ImageId = Annotated[UUID, Path(alias="id"), BeforeValidator(image_id_of)]
+
+
+Limit = Annotated[int, Query(ge=1, le=100, description="items per page")]
+# Without control characters, which no subject and no file name has, and PostgreSQL refuses NUL.
+PRINTABLE = StringConstraints(min_length=1, max_length=255, pattern=r"^[^\x00-\x1f\x7f]+$")
+Cursor = Annotated[str | None, Query(max_length=600, description="`next_cursor` of the previous page")]

@@ -14,8 +14,8 @@ from common.domain.image import DEFAULT_NAME, NO_PROCESSING, Priority
 from common.domain.labels import checked_key, checked_tags, parsed_metadata
 from common.domain.principal import Principal
 from common.domain.processing import Processing
+from common.domain.upload_options import UploadOptions, check_name, checked_priority
 from common.errors import BadRequest, InvalidParameter, TooManyRenditions, readable_size
-from common.usecases.uploads.options import UploadOptions, check_name, checked_priority
 from gateway.http.multipart import MAX_PARTS, Form, FormFields, receive_form
 from gateway.requests.renditions import resolved
 from gateway.state import Gateway

@@ -4,8 +4,8 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import AsyncExitStack, aclosing
 
 from common.ports.blob_store import CHUNK_BYTES
-from common.usecases.images.fetch_content import Content, opened_in_parts
 from gateway.http.streaming import Streamed
+from gateway.images.fetch_content import Content, opened_in_parts
 from gateway.limits import Limit
 from gateway.state import Gateway
 

@@ -19,10 +19,10 @@ from common.domain.principal import Principal
 from common.domain.rendition import Rendition
 from common.formats import Format
 from common.ports.blob_store import Bucket
-from common.resources import Addresses, ImageResource
-from common.usecases.images.fetch_content import Content
+from common.resources import IMAGES, Addresses, ImageResource
 from gateway.http.conditions import is_known, last_modified, part_asked, tags_to_match
 from gateway.http.filenames import content_disposition
+from gateway.images.fetch_content import Content
 from gateway.responses.downloads import download
 from gateway.state import Gateway
 
@@ -140,3 +140,17 @@ async def accepted(gateway: Gateway, image: Image) -> Response:
     resource = await image_resource(gateway, image)
     headers = {"Location": resource.links.self_, "Cache-Control": "no-store"}
     return Response(resource.model_dump_json(by_alias=True), 202, headers, "application/json")
+
+
+IMAGE = f"{IMAGES}/{{id}}"
+PICTURE = {kind.value: {"schema": {"type": "string", "format": "binary"}} for kind in Format}
+KNOWN: dict[int | str, dict[str, Any]] = {304: {"description": "The client already has this version (If-None-Match)"}}
+BYTES: dict[int | str, dict[str, Any]] = {
+    **KNOWN,
+    200: {"description": "The bytes, streamed", "content": PICTURE},
+    206: {"description": "The bytes of one range", "content": PICTURE},
+}
+
+
+# Pages have no entity tag, so keeping one would be of no use.
+NOT_CACHED = NEGOTIATED | {"Cache-Control": "private, no-store"}

@@ -16,8 +16,8 @@ from starlette.datastructures import Headers
 from common.domain.image import Image
 from common.domain.principal import Principal
 from common.observability.telemetry import WAIT_SECONDS, WAITS
-from common.usecases.images.wait_until_final import Awaited, wait_until_final
 from gateway.http.streaming import disconnected
+from gateway.images.wait_until_final import Awaited, wait_until_final
 from gateway.state import Gateway
 
 LONGEST_WAIT_SECONDS = 30

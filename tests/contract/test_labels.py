@@ -12,12 +12,12 @@ from common.adapters.sql.rows import EVENTS
 from common.domain.image import Priority
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy
-from common.usecases.images.add_rendition import further_rendition
-from common.usecases.upkeep.sweep import sweep
+from gateway.images.add_rendition import further_rendition
 from tests.support.builders import image
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug
 from tests.support.image_stores import HOUR, RESULT
 from tests.support.pictures import photo_jpeg
+from worker.upkeep.sweep import sweep
 
 IMAGES = "/api/v1/images"
 OTHER = photo_jpeg(32, 32)

@@ -8,7 +8,7 @@ import pytest
 from common.domain.image import IdempotencyKey, Image, Usage
 from common.errors import QuotaExceeded
 from common.formats import Limits
-from common.usecases.images.add_rendition import RenditionPolicy, add_rendition
+from gateway.images.add_rendition import RenditionPolicy, add_rendition
 from tests.support.builders import image, rendition_of
 from tests.support.gateway import World
 from tests.support.image_stores import FAILURE, HOUR, RESULT, added, completed, failed

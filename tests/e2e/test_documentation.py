@@ -15,7 +15,7 @@ from urllib.parse import parse_qs, urlencode, urljoin, urlsplit
 import httpx
 import pytest
 
-from cli.embedded import embedded_settings
+from cli.embedded.settings import embedded_settings
 from common.wiring import open_dev_issuer
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import Stack

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from cli.embedded import service_using
+from cli.embedded.settings import service_using
 from tests.support.commands import Ended, run_command
 from tests.support.held_push import GO, LAST, held_push
 from tests.support.pictures import photo_jpeg, photo_png

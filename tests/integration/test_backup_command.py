@@ -6,8 +6,8 @@ import shutil
 
 import pytest
 
-from cli.copying import backing_up
-from cli.embedded import only_user_of
+from cli.copying import backup
+from cli.embedded.settings import only_user_of
 from common.adapters.sql.migrate import upgrade
 from tests.support.commands import run_command
 from tests.support.data_folders import LINK_KEY, DataFolder, files_in, query
@@ -35,7 +35,7 @@ def fill_disk(monkeypatch):
     def refuse(*_):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    monkeypatch.setattr(backing_up, "open_held", refuse)
+    monkeypatch.setattr(backup, "open_held", refuse)
 
 
 def test_second_backup_copies_new_pictures_and_removes_deleted_ones(data, target):
@@ -75,14 +75,14 @@ def test_backup_leaves_out_variants_and_their_rows(data, target):
 
 def test_backup_shows_one_moment_despite_deletions_and_uploads(data, target, monkeypatch):
     deleted = data.add(b"deleted")
-    before, copy_database = files_in(data.path / "blobs"), backing_up.copy_database
+    before, copy_database = files_in(data.path / "blobs"), backup.copy_database
 
     def copy_and_change(*paths):
         copy_database(*paths)
         data.delete(deleted)
         data.add(b"later")
 
-    monkeypatch.setattr(backing_up, "copy_database", copy_and_change)
+    monkeypatch.setattr(backup, "copy_database", copy_and_change)
 
     assert back_up(data, target).returncode == 0
     assert (ids_in(target), files_in(target / "blobs")) == ({deleted.hex}, before)

@@ -7,7 +7,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.adapters.minio import MinioBlobStore
-from gateway.bucket_cors import apply_bucket_cors
+from gateway.tickets.routes.bucket_cors import apply_bucket_cors
 from tests.support.sockets import Server, http_response
 
 SHOP = "https://shop.example"
@@ -73,7 +73,7 @@ async def test_only_our_own_rule_changes(settings, before, after):
 
 
 async def test_nothing_is_written_until_the_rules_could_be_read(settings, monkeypatch):
-    monkeypatch.setattr("gateway.bucket_cors.FIRST_PAUSE_SECONDS", 0)
+    monkeypatch.setattr("gateway.tickets.routes.bucket_cors.FIRST_PAUSE_SECONDS", 0)
     written, logs = await applied(settings, error(404, "NoSuchBucket"), http_response("200 OK", b"<html/>"), NO_RULES, OK)
     assert written == [document(OURS)]
     assert [line["log_level"] for line in logs[:2]] == ["warning"] * 2
@@ -106,7 +106,7 @@ async def test_a_store_without_the_rules_of_s3_is_asked_once(settings, answers):
 
 
 async def test_a_bad_request_that_passes_is_tried_again(settings, monkeypatch):
-    monkeypatch.setattr("gateway.bucket_cors.FIRST_PAUSE_SECONDS", 0)
+    monkeypatch.setattr("gateway.tickets.routes.bucket_cors.FIRST_PAUSE_SECONDS", 0)
     written, _ = await applied(settings, error(400, "RequestTimeout"), NO_RULES, OK)
     assert written == [document(OURS)]
 

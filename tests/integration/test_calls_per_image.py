@@ -31,10 +31,7 @@ from common.config.settings import Settings, load
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.principal import Principal
-from common.usecases.jobs.claim_job import JobSlots
-from common.usecases.jobs.process_job import ProcessPolicy, process_job
-from common.usecases.rendering.fetch_file import MarkFiles
-from common.usecases.rendering.render_request import RequestRenderer
+from common.usecases.fetch_file import MarkFiles
 from common.wiring import open_ports
 from gateway.app import create_app
 from tests.support import wire
@@ -46,7 +43,10 @@ from tests.support.polling import eventually
 from tests.support.redis_servers import own_database
 from tests.support.wire import Wire
 from worker.consume import consume
+from worker.jobs.claim_job import JobSlots
+from worker.jobs.process_job import ProcessPolicy, process_job
 from worker.pool.renderer import RenderPool
+from worker.renders.serve_call import RequestRenderer
 
 pytestmark = pytest.mark.slow
 
@@ -222,8 +222,8 @@ async def test_the_uploads_of_a_burst_need_no_statement_of_their_own_to_become_q
 
 async def test_a_first_request_by_path_stores_one_object_and_needs_no_job(system, tmp_path, monkeypatch):
     # given that nothing expires, and that the bookkeeping waits
-    monkeypatch.setattr("common.usecases.sources.find_variant.LONGEST_WAIT_SECONDS", RENDER_WAIT_SECONDS)
-    monkeypatch.setattr("common.usecases.sources.make_room.WRITE_SECONDS", 3600)
+    monkeypatch.setattr("gateway.sources.find_variant.LONGEST_WAIT_SECONDS", RENDER_WAIT_SECONDS)
+    monkeypatch.setattr("gateway.sources.eviction.WRITE_SECONDS", 3600)
     for name in ("cat.jpg", "dog.jpg"):
         (tmp_path / name).write_bytes(PICTURE)
         system.forget_calls()

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cli import serve
-from cli.embedded import folder_settings
+from cli.embedded.settings import folder_settings
 from common.adapters.sql.engine import MAX_IDLE_LOG_BYTES, connect_sqlite
 from common.adapters.sql.snapshot import open_snapshot
 from common.config.settings import load

@@ -14,13 +14,13 @@ from aiohttp import ClientSession
 from common.adapters.files import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.ports.blob_store import Bucket
-from common.usecases.tickets.complete_direct_upload import LONG_HEAD_BYTES
-from common.usecases.upkeep.sweep import sweep
+from gateway.tickets.complete_direct_upload import LONG_HEAD_BYTES
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.gateway import ALICE, BOB, ORIGINAL, PICTURE, running, slug
 from tests.support.nginx import nginx_before
 from tests.support.pictures import jpeg_segment, photo_png, with_segments
 from tests.support.sockets import Server, free_port, http_response
+from worker.upkeep.sweep import sweep
 
 OTHER = PICTURE[:-3] + b"abc"
 on_minio = pytest.mark.parametrize("client", ["minio"], indirect=True)

@@ -3,8 +3,8 @@
 import asyncio
 import json
 
-from cli.doctor import run_doctor
-from cli.embedded import embedded_settings
+from cli.doctor.command import run_doctor
+from cli.embedded.settings import embedded_settings
 from common.wiring import migrate
 
 

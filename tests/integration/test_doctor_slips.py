@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.doctor import examine_link_keys, examine_source
-from cli.embedded import folder_settings
-from cli.source_record import RECORD, record_sources, with_all_sources
+from cli.doctor.command import examine_link_keys, examine_source
+from cli.embedded.settings import folder_settings
+from cli.embedded.source_record import RECORD, record_sources, with_all_sources
 from common.adapters.origins.folder import FolderOrigin
 from common.config.settings import Settings
 from tests.support.commands import run_command
@@ -81,7 +81,7 @@ def test_it_tries_the_sources_of_the_last_start(data, tmp_path):
     [((3001,), "", "ok"), ((), "1", "ok"), ((3000, 3001), "", "failed"), ((3000,), "1", "failed"), ((), "", "failed")],
 )
 async def test_only_a_worker_does_without_a_folder(tmp_path, monkeypatch, ports, in_container, level):
-    monkeypatch.setattr("cli.doctor.is_service", lambda address: int(address.rpartition(":")[2]) in ports)
+    monkeypatch.setattr("cli.doctor.command.is_service", lambda address: int(address.rpartition(":")[2]) in ports)
     monkeypatch.setenv("IMAGE_PROCESSOR_CONTAINER", in_container)
     settings = Settings(_env_file=None, sources={"shop": {"origin": str(tmp_path / "missing")}})
     origin = FolderOrigin(tmp_path / "missing", 5, [])

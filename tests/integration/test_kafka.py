@@ -11,9 +11,9 @@ from aiokafka import AIOKafkaClient
 from aiokafka.admin import NewTopic
 from cryptography.hazmat.primitives import serialization
 
+from cli.doctor.examine import advice_on
 from common.adapters.kafka import consumer
 from common.errors import Unavailable, WrongConfiguration
-from common.usecases.upkeep.examine import advice_on
 from tests.support.brokers import QUEUES, KafkaQueues, own_queues
 from tests.support.chaos.servers import free_set
 from tests.support.deliveries import consuming, job_of, send, take, until, until_depths

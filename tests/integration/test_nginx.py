@@ -19,7 +19,7 @@ import trustme
 
 from common.config.spelling import SECONDS
 from common.formats import Format
-from common.usecases.links.auto_format import picture_formats
+from gateway.links.auto_format import picture_formats
 from tests.support.nginx import NGINX, START, nginx_before
 from tests.support.polling import wait_until
 from tests.support.programs import from_conda_forge

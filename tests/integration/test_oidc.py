@@ -4,12 +4,12 @@ import json
 
 import pytest
 
-from cli.connection import token_from_issuer
-from cli.doctor import examine_issuer
+from cli.api_client import token_from_issuer
+from cli.doctor.command import examine_issuer
+from cli.doctor.examine import Level
 from common.adapters.oidc import read_discovery
 from common.config.settings import load
 from common.errors import Unauthorized, Unavailable, WrongConfiguration
-from common.usecases.upkeep.examine import Level
 from common.wiring import open_ports
 from image_processor_client import ClientCredentials, Password
 from tests.conftest import require_services

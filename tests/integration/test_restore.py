@@ -22,9 +22,9 @@ from common.domain.rendition import Failure, FailureCode, ImageStatus
 from common.errors import ImageNotFound
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.usecases.images.delete_image import delete_image
-from common.usecases.images.fetch_content import find_content, opened
 from common.wiring import migrate, open_ports
+from gateway.images.delete_image import delete_image
+from gateway.images.fetch_content import find_content, opened
 from tests.support.broker import Broker, open_broker
 from tests.support.builders import image as built
 from tests.support.databases import execute, postgres_database

@@ -16,9 +16,9 @@ from common.config.settings import load
 from common.domain.ids import uuid7
 from common.errors import BlobNotFound
 from common.ports.blob_store import Bucket
-from common.usecases.upkeep.sweep import sweep
 from common.wiring import open_ports
 from tests.support.world import World
+from worker.upkeep.sweep import sweep
 
 GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "s3.md"
 

@@ -30,7 +30,7 @@ from common.domain.principal import Principal
 from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.catalog import ListFilter
-from common.usecases.images.list_images import list_images
+from gateway.images.list_images import list_images
 from tests.support.builders import image, several
 from tests.support.databases import OTHERS, execute, opened, patient, poll, postgres_database, transaction
 from tests.support.deliveries import until

@@ -21,15 +21,16 @@ from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import BlobStore, Bucket
-from common.usecases.images.delete_image import delete_image, finish_due_deletions
-from common.usecases.upkeep.do_chores import do_chores
-from common.usecases.upkeep.expire_images import expire_images
-from common.usecases.upkeep.sweep import Findings, sweep
+from common.usecases.finish_deletion import finish_due_deletions
+from gateway.images.delete_image import delete_image
 from tests.support.databases import execute, opened
 from tests.support.polling import eventually
 from tests.support.sockets import free_port
 from tests.support.world import ALICE, World
 from worker.app import upkeep_policy
+from worker.upkeep.do_chores import do_chores
+from worker.upkeep.expire_images import expire_images
+from worker.upkeep.sweep import Findings, sweep
 
 NO_TIME = timedelta(0)
 # Longer than an upload takes here.

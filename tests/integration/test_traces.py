@@ -18,9 +18,9 @@ from common.domain.message import JobMessage
 from common.domain.principal import Principal
 from common.errors import Unavailable
 from common.ports import Ports
-from common.usecases.uploads import submit_upload
 from common.wiring import migrate, open_ports
 from gateway.app import create_app
+from gateway.uploads import store_upload
 from tests.e2e.conftest import own_services
 from tests.support.fakes import FakeTokenVerifier
 from tests.support.pictures import photo_jpeg
@@ -113,7 +113,7 @@ async def test_one_tree_from_the_upload_to_the_result(running: Settings) -> None
 
 async def test_what_the_dispatcher_sends_goes_on_with_the_trace(running: Settings, monkeypatch: pytest.MonkeyPatch) -> None:
     # given
-    monkeypatch.setattr(submit_upload, "FIRST_DISPATCH", timedelta(seconds=0.2))
+    monkeypatch.setattr(store_upload, "FIRST_DISPATCH", timedelta(seconds=0.2))
 
     # when
     with recorded() as recorder:

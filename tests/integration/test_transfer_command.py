@@ -10,7 +10,7 @@ import asyncpg
 import pytest
 from minio import Minio
 
-from cli.embedded import folder_settings, only_user_of
+from cli.embedded.settings import folder_settings, only_user_of
 from cli.gateway import _verify_database
 from cli.installation import run_with_ports
 from common.adapters.sql import transfer
@@ -20,13 +20,13 @@ from common.domain.event import ALL_TYPES
 from common.errors import WrongConfiguration
 from common.ports.blob_store import Bucket
 from common.ports.event_log import BEGINNING
-from common.usecases.images.delete_image import delete_image
-from common.usecases.upkeep.sweep import sweep
+from gateway.images.delete_image import delete_image
 from tests.support.commands import run_command
 from tests.support.data_folders import LINK_KEY, DataFolder, files_in, query
 from tests.support.databases import opened
 from tests.support.webhooks import webhook
 from tests.support.world import ALICE
+from worker.upkeep.sweep import sweep
 
 
 class FullStack:

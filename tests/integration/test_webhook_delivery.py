@@ -19,8 +19,6 @@ from common.config.settings import Settings
 from common.domain.cache_tags import key_tag
 from common.domain.event import Event, EventType
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
-from common.usecases.upkeep.do_chores import UpkeepPolicy, do_chores
-from common.usecases.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy
 from tests.support.databases import opened, postgres_database
 from tests.support.gateway import World
 from tests.support.image_stores import completed, failed
@@ -30,6 +28,8 @@ from tests.support.sockets import ScriptedHttp, Server, silence
 from tests.support.stores import SqlStores
 from tests.support.webhooks import SECRET, webhook
 from worker.app import delivery_policy
+from worker.upkeep.do_chores import UpkeepPolicy, do_chores
+from worker.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy
 
 pytestmark = pytest.mark.slow
 
@@ -176,7 +176,7 @@ async def test_two_workers_send_each_event_once(url: str, store: SqlStores) -> N
 
 async def test_a_receiver_that_hangs_delays_no_other(store: SqlStores, monkeypatch: pytest.MonkeyPatch) -> None:
     # Fewer places than the hanging receiver could take.
-    monkeypatch.setattr("common.usecases.webhooks.deliver_webhooks.AT_ONCE", 4)
+    monkeypatch.setattr("worker.webhooks.deliver_webhooks.AT_ONCE", 4)
     receiver = Receiver()
     async with Server(silence) as hanging, Server(receiver) as quick, working(store, seconds=60):
         stuck, hook = await added(store, hanging), await added(store, quick, owner="bob")
@@ -221,8 +221,8 @@ async def test_an_address_in_this_network_is_not_called(store: SqlStores) -> Non
 
 
 async def test_a_sender_pauses_after_a_call_without_a_response(store: SqlStores, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.usecases.webhooks.deliver_webhooks.OF_ONE_WEBHOOK", 1)
-    monkeypatch.setattr("common.usecases.webhooks.deliver_webhooks.NO_RESPONSE_PAUSE_SECONDS", 60)
+    monkeypatch.setattr("worker.webhooks.deliver_webhooks.OF_ONE_WEBHOOK", 1)
+    monkeypatch.setattr("worker.webhooks.deliver_webhooks.NO_RESPONSE_PAUSE_SECONDS", 60)
 
     async with Server(Receiver()) as server, working(store):
         dead = webhook(url=f"https://{server.address}/hook")
@@ -263,7 +263,7 @@ async def test_events_of_one_owner_that_take_long_to_read_delay_no_other(store: 
         return "{}"
 
     is_reading = asyncio.Event()
-    monkeypatch.setattr("common.usecases.webhooks.deliver_webhooks.describe_event", describe)
+    monkeypatch.setattr("worker.webhooks.deliver_webhooks.describe_event", describe)
     async with Server(Receiver()) as server:
         for _ in range(5):
             await added(store, server)
@@ -281,7 +281,7 @@ async def test_large_events_of_one_owner_leave_time_for_pictures(store: SqlStore
         return "{}".ljust(100_000)
 
     times: list[float] = []
-    monkeypatch.setattr("common.usecases.webhooks.deliver_webhooks.describe_event", describe)
+    monkeypatch.setattr("worker.webhooks.deliver_webhooks.describe_event", describe)
     async with Server(Receiver()) as server:
         hook = await added(store, server)
         for _ in range(5):

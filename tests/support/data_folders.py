@@ -13,7 +13,7 @@ from common.adapters.files import FileBlobStore
 from common.adapters.sql.migrate import upgrade
 from common.domain.variant import VariantId
 from common.ports.variant_store import VariantUse
-from common.usecases.images.delete_image import delete_image
+from gateway.images.delete_image import delete_image
 from tests.support.databases import opened
 from tests.support.world import ALICE, World
 

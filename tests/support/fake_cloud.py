@@ -14,11 +14,7 @@ from PIL import Image
 from common.adapters.rates import WindowRateLimiter
 from common.domain.job import RetryPolicy
 from common.domain.message import decode
-from common.usecases.jobs.claim_job import JobSlots
-from common.usecases.jobs.process_job import ProcessPolicy, process_job
-from common.usecases.rendering.fetch_file import MarkFiles
-from common.usecases.rendering.render_request import RequestRenderer
-from common.usecases.rendering.render_slots import RenderSlots
+from common.usecases.fetch_file import MarkFiles
 from common.wiring.sources import open_budgets
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import running
@@ -26,6 +22,10 @@ from tests.support.pictures import png
 from tests.support.rendering import LIMITS, is_near
 from worker.imaging.pdf.pages import measure_page
 from worker.imaging.rendering import Files, render
+from worker.jobs.claim_job import JobSlots
+from worker.jobs.process_job import ProcessPolicy, process_job
+from worker.renders.render_slots import RenderSlots
+from worker.renders.serve_call import RequestRenderer
 
 KEY, SECRET = "123456789012345", "Zq3-hunter2_0123456789abcde"
 API = "/cloudinary/v1_1/demo"

@@ -20,7 +20,7 @@ from common.domain.rendition import Failure, FailureCode, Result
 from common.errors import Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.usecases.upkeep.check_dependencies import Dependencies
+from common.usecases.check_dependencies import Dependencies
 from gateway.app import create_app
 from gateway.state import Gateway
 from tests.support.fake_api_keys import FakeApiKeyStore

@@ -11,9 +11,9 @@ from PIL import Image, ImageOps
 
 from common.domain.steps import STEPS
 from common.runtime.plugins import load_plugins
-from common.usecases.links.verify_link import verify_link
-from common.usecases.rendering.render_request import parse_cached
+from gateway.links.verify_link import verify_link
 from image_processor_plugin import Choice, Color, Integer, Number, Refused, Step
+from worker.renders.serve_call import parse_cached
 
 
 class Border(Step):

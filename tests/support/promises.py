@@ -12,12 +12,12 @@ from common.domain.message import decode
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import ImageNotFound
 from common.ports.blob_store import Bucket
-from common.usecases.images.delete_image import finish_due_deletions
-from common.usecases.images.get_image import get_image
-from common.usecases.jobs.dispatch_due import DispatchPolicy, dispatch_due
-from common.usecases.upkeep.sweep import sweep
+from common.usecases.finish_deletion import finish_due_deletions
+from gateway.images.get_image import get_image
 from tests.support.caches import known
 from tests.support.world import ADMIN, STALE, World, rendered
+from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due
+from worker.upkeep.sweep import sweep
 
 UPLOADED, QUEUED, PROCESSING, COMPLETED, FAILED = ImageStatus
 # The last is the operator's: sent again.

@@ -8,7 +8,7 @@ import uvicorn
 from fastapi import FastAPI
 
 from common.adapters.dev_issuer import DevIssuer
-from gateway.routes.dev_issuer import router
+from gateway.pages.dev_issuer import router
 
 
 @contextmanager

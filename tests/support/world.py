@@ -23,15 +23,15 @@ from common.domain.rendition import FailureCode, ImageStatus, Rendered
 from common.errors import PictureRefused, RenderInterrupted
 from common.observability.tracing import traceparent
 from common.ports import Ports
-from common.usecases.jobs.claim_job import JobSlots
-from common.usecases.jobs.dispatch_due import DispatchPolicy
-from common.usecases.jobs.process_job import ProcessPolicy, process_job
-from common.usecases.uploads.submit_upload import FIRST_DISPATCH, submit_upload
+from gateway.uploads.store_upload import FIRST_DISPATCH, submit_upload
 from tests.support.caches import known
 from tests.support.fake_api_keys import FakeApiKeyStore
 from tests.support.fake_stores import FakeDatabase, FakeStores, Row
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeRenderer, FakeTokenVerifier
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS
+from worker.jobs.claim_job import JobSlots
+from worker.jobs.dispatch_due import DispatchPolicy
+from worker.jobs.process_job import ProcessPolicy, process_job
 
 ALICE, BOB = Principal(subject="alice"), Principal(subject="bob")
 ADMIN = Principal(subject="root", roles=frozenset({"admin"}))

@@ -17,14 +17,14 @@ from common.domain.cloudinary import API_PREFIX
 from common.domain.ids import uuid7
 from common.domain.processing import DEFAULT
 from common.resources import WEBHOOKS
-from common.usecases.rendering.fetch_file import MarkFiles
-from common.usecases.rendering.render_request import RequestRenderer
-from common.usecases.rendering.render_slots import RenderSlots
+from common.usecases.fetch_file import MarkFiles
 from gateway.app import create_app
 from gateway.problems import METHODS
-from gateway.routes.direct_uploads import UPLOADS
+from gateway.tickets.routes.direct_uploads import UPLOADS
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ADMIN, ALICE, BOB, RESULT, World, running, slug
+from worker.renders.render_slots import RenderSlots
+from worker.renders.serve_call import RequestRenderer
 
 # What anybody may ask without a token. Everything else wants one; a new route that is open has to be named here.
 OPEN = {

@@ -7,8 +7,8 @@ from common.domain.job import Job
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, ImageStatus, Rendition
 from common.formats import Limits
-from common.usecases.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
-from common.usecases.images.get_image import get_image
+from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from gateway.images.get_image import get_image
 from tests.support.world import ALICE, STALE, World
 
 POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE)

@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 
 from cli.main import main
+from cli.renditions import add_to_all as module
+from cli.renditions.add_to_all import Progress, add_to_all
 from common.adapters.sql.migrate import upgrade
 from common.domain.image import Priority
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, ImageStatus
 from common.formats import Limits
-from common.usecases.images.add_rendition import RenditionPolicy
-from common.usecases.images.delete_image import delete_image
-from common.usecases.upkeep import add_to_all as module
-from common.usecases.upkeep.add_to_all import Progress, add_to_all
+from gateway.images.add_rendition import RenditionPolicy
+from gateway.images.delete_image import delete_image
 from tests.support.builders import image
 from tests.support.databases import opened
 from tests.support.world import ALICE, BOB, STALE, World

@@ -11,13 +11,13 @@ import pytest
 from fastapi.routing import iter_route_contexts
 from structlog.testing import capture_logs
 
+from cli.keys.add_api_key import add_api_key
 from common.adapters.api_keys import ApiKeyVerifier
 from common.domain.api_key import new_secret
 from common.domain.cloudinary import API_PREFIX
 from common.domain.ids import uuid7
 from common.domain.principal import Principal, Role
 from common.errors import Unauthorized, Unavailable
-from common.usecases.api_keys.manage_api_keys import add_api_key
 from tests.support.fake_api_keys import FakeApiKeyStore
 from tests.support.gateway import ALICE, running, slug
 from tests.unit.test_access_matrix import OPEN

@@ -6,7 +6,7 @@ import unicodedata
 
 import pytest
 
-from common.domain.archive_names import ArchiveNames, common_folder
+from gateway.archives.name_files import ArchiveNames, common_folder
 
 JPEG = "image/jpeg"
 

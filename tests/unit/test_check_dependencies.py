@@ -10,8 +10,8 @@ import pytest
 
 from common.adapters.threads import run_to_end
 from common.errors import Full, NotMigrated, Unavailable, WrongConfiguration
-from common.usecases.upkeep import check_dependencies
-from common.usecases.upkeep.check_dependencies import Dependencies, Readiness
+from common.usecases import check_dependencies
+from common.usecases.check_dependencies import Dependencies, Readiness
 from tests.support.polling import eventually
 from tests.support.world import World
 from tests.unit.virtual_time import in_virtual_time, now

@@ -7,9 +7,9 @@ import tracemalloc
 
 import pytest
 
-from cli import check_urls
-from cli.access_log import LONGEST_LINE, Request, requests_in
-from cli.url_dialects import recognised
+from cli.check_urls import command
+from cli.check_urls.access_log import LONGEST_LINE, Request, requests_in
+from cli.check_urls.recognise import recognised
 from common.config.settings import Settings
 from tests.support.commands import run_command
 
@@ -247,7 +247,7 @@ def test_text_from_the_log_cannot_command_the_terminal(check):
 
 
 def test_lists_are_bounded(check, monkeypatch):
-    monkeypatch.setattr(check_urls, "MAX_COUNTED", 40)
+    monkeypatch.setattr(command, "MAX_COUNTED", 40)
     ended = check([f"/unsafe/filters:f{number}()/a.jpg" for number in range(100)])
 
     assert "60    60 %  (others)" in ended.stdout
@@ -260,7 +260,7 @@ def test_long_urls_of_a_small_gzip_are_not_kept_in_memory(tmp_path):
     settings = Settings(_env_file=None)
     tracemalloc.start()
     try:
-        check_urls.run_check_urls(settings, [tmp_path / "log.gz"], None)
+        command.run_check_urls(settings, [tmp_path / "log.gz"], None)
         _, peak_bytes = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
@@ -301,7 +301,7 @@ def test_damaged_lines_are_all_counted(check):
     for line in chance.choices([IMGPROXY, THUMBOR, IMGIX, CLOUDFRONT, json.dumps({"uri": IMGIX, "status": 200})], k=1000):
         at = chance.randrange(len(line))
         lines.append(line[:at] + chance.choice(pieces) + line[at + chance.randrange(9) :])
-    report = check_urls.Report()
+    report = command.Report()
 
     report.read(read("\n".join(lines).encode()), Settings(_env_file=None, sources=SOURCES["SOURCES"]), None)
 

@@ -14,9 +14,9 @@ import httpx
 import pytest
 
 from common.resources import ImageResource, ImageResult, Placeholder, RenditionResource
-from common.usecases.events.describe_event import EventResource
+from common.usecases.describe_event import EventResource
 from gateway.responses.schemas import Folder, SourceResource
-from gateway.routes.webhooks import DeliveryResource, NewWebhook, WebhookResource
+from gateway.webhooks.routes import DeliveryResource, NewWebhook, WebhookResource
 from image_processor_client import (
     AsyncClient,
     Client,

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from cli.failed.retry_failed import FailedFilter, find_failed, retry_failed
 from common.domain.change import Change
 from common.domain.ids import uuid7
 from common.domain.image import Image
@@ -34,18 +35,12 @@ from common.ports.key_store import KeyStore
 from common.ports.rendition_store import RenditionStore
 from common.ports.statuses import StatusCache, StatusNotifier
 from common.ports.upkeep import Upkeep
-from common.usecases.images.add_rendition import RenditionPolicy, add_rendition
-from common.usecases.images.change_image import change_image
-from common.usecases.images.delete_image import delete_image, finish_due_deletions
-from common.usecases.images.delete_rendition import delete_rendition
-from common.usecases.images.get_image import get_image
-from common.usecases.jobs.claim_job import JobSlots
-from common.usecases.jobs.dispatch_due import DispatchPolicy, dispatch_due
-from common.usecases.jobs.process_job import ProcessPolicy, process_job
-from common.usecases.upkeep.do_chores import UpkeepPolicy, do_chores
-from common.usecases.upkeep.expire_images import empty_trash
-from common.usecases.upkeep.retry_failed import FailedFilter, find_failed, retry_failed
-from common.usecases.upkeep.sweep import sweep
+from common.usecases.finish_deletion import finish_due_deletions
+from gateway.images.add_rendition import RenditionPolicy, add_rendition
+from gateway.images.change_image import change_image
+from gateway.images.delete_image import delete_image
+from gateway.images.delete_rendition import delete_rendition
+from gateway.images.get_image import get_image
 from gateway.limits import Limits as GatewayLimits
 from tests.support.builders import rendition_of
 from tests.support.disturbed import Disturbed, Down, Dying, Failing, Killed, Stopped
@@ -53,6 +48,12 @@ from tests.support.gateway import DEFAULTS
 from tests.support.promises import Promises
 from tests.support.world import ALICE, LEASE, STALE, World, submitted
 from tests.unit.virtual_time import in_virtual_time
+from worker.jobs.claim_job import JobSlots
+from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due
+from worker.jobs.process_job import ProcessPolicy, process_job
+from worker.upkeep.do_chores import UpkeepPolicy, do_chores
+from worker.upkeep.expire_images import empty_trash
+from worker.upkeep.sweep import sweep
 
 RETRY = RetryPolicy(max_attempts=3, max_outages=5, max_crashes=4, first_delay=timedelta(0))
 DISPATCH = DispatchPolicy(stale_after=STALE, retry=RETRY)

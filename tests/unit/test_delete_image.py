@@ -22,11 +22,12 @@ from common.errors import ImageNotFound, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.statuses import CACHED_SECONDS
-from common.usecases.images.delete_image import BATCH, FEW_ATTEMPTS, GRACE, delete_image, finish_due_deletions
-from common.usecases.images.get_image import get_image
-from common.usecases.jobs.dispatch_due import dispatch_due
+from common.usecases.finish_deletion import BATCH, FEW_ATTEMPTS, GRACE, finish_due_deletions
+from gateway.images.delete_image import delete_image
+from gateway.images.get_image import get_image
 from tests.support.disturbed import Disturbed, Failing, Killed
 from tests.support.world import ADMIN, ALICE, BOB, DISPATCH, RETRY, World
+from worker.jobs.dispatch_due import dispatch_due
 
 before_or_after = pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 in_every_state = pytest.mark.parametrize("status", ImageStatus)

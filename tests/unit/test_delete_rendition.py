@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from common.usecases.images.delete_image import finish_due_deletions
+from common.usecases.finish_deletion import finish_due_deletions
 from tests.support.gateway import ALICE, PICTURE, slug
 from tests.unit.test_gateway_sources import OLD, made, shop
 from tests.unit.test_variants import objects

@@ -14,7 +14,7 @@ from fastapi import FastAPI
 from common.adapters.dev_issuer import DevIssuer
 from common.adapters.keycloak import KeycloakTokenVerifier
 from common.errors import Unauthorized
-from gateway.routes.dev_issuer import router
+from gateway.pages.dev_issuer import router
 from tests.support.gateway import running
 
 ORIGIN = "http://localhost:3000"

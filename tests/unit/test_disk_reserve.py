@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.embedded import folder_settings
+from cli.embedded.settings import folder_settings
 from common.adapters.disk_reserve import RESERVE_BYTES, RESULTS_BYTES, ReservingBlobStore
 from common.adapters.files import FileBlobStore
 from common.errors import Full

@@ -11,9 +11,9 @@ from common.domain.image import Image, Priority
 from common.domain.message import decode
 from common.domain.rendition import ImageStatus
 from common.errors import Unavailable
-from common.usecases.jobs.dispatch_due import BATCH, CLAIM_WITHIN, HOLD, dispatch_due, notice_lost_messages
-from common.usecases.jobs.process_job import ProcessPolicy, process_job
 from tests.support.world import BOB, DISPATCH, LEASE, RETRY, STALE, World
+from worker.jobs.dispatch_due import BATCH, CLAIM_WITHIN, HOLD, dispatch_due, notice_lost_messages
+from worker.jobs.process_job import ProcessPolicy, process_job
 
 MANY = BATCH + 10
 

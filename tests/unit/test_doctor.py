@@ -9,9 +9,9 @@ import httpx
 import pytest
 import respx
 
-from cli.doctor import examine_issuer, examine_public_store
+from cli.doctor.command import examine_issuer, examine_public_store
+from cli.doctor.examine import Level
 from common.config.settings import Settings
-from common.usecases.upkeep.examine import Level
 
 SETTINGS = Settings(_env_file=None, keycloak_url="http://keycloak:8080")
 DISCOVERY = f"{SETTINGS.issuer}/.well-known/openid-configuration"
@@ -38,7 +38,7 @@ async def test_where_all_is_well(keycloak: respx.MockRouter) -> None:
 async def test_a_clock_that_differs_by_more_than_tokens_bear(
     keycloak: respx.MockRouter, monkeypatch: pytest.MonkeyPatch, ahead: float, words: str
 ) -> None:
-    monkeypatch.setattr("cli.doctor.datetime", StandingClock)
+    monkeypatch.setattr("cli.doctor.command.datetime", StandingClock)
     there = format_datetime(StandingClock.now(UTC) + timedelta(seconds=ahead), usegmt=True)
     keycloak.get(DISCOVERY).respond(json={"issuer": SETTINGS.issuer}, headers={"Date": there})
 

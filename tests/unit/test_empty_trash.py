@@ -4,14 +4,14 @@ from datetime import timedelta
 
 import pytest
 
+from cli.renditions.add_to_all import add_to_all
 from common.domain.change import Change
 from common.domain.processing import parse
 from common.domain.rendition import ImageStatus
 from common.domain.retention import Retention
-from common.usecases.upkeep.add_to_all import add_to_all
-from common.usecases.upkeep.expire_images import empty_trash, expire_images
 from tests.support.world import World
 from tests.unit.test_crash_consistency import RENDITIONS
+from worker.upkeep.expire_images import empty_trash, expire_images
 
 DAY = timedelta(days=1)
 
@@ -25,7 +25,7 @@ async def trashed(world):
     ("database_days", "process_days", "is_kept"), [(31, 31, False), (29, 29, True), (31, 0, True), (0, 31, True)]
 )
 async def test_the_trash_is_emptied_when_both_clocks_agree(tmp_path, monkeypatch, database_days, process_days, is_kept):
-    monkeypatch.setattr("common.usecases.upkeep.expire_images.BATCH", 2)
+    monkeypatch.setattr("worker.upkeep.expire_images.BATCH", 2)
     world = World(tmp_path)
     world.let_pass(-process_days * DAY)
     images, other = [await trashed(world) for _ in range(3)], await world.submit()

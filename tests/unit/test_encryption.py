@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from cli.doctor import examine_encryption
+from cli.doctor.command import examine_encryption
+from cli.doctor.examine import Level
 from common.config.settings import Settings
-from common.usecases.upkeep.examine import Level
 
 SAFE: dict[str, Any] = {
     "postgres_url": "postgresql://u:p@db.internal/d?sslmode=verify-full",

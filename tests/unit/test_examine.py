@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
+from cli.doctor.examine import Finding, Level, examine
 from common.adapters.memory import MemoryQueue
 from common.domain.rendition import ImageStatus
 from common.errors import Full, NotMigrated, Unavailable
 from common.ports.blob_store import Bucket
-from common.usecases.upkeep.examine import Finding, Level, examine
 from tests.support.world import World
 
 Break = Callable[[World, pytest.MonkeyPatch], None]

@@ -5,11 +5,11 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from cli.doctor.examine import Level
+from cli.doctor.examine_origin import examine_origin
 from common.domain.source import Source
 from common.errors import OriginFailed, OriginRefused
 from common.ports.origin import NO_SUCH_FILE
-from common.usecases.upkeep.examine import Level
-from common.usecases.upkeep.examine_origin import examine_origin
 from tests.support.origins import FakeOrigin
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.failed import to_json, to_row
+from cli.failed.command import to_json, to_row
 from cli.main import main
 from common.domain.rendition import Failure, FailureCode
 from tests.support.builders import failed_image, rendition_of

@@ -101,8 +101,8 @@ async def test_an_unclear_selection_is_refused(world, body):
 
 async def test_the_count_is_limited(world, monkeypatch):
     assert slug(await ask(world, ids=[str(uuid7())] * 10_001)) == (422, "validation")
-    monkeypatch.setattr("common.usecases.archives.find_images.MAX_IMAGES", 2)
-    monkeypatch.setattr("common.usecases.archives.find_images.BATCH", 1)
+    monkeypatch.setattr("gateway.archives.find_images.MAX_IMAGES", 2)
+    monkeypatch.setattr("gateway.archives.find_images.BATCH", 1)
     for _ in range(2):
         await world.uploaded()
     assert (await ask(world)).json()["count"] == 2
@@ -111,7 +111,7 @@ async def test_the_count_is_limited(world, monkeypatch):
 
 
 async def test_one_account_cannot_fill_the_handover(world, monkeypatch):
-    monkeypatch.setattr("common.usecases.archives.issue_archive.ACCOUNT_BYTES", 64 * 1024)
+    monkeypatch.setattr("gateway.archives.issue_archive.ACCOUNT_BYTES", 64 * 1024)
     await world.uploaded()
     assert [(await ask(world, who)).status_code for who in (ALICE, ALICE, ALICE, ADMIN)] == [201, 201, 429, 201]
 
@@ -197,7 +197,7 @@ async def served(world, url, on_body):
 
 @pytest.mark.parametrize("fault", ["lost", "changed", "unavailable", "left", "trashed", "revoked"])
 async def test_a_download_that_breaks_off_is_no_zip_and_frees_its_slots(world, fault, monkeypatch):
-    monkeypatch.setattr("common.usecases.archives.issue_archive.RECHECK_SECONDS", 0)
+    monkeypatch.setattr("gateway.archives.issue_archive.RECHECK_SECONDS", 0)
     ids = [await world.uploaded() for _ in range(3)]
     last = Bucket.RAW, str(ids[-1])
 

@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from common.errors import OriginRefused, RateLimited
-from common.usecases.sources import recent_failures
+from gateway.sources import recent_failures
 from tests.support.gateway import ALICE, slug
 from tests.support.polling import eventually
 from tests.unit.test_gateway_sources import CAT, DAMAGED, NEW, OLD, images, made, shop, shown
@@ -86,7 +86,7 @@ async def test_a_corrupt_copy_is_fetched_again(is_labelled):
         world.origin.files["cat.jpg"] = DAMAGED
         if is_labelled:
             # The file is fetched, but this size is refused before a worker reads it.
-            with patch("common.usecases.sources.find_variant.spend_on_variant", side_effect=RateLimited(2, 60, 30)):
+            with patch("gateway.sources.find_variant.spend_on_variant", side_effect=RateLimited(2, 60, 30)):
                 assert await status(world) == 429
             await label(world)
         assert [await status(world), await status(world)] == [415, 415]

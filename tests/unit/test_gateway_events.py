@@ -17,8 +17,8 @@ from prometheus_client import REGISTRY
 from common.domain.cache_tags import key_tag
 from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
-from common.usecases.events.follow_events import SHORTEST_PAUSE_SECONDS
-from common.usecases.events.read_events import PAGE_EVENTS
+from gateway.events.follow_events import SHORTEST_PAUSE_SECONDS
+from gateway.events.read_events import PAGE_EVENTS
 from gateway.limits import Limit
 from tests.support.gateway import ADMIN, ALICE, BOB, World, running, slug, unavailable
 from tests.support.polling import eventually
@@ -249,7 +249,7 @@ async def test_refusals(world: World) -> None:
 
 @in_virtual_time
 async def test_a_quiet_stream_has_heartbeats(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gateway.responses.events.HEARTBEAT_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.events.routes.stream.HEARTBEAT_SECONDS", 0.01)
     async with stream(world) as client:
         assert [await client.part() for _ in range(3)] == [":\n\n"] * 3
 
@@ -263,7 +263,7 @@ async def test_a_stop_of_the_gateway_ends_streams(world: World) -> None:
 
 @in_virtual_time
 async def test_a_stream_ends_when_its_token_expires(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gateway.responses.events.time", Mock(wraps=time, time=now))
+    monkeypatch.setattr("gateway.events.routes.stream.time", Mock(wraps=time, time=now))
     token = world.tokens.principals["alice-token"]
     world.tokens.principals["alice-token"] = replace(token, expires_at=2)
     async with stream(world) as client:
@@ -274,8 +274,8 @@ async def test_a_stream_ends_when_its_token_expires(world: World, monkeypatch: p
 
 @in_virtual_time
 async def test_an_outage_of_the_database_delays_events(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gateway.responses.events.LONGEST_PAUSE_SECONDS", 0.01)
-    monkeypatch.setattr("common.usecases.events.follow_events.LONGEST_PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.events.routes.stream.LONGEST_PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.events.follow_events.LONGEST_PAUSE_SECONDS", 0.01)
     async with stream(world) as client:
         with monkeypatch.context() as outage:
             outage.setattr(world.events, "events_after", unavailable)

@@ -11,9 +11,9 @@ from prometheus_client import REGISTRY
 from common.formats import Limits
 from common.formats.header import Header
 from common.formats.inspection import inspect
+from gateway.images.routes import image
 from gateway.limits import Limit
 from gateway.responses.downloads import AHEAD_AT_ONCE, AHEAD_BYTES
-from gateway.routes import images
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, RESULT, World, running, slug
 from tests.support.polling import eventually
 from tests.unit.virtual_time import in_virtual_time
@@ -120,7 +120,7 @@ async def test_pictures_that_take_long_to_inspect_hold_up_their_own_sender_alone
         return inspect(content, limits)
 
     monkeypatch.setattr("common.formats.inspection.QUICK_STEPS", 0)
-    monkeypatch.setattr("common.usecases.uploads.accept_upload.inspect", slow)
+    monkeypatch.setattr("gateway.uploads.accept_upload.inspect", slow)
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(3))
 
     # when
@@ -135,7 +135,7 @@ async def test_pictures_that_take_long_to_inspect_hold_up_their_own_sender_alone
 
 
 async def test_a_crowd_that_asks_for_readiness_does_not_make_it_fail(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.usecases.upkeep.check_dependencies.FRESH_SECONDS", 0)
+    monkeypatch.setattr("common.usecases.check_dependencies.FRESH_SECONDS", 0)
     asking = []
     for _ in range(20):
         asking.append(asyncio.create_task(world.http.get("/health/ready")))
@@ -147,7 +147,7 @@ async def test_a_crowd_that_asks_for_readiness_does_not_make_it_fail(world: Worl
 async def test_a_waiting_request_does_not_keep_all_renditions_in_memory(world, monkeypatch):
     form = {"rendition": [f"r{width}=resize:{width}" for width in range(1, 21)]}
     sent = await world.http.post("/upload", headers=ALICE, files=FILES, data=form)
-    monkeypatch.setattr(images, "awaited", waiting := Mock(wraps=images.awaited))
+    monkeypatch.setattr(image, "awaited", waiting := Mock(wraps=image.awaited))
 
     response = await world.get(sent.headers["Location"], Prefer="wait=0")
 

@@ -21,7 +21,7 @@ from common.domain.link import link_path
 from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
 from common.errors import Unavailable
 from common.ports.blob_store import Blob, Bucket
-from common.usecases.links import auto_format, find_picture
+from gateway.links import auto_format, find_picture
 from tests.support.gateway import ALICE, BOB, MOMENT, PICTURE, RESULT, World, running, slug
 from tests.support.pictures import photo
 from tests.support.polling import eventually
@@ -189,7 +189,7 @@ async def test_link_expires(world: World, monkeypatch: pytest.MonkeyPatch) -> No
 
     # also for somebody who asks when the picture has just been shown
     now = datetime.now(UTC).timestamp()
-    monkeypatch.setattr("common.usecases.links.verify_link.time.time", lambda: now + 101)
+    monkeypatch.setattr("gateway.links.verify_link.time.time", lambda: now + 101)
     assert slug(await world.http.get(lasting)) == (410, "link-expired")
 
 

@@ -11,7 +11,7 @@ from unittest.mock import patch
 import httpx
 import pytest
 
-from gateway.routes.page import FILES
+from gateway.pages.web_page import FILES
 from tests.support.gateway import World, running
 
 

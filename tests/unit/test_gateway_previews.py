@@ -12,7 +12,7 @@ from common.domain.steps import STEPS
 from common.errors import PictureRefused, Unavailable
 from common.ports.blob_store import Bucket
 from common.ports.renderer import FACE_MODELS
-from common.usecases.links import wait_for_task
+from gateway import client_wait
 from tests.support import plugins
 from tests.support.gateway import ALICE, BOB, PICTURE, running, slug
 from tests.unit.test_gateway_sources import CAT, OLD, images, made, shop, shown, signed
@@ -119,7 +119,7 @@ async def test_a_preview_fetches_a_copys_lost_file_again():
 
 
 async def test_a_preview_whose_client_has_left_is_dropped(monkeypatch):
-    monkeypatch.setattr(wait_for_task, "UNWATCHED_SECONDS", 0)
+    monkeypatch.setattr(client_wait, "UNWATCHED_SECONDS", 0)
     async with running() as world:
         began, dropped = asyncio.Event(), asyncio.Event()
 

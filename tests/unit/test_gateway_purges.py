@@ -14,8 +14,8 @@ from common.domain.cache_tags import key_digest, key_tag
 from common.domain.rendition import FailureCode
 from common.errors import ImageNotFound, PictureRefused, Unavailable
 from common.ports.event_log import BEGINNING
-from common.usecases.sources import purge_path
 from gateway.app import create_app
+from gateway.sources import purge_path
 from tests.support.gateway import ADMIN, ALICE, BOB, slug
 from tests.support.pictures import photo_jpeg
 from tests.unit.test_gateway_sources import CAT, DAMAGED, KEY, NEW, OLD, flush, images, made, shop, shown, signed

@@ -22,18 +22,18 @@ from common.domain.message import decode
 from common.domain.principal import Principal
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused, RateLimited
-from common.usecases.images.delete_image import delete_image
-from common.usecases.jobs.claim_job import JobSlots
-from common.usecases.jobs.process_job import ProcessPolicy, process_job
-from common.usecases.rendering.fetch_file import MarkFiles
-from common.usecases.rendering.render_request import RequestRenderer
-from common.usecases.rendering.render_slots import RenderSlots
-from common.usecases.sources import find_image
+from common.usecases.fetch_file import MarkFiles
+from gateway.images.delete_image import delete_image
+from gateway.sources import find_image
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE, running, slug
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
+from worker.jobs.claim_job import JobSlots
+from worker.jobs.process_job import ProcessPolicy, process_job
+from worker.renders.render_slots import RenderSlots
+from worker.renders.serve_call import RequestRenderer
 
 KEY = bytes.fromhex(DEVELOPMENT_LINK_KEY)
 OLD, NEW, DAMAGED = photo_jpeg(64, 48), photo_jpeg(60, 40), photo_jpeg(50, 30)

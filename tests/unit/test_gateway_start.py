@@ -11,8 +11,8 @@ from structlog.testing import capture_logs
 from cli.gateway import _verify_database
 from common.config.links import DEVELOPMENT_LINK_KEY
 from common.errors import NotMigrated, WrongConfiguration
-from common.usecases.upkeep import check_dependencies
-from common.usecases.upkeep.guard_database import DatabaseGuard
+from common.usecases import check_dependencies
+from common.usecases.guard_database import DatabaseGuard
 from gateway.app import create_app
 from tests.support.clock import SkippingLoop
 from tests.support.gateway import ALICE, World, slug, unavailable

@@ -12,7 +12,7 @@ from structlog.testing import capture_logs
 
 from common.adapters.rates import WindowRateLimiter
 from common.resources import ImageResource, ImageResult, RenditionResource
-from gateway.routes.tickets import _public
+from gateway.tickets.routes.tickets import _public
 from tests.support.gateway import ALICE, PICTURE, running, slug, unavailable
 
 TICKETS = "/api/v1/tickets"

@@ -21,6 +21,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule, run_state_machine_as_test
 
+from cli.failed.retry_failed import FailedFilter, find_failed, retry_failed
 from common.adapters.memory import MemoryQueue
 from common.domain.image import Priority
 from common.domain.job import RetryPolicy
@@ -29,18 +30,18 @@ from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import ImageNotFound
 from common.formats import Limits
 from common.ports import Ports
-from common.usecases.images.add_rendition import RenditionPolicy, add_rendition
-from common.usecases.images.delete_image import delete_image, finish_due_deletions
-from common.usecases.images.get_image import get_image
-from common.usecases.jobs.claim_job import JobSlots
-from common.usecases.jobs.dispatch_due import DispatchPolicy, dispatch_due
-from common.usecases.jobs.process_job import ProcessPolicy, process_job
-from common.usecases.upkeep.retry_failed import FailedFilter, find_failed, retry_failed
-from common.usecases.upkeep.sweep import sweep
+from common.usecases.finish_deletion import finish_due_deletions
+from gateway.images.add_rendition import RenditionPolicy, add_rendition
+from gateway.images.delete_image import delete_image
+from gateway.images.get_image import get_image
 from tests.support.builders import rendition_of
 from tests.support.promises import Promises
 from tests.support.stepped import Outage, Stepped
 from tests.support.world import ADMIN, ALICE, BOB, LEASE, STALE, World
+from worker.jobs.claim_job import JobSlots
+from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due
+from worker.jobs.process_job import ProcessPolicy, process_job
+from worker.upkeep.sweep import sweep
 
 RETRY = RetryPolicy(max_attempts=2, max_outages=3, first_delay=timedelta(0))
 T = TypeVar("T")

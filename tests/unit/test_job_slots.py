@@ -10,11 +10,11 @@ import pytest
 from common.domain.image import Priority
 from common.domain.message import JobMessage
 from common.domain.turns import estimated_seconds
-from common.usecases.jobs.claim_job import JobSlots
 from tests.support.builders import image
 from tests.support.fake_stores import FakeStores
 from tests.support.image_stores import HOUR
 from tests.unit.virtual_time import in_virtual_time
+from worker.jobs.claim_job import JobSlots
 
 QUICK, SLOW = {"width": 640, "height": 480}, {"width": 6000, "height": 6000, "processing": "blur:50|blur:60|blur:70"}
 several_sizes = pytest.mark.parametrize("processes", [1, 2])

@@ -10,19 +10,19 @@ from uuid import UUID
 import pytest
 from structlog.testing import capture_logs
 
+from cli.embedded.check_objects import check_objects
+from cli.renditions.add_to_all import OUT_OF_REACH, add_to_all
 from common.adapters.origins.folder import FolderOrigin
 from common.domain.link import link_path
 from common.domain.processing import parse
 from common.errors import FileLost
 from common.ports.blob_store import CHUNK_BYTES, Bucket
-from common.usecases.images.copies import opened_in_folder, read_start
-from common.usecases.upkeep.add_to_all import OUT_OF_REACH, add_to_all
-from common.usecases.upkeep.check_objects import check_objects
-from common.usecases.upkeep.sweep import sweep
+from gateway.images.copy_files import opened_in_folder, read_start
 from tests.support.gateway import ALICE
 from tests.support.pictures import photo_jpeg
 from tests.unit.test_gateway_archives import files_in, url_of
 from tests.unit.test_gateway_sources import CAT, KEY, NEW, OLD, images, made, shop, shown, signed
+from worker.upkeep.sweep import sweep
 
 SIZE = "resize:32"
 WORK = {
@@ -272,7 +272,7 @@ async def test_a_copy_that_loses_its_file_keeps_the_owners_work():
 
 
 async def test_an_uploads_size_is_made_once_its_file_is_back(monkeypatch):
-    monkeypatch.setattr("common.usecases.sources.recent_failures.FAILURE_SECONDS", 0)
+    monkeypatch.setattr("gateway.sources.recent_failures.FAILURE_SECONDS", 0)
     async with shop() as world:
         await world.uploaded(content=OLD, processing="none", key="shop/cat.jpg")
         original = Bucket.RAW, (await images(world))[0]["id"]

@@ -10,8 +10,8 @@ from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
 from common.errors import Forbidden
 from common.ports.catalog import ListFilter
-from common.usecases.images.delete_image import delete_image
-from common.usecases.images.list_images import Page, list_images
+from gateway.images.delete_image import delete_image
+from gateway.images.list_images import Page, list_images
 from tests.support.world import ADMIN, ALICE, BOB, World
 
 

@@ -19,9 +19,9 @@ from common.domain.message import JobMessage
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.ports.render_calls import MeasureRequest
-from common.usecases.upkeep.measure import measure
 from gateway.state import Gateway
 from tests.support.world import STALE, World
+from worker.upkeep.measure_backlog import measure
 
 
 @pytest.fixture
@@ -148,10 +148,10 @@ async def test_how_many_attempts_an_image_took(world: World) -> None:
 
 async def test_a_lost_lease_is_counted(tmp_path: Path) -> None:
     from common.domain.message import JobMessage
-    from common.usecases.jobs.claim_job import JobSlots
-    from common.usecases.jobs.process_job import ProcessPolicy, process_job
     from tests.support.polling import eventually
     from tests.support.world import RETRY
+    from worker.jobs.claim_job import JobSlots
+    from worker.jobs.process_job import ProcessPolicy, process_job
 
     world = World(tmp_path)
     before = value("leases_lost_total")

@@ -11,11 +11,11 @@ from prometheus_client import REGISTRY
 from common.domain.image import Image
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, RenderInterrupted
-from common.usecases.jobs import process_job
 from tests.support.gateway import ALICE, running
 from tests.support.gateway import World as GatewayWorld
 from tests.support.world import BOB, World
 from tests.unit.virtual_time import in_virtual_time
+from worker.jobs import process_job
 
 
 def sampled(name: str, **labels: str) -> float:

@@ -34,7 +34,7 @@ async def test_an_unread_file_is_read_first(away, back, content, status, winner)
 
 
 async def test_the_copy_stays_while_no_worker_reads_the_file(monkeypatch):
-    monkeypatch.setattr("common.usecases.images.change_image.WAIT_SECONDS", 0)
+    monkeypatch.setattr("gateway.images.change_image.WAIT_SECONDS", 0)
     async with shop() as world:
         url, _ = await displaced(world, NEW, {"key": "a.jpg"})
 

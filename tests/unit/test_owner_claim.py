@@ -8,9 +8,9 @@ import pytest
 from common.adapters.keycloak import KeycloakTokenVerifier
 from common.domain.principal import VISITORS
 from common.errors import Unauthorized
-from common.usecases.sources import fetch_copy
-from common.usecases.sources.budget import Requester, visitors_of
-from common.usecases.tickets.admit_holder import holders_of, own_account
+from gateway.sources import fetch_copy
+from gateway.sources.budget import Requester, visitors_of
+from gateway.tickets.admit_holder import holders_of, own_account
 from tests.support.token_table import CLIENT, ISSUER, KEYS, NOW, FixedKeys, with_claims
 
 

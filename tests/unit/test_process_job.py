@@ -21,18 +21,18 @@ from common.domain.rendition import AskedBy, FailureCode, ImageStatus, Result
 from common.errors import ImageNotFound, PictureRefused, RenderInterrupted, Unavailable
 from common.observability.tracing import span
 from common.ports.blob_store import Bucket
-from common.usecases.images.delete_image import delete_image
-from common.usecases.images.get_image import get_image
-from common.usecases.jobs import end_attempt
-from common.usecases.jobs import process_job as process
-from common.usecases.jobs.dispatch_due import BATCH, HOLD, DispatchPolicy, dispatch_due
-from common.usecases.jobs.process_job import ProcessPolicy, process_job
+from gateway.images.delete_image import delete_image
+from gateway.images.get_image import get_image
 from tests.support import world as worlds
 from tests.support.builders import failed_image, rendition_of
 from tests.support.caches import known
 from tests.support.spans import recorded
 from tests.support.world import ALICE, BOB, DISPATCH, LEASE, RETRY, STALE
 from tests.unit.virtual_time import in_virtual_time
+from worker.jobs import end_attempt
+from worker.jobs import process_job as process
+from worker.jobs.dispatch_due import BATCH, HOLD, DispatchPolicy, dispatch_due
+from worker.jobs.process_job import ProcessPolicy, process_job
 
 POLICY = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
 
@@ -226,7 +226,7 @@ async def test_small_files_need_no_temporary_folder(world: World, monkeypatch: p
 
 
 async def test_results_that_cannot_be_stored_do_not_pile_up_on_the_disk(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.usecases.rendering.fetch_file.IN_MEMORY_BYTES", 0)
+    monkeypatch.setattr("common.usecases.fetch_file.IN_MEMORY_BYTES", 0)
     image = await submitted_several(world)
     files = []
 

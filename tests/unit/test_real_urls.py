@@ -8,17 +8,17 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from cli.access_log import requests_in
-from cli.url_dialects import recognised
-from cli.url_verdicts import Judge
+from cli.check_urls.access_log import requests_in
+from cli.check_urls.recognise import recognised
+from cli.check_urls.verdicts import Judge
 from common.adapters.rates import WindowRateLimiter
-from common.usecases.rendering.fetch_file import MarkFiles
-from common.usecases.rendering.render_request import RequestRenderer
-from common.usecases.rendering.render_slots import RenderSlots
+from common.usecases.fetch_file import MarkFiles
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import running
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import jpeg, png
+from worker.renders.render_slots import RenderSlots
+from worker.renders.serve_call import RequestRenderer
 
 LISTS = Path(__file__).parents[1] / "data" / "urls"
 # The lists have one host name for the image server and for its origin.

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from common.domain.job import Account
-from common.usecases.rendering.render_slots import RenderSlots
 from tests.unit.virtual_time import in_virtual_time
+from worker.renders.render_slots import RenderSlots
 
 JOBS, LINKS, UNSIGNED = Account("alice", False), Account("alice", True), Account("alice", True, True)
 

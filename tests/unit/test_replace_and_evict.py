@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 
+from cli.failed.retry_failed import find_jobs
 from common.domain.ids import uuid7
 from common.domain.image import Image, OriginCopy, Priority
 from common.domain.job import VALIDATION
@@ -14,13 +15,12 @@ from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import IdempotencyMismatch
 from common.formats import Limits
 from common.ports.blob_store import Bucket
-from common.usecases.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
-from common.usecases.images.delete_image import GRACE, finish_due_deletions
-from common.usecases.upkeep.retry_failed import find_jobs
-from common.usecases.upkeep.sweep import sweep
-from common.usecases.uploads.submit_upload import submit_upload
+from common.usecases.finish_deletion import GRACE, finish_due_deletions
+from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from gateway.uploads.store_upload import submit_upload
 from tests.support.builders import job
 from tests.support.world import STALE, World
+from worker.upkeep.sweep import sweep
 
 POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=1, max_stored_bytes=None, stale_after=STALE)
 

@@ -8,16 +8,16 @@ from uuid import UUID
 
 import pytest
 
+from cli.failed.retry_failed import PAGE, FailedFilter, find_failed, retry_failed
 from common.domain.ids import uuid7
 from common.domain.image import Image
 from common.domain.principal import Principal
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused
 from common.ports import Ports
-from common.usecases.jobs.dispatch_due import dispatch_due
-from common.usecases.upkeep.retry_failed import PAGE, FailedFilter, find_failed, retry_failed
 from tests.support.caches import known
 from tests.support.world import ALICE, BOB, DISPATCH, World
+from worker.jobs.dispatch_due import dispatch_due
 
 
 @pytest.fixture

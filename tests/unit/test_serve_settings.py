@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 
 from cli import serve
-from cli.embedded import folder_settings
+from cli.embedded.settings import folder_settings
 from common.adapters.sql.copy_aside import copy_aside, revision_of
 from common.config.links import DEVELOPMENT_LINK_KEY
 from common.config.sources import warn_once

@@ -12,7 +12,7 @@ from gateway.http.addresses import client_address
 from tests.support.pictures import photo_jpeg
 from tests.unit.test_gateway_sources import CAT, flush, shop, shown, signed
 
-ROOM = "common.usecases.sources.make_room"
+ROOM = "gateway.sources.eviction"
 PROXIES = GatewaySettings(gateway_proxies=["private", "198.51.100.0/24"]).proxy_networks
 
 

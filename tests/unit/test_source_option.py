@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.embedded import embedded_settings
-from cli.sources import how_to_see, with_sources
+from cli.embedded.settings import embedded_settings
+from cli.embedded.source_options import how_to_see, with_sources
 from common.errors import WrongConfiguration
 from tests.unit.test_settings import ROOT, empty_folder  # noqa: F401 - a fixture
 

@@ -10,9 +10,9 @@ from unittest.mock import Mock
 import pytest
 
 from common.ports.blob_store import IN_MEMORY_BYTES
-from common.usecases.uploads.accept_upload import receive_file
 from gateway.http.spool import MemoryBudget, Spool
 from gateway.limits import FILES_IN_MEMORY_BYTES
+from gateway.uploads.accept_upload import receive_file
 from tests.support.gateway import ALICE, PICTURE, running
 
 

@@ -13,8 +13,9 @@ from common.domain.processing import parse
 from common.domain.rendition import ImageStatus
 from common.errors import IdempotencyMismatch, ImageNotFound, QuotaExceeded, Unavailable
 from common.ports.catalog import ListFilter
-from common.usecases.images.delete_image import delete_image, finish_due_deletions
-from common.usecases.images.get_image import get_image
+from common.usecases.finish_deletion import finish_due_deletions
+from gateway.images.delete_image import delete_image
+from gateway.images.get_image import get_image
 from tests.support.world import ADMIN, ALICE, BOB, STALE, World, submitted
 from tests.unit.virtual_time import in_virtual_time
 

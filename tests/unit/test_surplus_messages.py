@@ -10,11 +10,11 @@ from common.domain.ids import uuid7
 from common.domain.image import Priority
 from common.domain.message import JobMessage
 from common.domain.rendition import ImageStatus
-from common.usecases.jobs import claim_job
 from tests.support.polling import eventually
 from tests.support.world import World
 from tests.unit.virtual_time import in_virtual_time
 from worker.app import run_worker
+from worker.jobs import claim_job
 
 
 @in_virtual_time

@@ -23,12 +23,13 @@ from common.errors import Full, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.variant_store import VariantUse
-from common.usecases.images.delete_image import delete_image, finish_due_deletions
-from common.usecases.upkeep.do_chores import UpkeepPolicy, do_chores
-from common.usecases.upkeep.expire_images import expire_images
-from common.usecases.upkeep.sweep import FEW, Findings, sweep
+from common.usecases.finish_deletion import finish_due_deletions
+from gateway.images.delete_image import delete_image
 from tests.support.disturbed import Disturbed, Failing
 from tests.support.world import ALICE, World
+from worker.upkeep.do_chores import UpkeepPolicy, do_chores
+from worker.upkeep.expire_images import expire_images
+from worker.upkeep.sweep import FEW, Findings, sweep
 
 GRACE = timedelta(hours=1)
 
@@ -100,7 +101,7 @@ async def test_orphaned_objects_are_removed(world: World) -> None:
 @pytest.mark.parametrize("seed", range(10))
 async def test_any_rows_beside_any_objects(world: World, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
     """However they fall into batches. What is right is said here without any order."""
-    monkeypatch.setattr("common.usecases.upkeep.sweep.BATCH", 3)
+    monkeypatch.setattr("worker.upkeep.sweep.BATCH", 3)
     random = Random(seed)
     images = [await world.image_in(random.choice(list(ImageStatus))) for _ in range(random.randrange(12))]
     for image in random.sample(images, len(images) // 4):
@@ -218,7 +219,7 @@ async def test_a_database_that_knows_hardly_anything_is_not_believed(world: Worl
 
 
 async def test_sweep_refuses_large_unknown_bucket(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.usecases.upkeep.sweep.MAX_FINDINGS", FEW)
+    monkeypatch.setattr("worker.upkeep.sweep.MAX_FINDINGS", FEW)
     for _ in range(3 * FEW):
         await litter(world, Bucket.RAW, str(uuid7()))
 
@@ -468,14 +469,14 @@ async def variant_of(world, image_id, width, *, is_recorded=True):
 
 @pytest.mark.parametrize("dry_run", [False, True])
 async def test_variants_go_without_their_image_or_their_record(world, monkeypatch, dry_run):
-    monkeypatch.setattr("common.usecases.upkeep.sweep.BATCH", 1)
-    monkeypatch.setattr("common.usecases.upkeep.sweep.VARIANTS_AT_ONCE", 2)
+    monkeypatch.setattr("worker.upkeep.sweep.BATCH", 1)
+    monkeypatch.setattr("worker.upkeep.sweep.VARIANTS_AT_ONCE", 2)
     first, deleted, last = [(await world.image_in(ImageStatus.COMPLETED)).id for _ in range(3)]
     kept = [await variant_of(world, image, width) for image in (first, last) for width in (1, 2, 3)]
     late, unrecorded = [await variant_of(world, last, width, is_recorded=False) for width in (4, 5)]
     orphan = await variant_of(world, deleted, 1)
     with monkeypatch.context() as as_an_earlier_release:
-        as_an_earlier_release.setattr("common.usecases.images.delete_image.delete_variants", lambda *_: asyncio.sleep(0))
+        as_an_earlier_release.setattr("gateway.images.delete_image.delete_variants", lambda *_: asyncio.sleep(0))
         await delete_image(world.ports, ALICE, deleted)
     before = left(world)
 

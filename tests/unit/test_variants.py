@@ -24,8 +24,8 @@ from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant
 from common.errors import PictureRefused, RateLimited, RenderInterrupted
 from common.formats import Format, Limits
 from common.ports.blob_store import Bucket
-from common.usecases.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
-from common.usecases.sources import recent_failures
+from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from gateway.sources import recent_failures
 from gateway.state import Gateway
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE, slug, unavailable

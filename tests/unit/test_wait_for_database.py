@@ -4,7 +4,7 @@ import asyncio
 from types import SimpleNamespace
 
 from common.errors import NotMigrated
-from common.usecases.upkeep.guard_database import wait_for_database
+from common.usecases.guard_database import wait_for_database
 from tests.unit.virtual_time import in_virtual_time, now
 
 

@@ -6,18 +6,18 @@ from uuid import UUID, uuid4
 
 import pytest
 
+from cli.renditions.add_to_all import add_to_all
 from common.domain.processing import parse
 from common.errors import PictureRefused, RenderInterrupted
 from common.ports.blob_store import Bucket
-from common.usecases.jobs.attempt_job import SourceFiles
-from common.usecases.rendering import fetch_file
-from common.usecases.rendering.fetch_file import MarkFiles
-from common.usecases.upkeep.add_to_all import add_to_all
+from common.usecases import fetch_file
+from common.usecases.fetch_file import MarkFiles
 from image_processor_client import LinkSigner, watermark
 from tests.support.builders import job
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, running, slug, unavailable
 from tests.support.world import World
+from worker.jobs.attempt_job import SourceFiles
 
 
 @pytest.fixture

@@ -6,13 +6,13 @@ from unittest.mock import patch
 import pytest
 from structlog.testing import capture_logs
 
-from cli.doctor import examine_face_models
+from cli.doctor.command import examine_face_models
+from cli.doctor.examine import Level
 from common.config.settings import Settings
 from common.domain.job import RetryPolicy
 from common.domain.rendition import ImageStatus
 from common.errors import Unavailable
 from common.ports.renderer import FACE_MODELS
-from common.usecases.upkeep.examine import Level
 from tests.support.face_models import put_models, use_small_models
 from tests.support.gateway import ALICE, running
 from tests.support.world import World

@@ -11,10 +11,10 @@ import asyncpg
 from common.config.settings import Settings
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.usecases.upkeep.sweep import Findings, sweep
 from common.wiring import open_ports
 from tests.support.chaos.ledger import Row
 from tests.support.chaos.servers import Servers
+from worker.upkeep.sweep import Findings, sweep
 
 T = TypeVar("T")
 OTHER_SESSIONS = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"

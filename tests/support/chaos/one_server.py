@@ -11,10 +11,9 @@ from unittest.mock import patch
 
 from sqlalchemy import select, update
 
-from cli.embedded import folder_settings
+from cli.embedded.settings import folder_settings
 from common.adapters.sql.database import Database
 from common.adapters.sql.rows import IMAGES, TICKETS
-from common.usecases.upkeep.measure import QUEUES
 from common.wiring import database_url
 from tests.support.chaos.inventory import Inventory
 from tests.support.chaos.proxy import Proxy
@@ -23,6 +22,7 @@ from tests.support.chaos.system import SHORT, Program, System, lasting_port
 from tests.support.chaos.visitors import OWNER, OWNERS_NAME
 from tests.support.polling import wait_until
 from tests.support.stack import add_key
+from worker.upkeep.measure_backlog import QUEUES
 
 
 class ServeInventory(Inventory):

@@ -5,7 +5,7 @@ import signal
 import time
 from functools import partial
 
-from common.usecases.upkeep.check_dependencies import FRESH_SECONDS
+from common.usecases.check_dependencies import FRESH_SECONDS
 from tests.support.chaos.ledger import Ledger
 from tests.support.chaos.system import Program, System
 from tests.support.databases import execute

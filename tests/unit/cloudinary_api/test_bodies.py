@@ -8,7 +8,7 @@ from urllib.parse import quote, urlencode
 import httpx
 import pytest
 
-from gateway.cloudinary import data_uri
+from gateway.cloudinary.routes import data_uri
 from tests.support.fake_cloud import API, RED, cloud, refusal, signed
 from tests.support.pictures import photo_png
 

@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from common.usecases.cloudinary import upload_picture
+from gateway.cloudinary import upload_picture
 from gateway.state import Gateway
 from tests.support.disturbed import Failing
 from tests.support.fake_cloud import BLUE, cloud, signed

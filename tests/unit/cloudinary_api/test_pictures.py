@@ -4,7 +4,7 @@ from unittest.mock import patch
 
 import pytest
 
-from common.usecases.cloudinary import manage_pictures
+from gateway.cloudinary import manage_pictures
 from tests.support.fake_cloud import API, BLUE, LOGIN, RED, cloud, refusal
 from tests.support.pictures import photo_png
 from tests.unit.cloudinary_api.test_uploads import same_second  # noqa: F401 - a fixture

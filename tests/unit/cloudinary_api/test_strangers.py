@@ -13,8 +13,8 @@ from structlog.testing import capture_logs
 from common.adapters.rates import WindowRateLimiter
 from common.domain.cloudinary import API_PREFIX, Cloud, is_free
 from common.domain.processing import parse
-from common.usecases.cloudinary.admit_sender import MIN_COUNTED_BYTES
-from common.usecases.tickets.admit_holder import holders_of
+from gateway.cloudinary.admit_sender import MIN_COUNTED_BYTES
+from gateway.tickets.admit_holder import holders_of
 from tests.support.fake_cloud import API, BLUE, KEY, LOGIN, RED, SECRET, cloud, refusal, signed
 from tests.support.gateway import running
 from tests.support.pictures import coloured_pdf, photo_jpeg

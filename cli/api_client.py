@@ -1,0 +1,187 @@
+"""The client with which the commands call the service."""
+
+import re
+import ssl
+from contextlib import suppress
+from dataclasses import replace
+
+import httpx
+
+from cli.embedded.settings import service_using
+from cli.errors import RequestFailed, WrongUsage
+from common.config.settings import Settings
+from common.runtime.loopback import DIRECT
+from common.runtime.tls import trusting_also
+from image_processor_client import ApiKey, AsyncClient, ClientCredentials, ImageProcessorError, Password, Refused
+from image_processor_client.login import KEY_VARIABLE, key_from_environment
+from image_processor_client.service import NOT_ACCEPTED
+
+TIMEOUT_SECONDS = 60
+# How long a command waits for a service that restarts. Only the time limits the attempts.
+RETRY_SECONDS = 120
+ATTEMPTS = 1000
+
+
+IssuerLogin = Password | ClientCredentials
+Login = ApiKey | IssuerLogin
+
+
+def key_or_login(
+    settings: Settings,
+    api_key: str | None,
+    user: str | None,
+    password: str | None,
+    client_id: str | None,
+    client_secret: str | None,
+) -> Login:
+    """Returns the first that is given: --api-key, another login, IMAGE_PROCESSOR_KEY, the demo user. Raises WrongUsage."""
+    if api_key is not None and user is not None:
+        raise WrongUsage("give either --api-key or --user, not both")
+    try:
+        if api_key is not None:
+            return ApiKey(api_key)
+        if (user, password, client_secret) == (None, None, None) and (key := key_from_environment()):
+            return key
+    except ValueError as error:
+        raise WrongUsage(str(error)) from None
+    return login_of(settings, user, password, client_id, client_secret)
+
+
+def login_of(
+    settings: Settings, user: str | None, password: str | None, client_id: str | None, client_secret: str | None
+) -> IssuerLogin:
+    """Returns a backend's login if there is a secret, else the user's. Raises WrongUsage."""
+    user, password = "user" if user is None else user, "password" if password is None else password
+    if client_secret is None:
+        return Password(user, password, client_id=client_id or settings.login_client_id)
+    if not client_id or not client_secret:
+        raise WrongUsage("a backend needs both --client-id and --client-secret; one is missing or empty")
+    if (user, password) != ("user", "password"):
+        raise WrongUsage("give either a user and password or a client secret, not both; check the environment too")
+    return ClientCredentials(client_id, client_secret)
+
+
+def connect(settings: Settings, url: str, login: Login, *, retry_seconds: float = RETRY_SECONDS) -> AsyncClient:
+    http = httpx.AsyncClient(
+        timeout=TIMEOUT_SECONDS,
+        mounts=DIRECT,
+        verify=trusting_also(settings.tls_ca_file),
+        # The commands limit what they do at once.
+        limits=httpx.Limits(max_connections=None, max_keepalive_connections=None),
+    )
+    return AsyncClient(url, login, http=http, max_attempts=ATTEMPTS, max_seconds=retry_seconds)
+
+
+async def check_login(settings: Settings, url: str, login: Login) -> None:
+    """Notices a wrong address or login at once, and a key that can't upload. Raises RequestFailed and WrongUsage."""
+    if not isinstance(login, ApiKey):
+        await fetch_token(settings, url, login)
+        return
+    async with connect(settings, url, login, retry_seconds=0) as client:
+        try:
+            usage = await client.usage()
+        except httpx.InvalidURL as error:
+            raise _wrong_url(error) from None
+        except Refused as error:
+            if error.status in NOT_ACCEPTED:
+                # The service is busy, and the command will wait for it.
+                return
+            advice = f"check --api-key or {KEY_VARIABLE}" if error.status == 401 else "check --url"
+            raise RequestFailed(f"The API key wasn't accepted: {error} (asked {url}); {advice}") from None
+        except ImageProcessorError as error:
+            raise RequestFailed(str(error)) from None
+    if usage.get("role") == "reader":
+        raise RequestFailed("This API key can only read. Use one with the role user.")
+
+
+def _wrong_url(error: httpx.InvalidURL) -> WrongUsage:
+    return WrongUsage(f"--url: {error}; write the address as in http://localhost:3000")
+
+
+async def fetch_token(settings: Settings, url: str, login: IssuerLogin) -> str:
+    """Returns an access token, without waiting for a service that is unavailable. The arguments are those of `connect`. Raises
+    RequestFailed and WrongUsage."""
+    async with connect(settings, url, login, retry_seconds=0) as client:
+        try:
+            return await client.token()
+        except httpx.InvalidURL as error:
+            raise _wrong_url(error) from None
+        except Refused as error:
+            if login.token_url and error.slug == "not-found":
+                # This is a gateway, not an issuer. It says where tokens are.
+                return await fetch_token(settings, url, replace(login, token_url=None))
+            is_client = isinstance(login, ClientCredentials) or "client" in error.detail.lower()
+            options = "--client-id and --client-secret" if is_client else "--user and --password"
+            advice = f"; check {options}" if error.status in (400, 401, 403) else ""
+            raise RequestFailed(f"No token: {error} (asked {url}){advice}") from None
+        except ImageProcessorError as error:
+            raise RequestFailed(f"No token: {error}") from None
+
+
+async def token_from_issuer(settings: Settings, url: str | None, login: IssuerLogin) -> str:
+    """Returns an access token from Keycloak or the service at `url`, or else from the issuer in the settings. If they name
+    none, a running embedded service comes before the default."""
+    if settings.api_keys_only and not url:
+        raise RequestFailed("No token: API_KEYS_ONLY says that there is no issuer. Make a key: image-processor keys add NAME")
+    url = with_scheme(url) if url else _embedded_issuer(settings)
+    if url or not settings.oidc_issuer:
+        issuer = f"{url.rstrip('/')}/realms/{settings.keycloak_realm}" if url else settings.issuer
+        return await fetch_token(settings, url or issuer, replace(login, token_url=token_url_of(issuer)))
+    from common.wiring import discover_issuer
+
+    token_url = (await discover_issuer(settings)).token
+    if token_url is None:
+        raise RequestFailed(f"No token: {settings.issuer} names no token_endpoint")
+    scope = " ".join(settings.oidc_scopes if isinstance(login, Password) else settings.oidc_backend_scopes)
+    return await fetch_token(
+        settings, settings.issuer, replace(login, token_url=token_url, scope=scope, audience=settings.oidc_audience[0])
+    )
+
+
+def token_url_of(issuer: str) -> str:
+    return f"{issuer}/protocol/openid-connect/token"
+
+
+def with_scheme(url: str) -> str:
+    """Only this machine gets http, so that no password travels unencrypted by accident."""
+    if "://" in url:
+        return url
+    is_local = re.match(r"(localhost|127(\.\d+){3}|\[::1\])([:/]|$)", url, re.IGNORECASE)
+    return f"{'http' if is_local else 'https'}://{url}"
+
+
+def _embedded_issuer(settings: Settings) -> str | None:
+    """Returns the address of the service that `push` would find, if it has no outside issuer and the settings name none."""
+    if settings.oidc_issuer or settings.keycloak_public_url or "keycloak_url" in settings.model_fields_set:
+        return None
+    address = f"http://localhost:{settings.gateway_port}"
+    if not is_service(address):
+        address = service_using(settings.data_dir) or ""
+    with _local_client(5) as client, suppress(httpx.TransportError):
+        if address and client.get(f"{address}/realms/{settings.keycloak_realm}/protocol/openid-connect/certs").is_success:
+            return address
+        if address and _takes_only_keys(client.get(f"{address}/openapi.json")):
+            return address
+    return None
+
+
+def _takes_only_keys(description: httpx.Response) -> bool:
+    with suppress(ValueError, KeyError, TypeError):
+        return "realm" not in description.json()["components"]["securitySchemes"]
+    return False
+
+
+def is_service(address: str) -> bool:
+    """Returns whether a service listens there, and not another program. One that is too busy to respond counts."""
+    with _local_client(2) as client:
+        try:
+            return client.get(f"{address}/health").text == '{"status":"ok"}'
+        except httpx.TimeoutException:
+            return True
+        except httpx.TransportError:
+            return False
+
+
+def _local_client(timeout_seconds: float) -> httpx.Client:
+    """For plain HTTP to this machine. It trusts no CA, because loading them takes longer than the request."""
+    return httpx.Client(mounts=DIRECT, timeout=timeout_seconds, verify=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))

@@ -1,0 +1,211 @@
+"""`image-processor backup`: makes a folder hold what a server's folder held at one moment.
+
+It copies the database, then the objects that this copy names. Meanwhile the server keeps deleted objects for it. Only then does
+the copy replace the last backup's database, and only after that are the objects of deleted images removed. So an interrupted run
+leaves the last backup whole, and the next run needn't copy the same objects again.
+"""
+
+import fcntl
+import hashlib
+import os
+import shutil
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, nullcontext, suppress
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from uuid import uuid4
+
+import typer
+
+from cli.copying.folder import BLOBS, DATABASE, file_errors, mark_bucket_shared, sync, uses_bucket, write_durably
+from cli.copying.progress import Progress
+from cli.embedded.served_folder import LINK_KEY, RECORD, make_private
+from cli.embedded.settings import LOCK, UNFINISHED_BACKUP, service_using
+from cli.errors import RequestFailed
+from cli.text import counted
+from common.adapters.files import BACKUP_ID, holding_deleted, open_held
+from common.adapters.sql.snapshot import Snapshot, StoredObject, copy_database, open_snapshot
+from common.errors import Unavailable, WrongConfiguration
+from common.ports.blob_store import CHUNK_BYTES, Bucket
+
+SMALL_FILES = (LINK_KEY, RECORD, "issuer.pem")
+WORK = ".partial"
+# Each file waits for the disk, which serves several at once.
+THREADS = 8
+BATCH = 500
+
+
+def run_backup(data: Path, target: Path) -> None:
+    """Raises WrongConfiguration for a target that holds something else, Unavailable, or RequestFailed."""
+    with file_errors(), _prepared(data, target) as work:
+        has_bucket, copied, problems = uses_bucket(data), 0, 0
+        with nullcontext() if has_bucket else holding_deleted(data / BLOBS):
+            typer.echo("Copying the database …", err=True)
+            (work / DATABASE).touch(0o600)
+            copy_database(data / DATABASE, work / DATABASE)
+            with open_snapshot(work / DATABASE) as snapshot:
+                _check_is_later(snapshot, target)
+                images = snapshot.count_images()
+                if not has_bucket:
+                    copied, problems = _copy_objects(snapshot, data, target)
+        _publish(data, target)
+        removed = 0 if has_bucket else _remove_deleted(target)
+    done = f"{target} holds a backup of {counted(images, 'image')}"
+    if has_bucket:
+        typer.echo(f"{done}, but only their database. The pictures are in the bucket: back that up too.")
+    else:
+        typer.echo(f"{done}: {counted(copied, 'file')} copied, {removed} removed.")
+    if not (data / LINK_KEY).exists():
+        typer.echo("The folder has no link key. If you set LINK_KEYS, keep that too.")
+    if problems:
+        raise RequestFailed(f"The backup lacks {counted(problems, 'file')} that the server has lost or damaged.")
+
+
+@contextmanager
+def _prepared(data: Path, target: Path) -> Iterator[Path]:
+    """Locks the target, and yields an empty folder in it for unfinished files."""
+    if target.resolve().is_relative_to(data.resolve()):
+        raise WrongConfiguration("TARGET", f"{target} is within {data}. Choose a folder outside of it")
+    target.mkdir(0o700, parents=True, exist_ok=True)
+    handle = os.open(target, os.O_RDONLY)
+    try:
+        try:
+            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise WrongConfiguration("TARGET", f"another backup is writing to {target}. Wait until it has ended") from None
+        _adopt(data, target)
+        shutil.rmtree(target / WORK, ignore_errors=True)
+        for warning in make_private(target):
+            typer.echo(warning, err=True)
+        (target / WORK).mkdir(0o700)
+        try:
+            yield target / WORK
+        finally:
+            shutil.rmtree(target / WORK, ignore_errors=True)
+    finally:
+        os.close(handle)
+
+
+def _adopt(data: Path, target: Path) -> None:
+    """Makes an empty folder this server's backup. Refuses one with anything else than an unused backup of this server."""
+    if not (data / BACKUP_ID).exists():
+        write_durably(data / BACKUP_ID, uuid4().hex.encode())
+        # Root may run the first backup, and the server's user the next.
+        (data / BACKUP_ID).chmod(0o644)
+    identity = (data / BACKUP_ID).read_bytes()
+    if {path.name for path in target.iterdir()} <= {"lost+found", UNFINISHED_BACKUP, f"{BACKUP_ID}.partial"}:
+        (target / UNFINISHED_BACKUP).touch()
+        write_durably(target / BACKUP_ID, identity)
+    elif not (target / BACKUP_ID).exists() or (target / BACKUP_ID).read_bytes() != identity:
+        raise WrongConfiguration("TARGET", f"{target} is neither empty nor a backup of {data}. Choose another folder")
+    elif service_using(target) is not None:
+        raise WrongConfiguration("TARGET", f"a server is running on {target}. Choose another folder")
+    elif (target / LOCK).exists():
+        advice = f"Choose another folder, or remove {target / LOCK} to overwrite them"
+        raise WrongConfiguration("TARGET", f"a server has run on {target}, so it may have images of its own. {advice}")
+
+
+def _check_is_later(snapshot: Snapshot, target: Path) -> None:
+    """A server that has lost its database starts with an empty one, which must not replace the backup."""
+    if not (target / DATABASE).exists():
+        return
+    # A backup that can't be read is better replaced.
+    with suppress(Unavailable), open_snapshot(target / DATABASE, is_checked=True) as last:
+        advice = "The server may have lost data. Restore this backup, or choose another folder"
+        if last.database_id() != snapshot.database_id():
+            raise WrongConfiguration("TARGET", f"{target} holds another database than the server's. {advice}")
+        if last.count_events_ever() > snapshot.count_events_ever():
+            raise WrongConfiguration("TARGET", f"{target} holds a later state than the server's database. {advice}")
+
+
+def _copy_objects(snapshot: Snapshot, data: Path, target: Path) -> tuple[int, int]:
+    """Returns how many objects it has copied, and how many it couldn't."""
+    for bucket in Bucket:
+        (target / BLOBS).mkdir(0o700, exist_ok=True)
+        (target / BLOBS / bucket).mkdir(exist_ok=True)
+    progress, copied, objects = Progress("files", snapshot.count_objects()), 0, snapshot.objects()
+    with ThreadPoolExecutor(THREADS) as threads:
+        while batch := list(islice(objects, BATCH)):
+            new = [each for each in batch if not _is_there(each, target)]
+            for each, is_copied in zip(new, threads.map(partial(_copy, data, target), new), strict=True):
+                copied += is_copied
+                if not is_copied and each.is_required:
+                    progress.problem(f"lost or damaged: {each}")
+            progress.advance(len(batch))
+    if copied:
+        # For the files' names. Syncing each folder would take twice as long.
+        os.sync()
+    return copied, progress.problems
+
+
+def _is_there(stored: StoredObject, target: Path) -> bool:
+    try:
+        return Path(f"{target}/{BLOBS}/{stored}").stat().st_size == stored.size_bytes
+    except FileNotFoundError:
+        return False
+
+
+def _copy(data: Path, target: Path, stored: StoredObject) -> bool:
+    """Returns False if the object is missing, or differs from its row."""
+    unfinished, digest = target / WORK / uuid4().hex, hashlib.sha256()
+    try:
+        original = open_held(data / BLOBS, stored.bucket, stored.key)
+    except FileNotFoundError:
+        return False
+    with original, unfinished.open("xb") as copy:
+        while chunk := original.read(CHUNK_BYTES):
+            digest.update(chunk)
+            copy.write(chunk)
+        copy.flush()
+        os.fsync(copy.fileno())
+    if digest.hexdigest() != stored.sha256:
+        unfinished.unlink()
+        return False
+    path = target / BLOBS / str(stored)
+    path.parent.mkdir(exist_ok=True)
+    unfinished.replace(path)
+    return True
+
+
+def _publish(data: Path, target: Path) -> None:
+    if uses_bucket(data):
+        mark_bucket_shared(target)
+    for name in SMALL_FILES:
+        if (data / name).exists():
+            write_durably(target / name, (data / name).read_bytes())
+    sync(target / WORK / DATABASE)
+    # SQLite would apply the old database's log to the new one.
+    for suffix in ("-wal", "-shm", "-journal"):
+        (target / f"{DATABASE}{suffix}").unlink(missing_ok=True)
+    (target / WORK / DATABASE).replace(target / DATABASE)
+    sync(target)
+    (target / UNFINISHED_BACKUP).unlink(missing_ok=True)
+    sync(target)
+
+
+def _remove_deleted(target: Path) -> int:
+    """Removes the objects that the backup's database doesn't name, and returns how many."""
+    removed = 0
+    with open_snapshot(target / DATABASE, is_checked=True) as snapshot:
+        for bucket in Bucket:
+            root = f"{target / BLOBS / bucket}/"
+            for path in _files_in(root):
+                if not snapshot.names(bucket, key := path.removeprefix(root)):
+                    Path(path).unlink()
+                    removed += 1
+                    if "/" in key:
+                        with suppress(OSError):
+                            Path(path).parent.rmdir()
+    return removed
+
+
+def _files_in(folder: str) -> Iterator[str]:
+    """Unlike `os.walk`, this doesn't hold a folder's names in memory."""
+    with os.scandir(folder) as entries:
+        for entry in entries:
+            if entry.is_dir(follow_symlinks=False):
+                yield from _files_in(entry.path)
+            else:
+                yield entry.path

@@ -1,0 +1,233 @@
+"""Examine an installation for its operator: does each service do its work, do the clocks agree, does work pile up?
+
+Each examination really uses its service, and leaves nothing behind. All run at once, with the same time limit.
+"""
+
+import asyncio
+import tempfile
+import time
+from collections.abc import Awaitable, Callable, Container, Mapping
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from enum import StrEnum
+from pathlib import Path
+from uuid import uuid4
+
+from cli.embedded.check_objects import check_objects
+from common.errors import Full, ImageProcessorError, NotMigrated, Unavailable
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+
+# Leases and retries use the database's clock, and tokens the gateway's.
+CLOCK_SECONDS = 2.0
+# Workers look for due images every second.
+OVERDUE_SECONDS = 60.0
+
+
+class Level(StrEnum):
+    OK = "ok"
+    WARNING = "warning"
+    FAILED = "failed"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Finding:
+    """What an examination has found, and `advice` on what to do if it isn't ok. `examine` adds `what` was examined, and how many
+    `seconds` that took."""
+
+    detail: str
+    level: Level = Level.OK
+    advice: str = ""
+    what: str = ""
+    seconds: float = 0.0
+
+
+Examination = Callable[[], Awaitable[Finding]]
+
+
+async def examine(
+    ports: Ports,
+    time_limit_seconds: float,
+    *more: tuple[str, Examination],
+    without: Container[str] = (),
+    other_advice: Mapping[str, str] | None = None,
+) -> list[Finding]:
+    """Runs all examinations, and returns their findings. Raises no error if a service is unavailable. `more`: further
+    examinations, by name. `without`: those to leave out. `other_advice`: replaces entries of ADVICE."""
+    examinations: list[tuple[str, Examination]] = [
+        ("database", lambda: _responds(ports.images.check, "responds, and is migrated to this program's revision or a later one")),
+        ("clock", lambda: _clock(ports)),
+        ("object store", lambda: _object_store(ports)),
+        ("pictures", lambda: _pictures(ports)),
+        ("queue", lambda: _queue(ports)),
+        ("cache", lambda: _responds(ports.cache.check, "responds, and takes entries")),
+        ("identity provider", lambda: _responds(ports.tokens.check, "the realm's keys are known")),
+        ("backlog", lambda: _backlog(ports)),
+        *more,
+    ]
+    advice = ADVICE | {"queue": f"{ports.queue.advice} Uploads go on without it; work waits."} | dict(other_advice or {})
+    examinations = [each for each in examinations if each[0] not in without]
+
+    async def run(name: str, examination: Examination) -> Finding:
+        return await _limited(name, examination, time_limit_seconds, advice.get(name, ""))
+
+    # Redis has only a second to respond. On a busy machine, the others block the event loop for longer while they load CAs.
+    first: dict[str, asyncio.Task[Finding]] = {}
+    for name in (name for name in ("cache", "queue") if name not in without):
+        first[name] = asyncio.create_task(run(name, dict(examinations)[name]))
+        await asyncio.wait([first[name]], timeout=min(1.0, time_limit_seconds / 5))
+    found = await asyncio.gather(*(first.get(name) or run(name, each) for name, each in examinations))
+    failed = {each.what for each in found if each.level is Level.FAILED}
+    return [each for each in found if each.what not in failed or failed.isdisjoint(NEEDS.get(each.what, ()))]
+
+
+# If one of these has failed, the examination's own failure says nothing new.
+NEEDS = {"pictures": ("database", "object store"), "link key": ("database",)}
+
+
+# By the name of the examination, for a service that doesn't respond.
+ADVICE = {
+    "database": "Is PostgreSQL running, and POSTGRES_URL right?",
+    "clock": "See the database.",
+    "object store": "Is the object store running; are MINIO_ENDPOINT, its keys and their rights on both buckets right?",
+    "pictures": "See the database and the object store.",
+    "cache": "Is Redis running, and REDIS_URL right? Reads go on without it, more slowly.",
+    "identity provider": "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right? With another issuer, check OIDC_ISSUER.",
+    "backlog": "See the database.",
+}
+
+RIGHTS_ADVICE = "Does this account have the rights that docs/operations/security.md lists?"
+# Advice by a part of an adapter's reason, which contains what OpenSSL or the service said.
+REASONS = {
+    **dict.fromkeys(("permission denied", "AccessDenied", "ACCESS_REFUSED - access", "NoPermissionError"), RIGHTS_ADVICE),
+    "is the virtual host wrong": "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
+    "docs/operations/security.md lists them.",
+    "CERTIFICATE_VERIFY_FAILED": "Is its certificate by a CA in TLS_CA_FILE, and for the host name in the setting?",
+    "WRONG_VERSION_NUMBER": "It responds, but not in TLS: is this its TLS port, and TLS turned on there?",
+    "rejected SSL upgrade": "It responds, but has no TLS: is ssl turned on there?",
+    "during the TLS handshake": "Is this its TLS port, and TLS turned on there? If Kafka has no TLS, set KAFKA_TLS=false.",
+    "responds in TLS": "Set KAFKA_TLS=true, or name a port without TLS in KAFKA_BROKERS.",
+    "request without SASL": "It probably wants an account. Set KAFKA_USERNAME, KAFKA_PASSWORD and KAFKA_SASL_MECHANISM.",
+    "SaslAuthenticationFailed": "Are KAFKA_USERNAME and KAFKA_PASSWORD right, and is the account made for KAFKA_SASL_MECHANISM?",
+    "UnsupportedSaslMechanism": "Set KAFKA_SASL_MECHANISM to one that Kafka has enabled: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.",
+    "IllegalSaslState": "This port has no SASL: name Kafka's SASL port in KAFKA_BROKERS, or unset KAFKA_USERNAME.",
+    "[SSL": "TLS cannot be agreed on: are its versions, ciphers and, where asked for, the client's certificate right?",
+}
+
+
+def advice_on(reason: str) -> str:
+    """Returns advice on what an adapter's reason says, or an empty text."""
+    return next((advice for words, advice in REASONS.items() if words in reason), "")
+
+
+async def _limited(name: str, examination: Examination, seconds: float, if_unavailable: str) -> Finding:
+    started = time.monotonic()
+    try:
+        async with asyncio.timeout(seconds):
+            found = await examination()
+    except Exception as error:  # noqa: BLE001 - whatever one service raises, the other examinations go on
+        detail, advice = _explained(error, seconds, if_unavailable)
+        found = Finding(level=Level.FAILED, detail=detail, advice=advice)
+    return replace(found, what=name, seconds=time.monotonic() - started)
+
+
+def _explained(error: Exception, seconds: float, if_unavailable: str) -> tuple[str, str]:
+    """Returns what is wrong, and advice."""
+    match error:
+        case NotMigrated():
+            return error.detail, "Run: image-processor migrate"
+        case Full():
+            return error.reason, "Make room: its memory or disk has run low."
+        case Unavailable():
+            return error.reason, advice_on(error.reason) or if_unavailable
+        case TimeoutError():
+            return f"no response in {seconds:g} s", if_unavailable
+        case ImageProcessorError():
+            return error.detail, ""
+        case _:
+            return " ".join(str(error).split("\n", 1)[0].split()) or type(error).__name__, RIGHTS_ADVICE
+
+
+async def _responds(check: Callable[[], Awaitable[None]], detail: str) -> Finding:
+    await check()
+    return Finding(detail=detail)
+
+
+async def _clock(ports: Ports) -> Finding:
+    before = datetime.now(UTC)
+    there = await ports.upkeep.now()
+    after = datetime.now(UTC)
+    ahead = max((there - after).total_seconds(), 0.0) - max((before - there).total_seconds(), 0.0)
+    if abs(ahead) > CLOCK_SECONDS:
+        detail = f"the database's clock is {abs(ahead):.1f} s {'ahead of' if ahead > 0 else 'behind'} this machine's"
+        advice = "Set both clocks by NTP. Leases and retries use the database's clock, and tokens this machine's."
+        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+    return Finding(detail="the database's and this machine's agree")
+
+
+async def _object_store(ports: Ports) -> Finding:
+    await ports.blobs.check()
+    key = f"doctor/{uuid4()}"
+    with tempfile.TemporaryDirectory() as folder:
+        source, target = Path(folder, "source"), Path(folder, "target")
+        await asyncio.to_thread(source.write_bytes, b"written by image-processor doctor")
+        for bucket in Bucket:
+            await ports.blobs.put(bucket, key, source, "text/plain")
+            try:
+                await ports.blobs.fetch(bucket, key, target)
+            finally:
+                await ports.blobs.delete(bucket, key)
+    return Finding(detail="stores, returns and deletes objects in both buckets")
+
+
+async def _pictures(ports: Ports) -> Finding:
+    await ports.images.check()  # without its tables there is nothing to ask
+    sample = await check_objects(ports)
+    if sample.lost:
+        detail = f"the store lacks the files of {len(sample.lost)} of {sample.checked} sampled images, such as {sample.lost[0]}"
+        advice = (
+            "Are the buckets' names, S3_PREFIX and the endpoint those that the images were stored with, or is the right folder "
+            "mounted? If they are, list the images that need a backup: image-processor sweep --dry-run"
+        )
+        return Finding(level=Level.FAILED, detail=detail, advice=advice)
+    if sample.has_only_objects:
+        advice = "Is this the right database? Check POSTGRES_URL or --data. If the pictures are another service's, set S3_PREFIX."
+        return Finding(level=Level.WARNING, detail="the store has pictures, but the database has no image", advice=advice)
+    if not sample.checked:
+        return Finding(detail="found no finished upload to check; if there should be some, check POSTGRES_URL or --data")
+    return Finding(detail=f"the store has the files of every sampled image ({sample.checked})")
+
+
+async def _queue(ports: Ports) -> Finding:
+    await ports.queue.check()
+    if ports.gauge is None:
+        return Finding(detail="responds")
+    depths = await ports.gauge.depths()
+    waiting = ", ".join(f"{count} {name}" for name, count in depths.items() if name != "dead")
+    if (dead := depths["dead"]) and ports.dead_letters is None:
+        detail = f"{dead} messages that no worker could read were set aside (waiting: {waiting})"
+        advice = "Does another program write to the queues? docs/operations/brokers.md says how to read the messages."
+        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+    if dead:
+        detail = f"images.dead holds {dead} messages of failed images (waiting: {waiting})"
+        advice = "See which images failed: image-processor failed list. Then purge images.dead in RabbitMQ's console."
+        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+    return Finding(detail=f"responds, and has the right queues (waiting: {waiting})")
+
+
+async def _backlog(ports: Ports) -> Finding:
+    await ports.images.check()  # without its tables there is nothing to ask
+    backlog = await ports.upkeep.backlog()
+    waiting = ", ".join(f"{count} {status}{_since(backlog.oldest_seconds[status])}" for status, count in backlog.images.items())
+    if backlog.overdue_seconds > OVERDUE_SECONDS:
+        return Finding(
+            level=Level.WARNING,
+            detail=f"images have been due for {backlog.overdue_seconds:.0f} s, and no worker puts them on the queue ({waiting})",
+            advice="Is a worker running, and can it reach the database and the queue?",
+        )
+    return Finding(detail=waiting)
+
+
+def _since(seconds: float) -> str:
+    """Returns when the image that has waited longest was uploaded, as text."""
+    return f" since {datetime.now(UTC) - timedelta(seconds=seconds):%Y-%m-%d %H:%M:%S} UTC" if seconds else ""

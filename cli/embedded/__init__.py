@@ -1,0 +1,1 @@
+"""What `standalone` and `serve` need in order to run everything in one process."""

@@ -1,0 +1,71 @@
+"""Check on a sample whether the database and the object store belong together.
+
+The cost doesn't grow with the number of images. `sweep` compares all rows and objects.
+"""
+
+import asyncio
+import time
+from contextlib import aclosing
+from dataclasses import dataclass
+from uuid import UUID
+
+from common.domain.job import Job
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from worker.upkeep.sweep import KEYS, is_whole
+
+# The sample is taken at this many points in time, between the oldest image and now.
+PLACES = 8
+ROWS_PER_PLACE = 100
+IMAGES_PER_PLACE = 3
+# An id has its time in milliseconds above these bits.
+_TIME_SHIFT = 80
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ObjectSample:
+    """The result of `check_objects`.
+
+    `checked`: how many images were checked. `lost`: the images whose file or result isn't in the store.
+
+    `has_only_objects`: the database has no image, but the store has pictures."""
+
+    checked: int = 0
+    lost: tuple[UUID, ...] = ()
+    has_only_objects: bool = False
+
+
+async def check_objects(ports: Ports) -> ObjectSample:
+    """Looks up the objects of a few finished images. Sources' copies are caches, and don't count. Raises Unavailable."""
+    oldest = await ports.upkeep.scan(None, ROWS_PER_PLACE)
+    if not oldest:
+        return ObjectSample(has_only_objects=await _has_picture(ports))
+    start = oldest[0].id.int >> _TIME_SHIFT
+    span = max(0, int(time.time() * 1000) - start)
+    sample: dict[UUID, Job] = {}
+    for place in range(PLACES):
+        after = UUID(int=(start + span * place // PLACES) << _TIME_SHIFT)
+        rows = await ports.upkeep.scan(after, ROWS_PER_PLACE) if place else oldest
+        uploads = [row for row in rows if row.is_first and row.state.has_outcome and not row.upload.is_copy]
+        sample |= {row.id: row for row in uploads[: IMAGES_PER_PLACE - 1] + uploads[-1:]}
+    # All end before an error is raised, so that no read is left running.
+    outcomes = await asyncio.gather(*(_has_lost_object(ports, row) for row in sample.values()), return_exceptions=True)
+    for outcome in outcomes:
+        if isinstance(outcome, BaseException):
+            raise outcome
+    return ObjectSample(checked=len(sample), lost=tuple(each for each, is_lost in zip(sample, outcomes, strict=True) if is_lost))
+
+
+async def _has_lost_object(ports: Ports, row: Job) -> bool:
+    if await is_whole(ports, row):
+        return False
+    # The image may have been deleted or retried meanwhile.
+    job = await ports.images.job(row.id)
+    return job is not None and job.state.has_outcome and not await is_whole(ports, job)
+
+
+async def _has_picture(ports: Ports) -> bool:
+    async with aclosing(ports.blobs.keys(Bucket.RAW)) as keys:
+        first = await anext(keys, "")
+    # The first upload may have arrived meanwhile.
+    return bool(KEYS[Bucket.RAW].fullmatch(first)) and not await ports.upkeep.scan(None, 1)

@@ -1,0 +1,66 @@
+"""Runs the gateway and the worker in one process, for `serve` and `standalone`."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from typing import TYPE_CHECKING
+
+from cli.embedded.source_record import record_sources
+from common.config.settings import Settings
+from common.errors import Unavailable
+from common.observability.telemetry import log
+from common.ports import Ports
+from common.runtime.serving import listen, serve
+from common.wiring import open_ports
+from gateway.app import create_app
+from gateway.server import LimitedProtocol
+from gateway.tickets.routes.bucket_cors import applying_bucket_cors
+from worker.app import open_renderer, run_worker
+
+if TYPE_CHECKING:
+    from common.adapters.dev_issuer import DevIssuer
+
+
+@asynccontextmanager
+async def running_service(
+    settings: Settings, stop: asyncio.Event, prepare: Callable[[Settings], "DevIssuer | None"]
+) -> AsyncIterator[Ports]:
+    """Runs the gateway and the worker. The caller holds the folder's lock. `prepare`: migrates, and returns a built-in issuer."""
+    listener = listen(settings.gateway_host, settings.gateway_port, "--port")
+    record_sources(settings)
+    # The render processes take as long to start as the database and the key to be made.
+    preparing = asyncio.create_task(asyncio.to_thread(prepare, settings))
+    async with (
+        open_renderer(settings) as renderer,
+        open_ports(settings, issuer := await preparing, shares_keys=True) as ports,
+        applying_bucket_cors(settings, ports.blobs),
+    ):
+        try:
+            await ports.dispatch.make_all_due()
+        except Unavailable as error:
+            # On a full disk, stored pictures can still be served. The dispatcher finds the jobs when they are due.
+            log.warning("unfinished images go on later", reason=error.reason)
+        if settings.storage_type == "local":
+            # Creates the buckets. A read from a folder without them counts as an outage.
+            with suppress(Unavailable):
+                await ports.blobs.check()
+        LimitedProtocol.max_memory_bytes = settings.max_connections_bytes
+        async with asyncio.TaskGroup() as tasks:
+            gateway_drained = asyncio.Event()
+            tasks.create_task(run_worker(settings, ports, renderer, gateway_drained, with_health=False))
+            app = create_app(settings, ports, issuer, stop)
+
+            async def serve_and_close() -> None:
+                await serve(app, listener, stop, settings.shutdown_seconds, LimitedProtocol)
+                await app.state.gateway.sources.flush()
+
+            gateway = tasks.create_task(serve_and_close())
+            gateway.add_done_callback(lambda _: gateway_drained.set())
+            try:
+                yield ports
+            finally:
+                stop.set()
+
+
+def address_of(settings: Settings) -> str:
+    return f"http://localhost:{settings.gateway_port}"

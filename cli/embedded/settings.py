@@ -1,0 +1,126 @@
+"""The embedded mode's settings, and the lock on its folder. Commands use them without importing the gateway and the worker."""
+
+import fcntl
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from cli.embedded.served_folder import DATABASE, ensure_temporary_folder, is_served
+from cli.embedded.server_settings import configured_settings, server_settings
+from common.adapters.sql.sqlite_files import check_version, has_foreign_log
+from common.config.settings import Settings, as_draft, load, load_draft
+from common.errors import WrongConfiguration
+
+LOCK = "lock"
+# In the target of a first backup, until that is whole.
+UNFINISHED_BACKUP = "unfinished-backup"
+
+
+def embedded_settings(port: int | None = None, data: Path | None = None, **more: object) -> Settings:
+    """Returns settings for the embedded mode. `more`: other settings. Raises WrongConfiguration with ENVIRONMENT=production."""
+    configured = load_draft(mode="embedded", **({"data_dir": data} if data else {}))
+    port, data = port or configured.gateway_port, data or configured.data_dir
+    url = f"http://localhost:{port}"
+    return load(
+        mode="embedded",
+        gateway_host="127.0.0.1",
+        gateway_port=port,
+        storage_type="local",
+        storage_path=data / "blobs",
+        data_dir=data,
+        public_url=url,
+        oidc_issuer=None,
+        oidc_roles_claim="realm_access.roles",
+        oidc_owner_claim="sub",
+        keycloak_url=url,
+        keycloak_public_url=url,
+        keycloak_realm="ImageProcessor",
+        keycloak_client_id="api-gateway-client",
+        log_level=configured.log_level if "log_level" in configured.model_fields_set else "warning",
+        **more,
+    )
+
+
+def folder_settings(data: Path) -> Settings:
+    """Returns the settings with which a command opens a data folder of `serve` or `standalone`, also while that runs.
+
+    A folder in which neither has started counts as one of `serve`. Raises WrongConfiguration."""
+    check_is_whole(data)
+    # Links need the port on which the service runs.
+    port = urlsplit(service_using(data) or "").port
+    if is_served(data):
+        ensure_temporary_folder(data)
+    configured = configured_settings(data_dir=data, gateway_port=port)
+    # For `transfer`, the settings describe the target. So they aren't unused, and the folder says where its own pictures are.
+    with as_draft():
+        if is_served(data) or not (data / "issuer.pem").exists():
+            return server_settings(configured, prefers_record=True)
+        return embedded_settings(port, data)
+
+
+def on_free_port(settings: Settings) -> Settings:
+    """Returns embedded settings for a service that runs only for a while. Its links outlive it, so they keep the usual port."""
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        port = probe.getsockname()[1]
+    usual = f"http://localhost:{settings.gateway_port}"
+    return embedded_settings(port, settings.data_dir).model_copy(update={"public_url": usual})
+
+
+@contextmanager
+def only_user_of(data: Path, address: str, mode: int = 0o777) -> Iterator[None]:
+    """Raises WrongConfiguration if another process uses the folder. Each would think that nobody else works on its images.
+
+    `mode`: the permissions of a new folder."""
+    check_is_whole(data)
+    try:
+        data.mkdir(mode, parents=True, exist_ok=True)
+        lock = (data / LOCK).open("a")
+    except OSError as error:
+        raise WrongConfiguration("--data", f"cannot use {data}: {error.strerror}") from None
+    with lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError:
+            other = service_using(data)
+            user = f"the service at {other}. Use that one" if other else "another process. Wait until it has ended"
+            raise WrongConfiguration("--data", f"{data} is in use by {user}, or choose another folder") from None
+        # Not rewritten without need, so that a restart works on a full disk.
+        if (data / LOCK).read_text() != address:
+            lock.truncate(0)
+            lock.write(address)
+            lock.flush()
+        yield
+
+
+def check_is_whole(data: Path) -> None:
+    """Checks that the data folder is safe to open.
+
+    Raises WrongConfiguration if SQLite is too old, or if opening the folder would lose images.
+
+    Call this before the process connects to the database."""
+    check_version()
+    if os.path.exists(data / UNFINISHED_BACKUP):  # noqa: PTH110 - Path.exists raises an error for a folder that can't be read
+        raise WrongConfiguration("--data", f"{data} is an unfinished backup. Run `backup` again, or use another one")
+    if has_foreign_log(database := data / DATABASE):
+        raise WrongConfiguration(
+            "--data",
+            f"{database} is a backup, but the log beside it belongs to the database that it replaced, and would corrupt it. "
+            f"Stop the server if it runs. Then remove {database}-wal and {database}-shm, and try again",
+        )
+
+
+def service_using(data: Path) -> str | None:
+    """Returns the address of the embedded service that uses the folder, or None. The address is empty if the service isn't for
+    others."""
+    try:
+        with (data / LOCK).open() as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return (data / LOCK).read_text()
+    except OSError:
+        pass
+    return None

@@ -1,0 +1,95 @@
+"""`--source`: sources that are named on the command line, and the URLs that the start message shows."""
+
+import os
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+from urllib.parse import quote, unquote
+
+from cli.embedded.settings import embedded_settings
+from common.config.one_source import NAME, OneSource, read_source
+from common.config.own_files import own_folders
+from common.config.settings import Settings
+from common.domain.source import PREFIX, decoded_path
+from common.errors import ImageNotFound, WrongConfiguration
+
+OPTION = "--source"
+# The search for an example must not delay the start.
+MAX_SEARCHED = 500
+
+
+def with_sources(settings: Settings, options: Sequence[str]) -> Settings:
+    """Returns the embedded settings with a public source for each `NAME=ORIGIN` or `ORIGIN`. Raises WrongConfiguration."""
+    if not options:
+        return settings
+    sources = named_sources(settings.sources, options, is_public=True)
+    try:
+        return embedded_settings(settings.gateway_port, settings.data_dir, sources=sources)
+    except WrongConfiguration as error:
+        raise WrongConfiguration(OPTION, error.detail.removeprefix("SOURCES: ")) from None
+
+
+def named_sources(known: Mapping[str, OneSource], options: Sequence[str], *, is_public: bool) -> dict[str, OneSource]:
+    """Returns the known sources, and one for each option. Raises WrongConfiguration."""
+    sources = dict(known)
+    for option in options:
+        name, source = _named(option, is_public)
+        if name in sources:
+            raise WrongConfiguration(OPTION, f"there already is a source {name}; give this one another name, as in NAME=FOLDER")
+        sources[name] = source
+    return sources
+
+
+def _named(option: str, is_public: bool) -> tuple[str, OneSource]:
+    name, has_name, origin = option.partition("=")
+    if not has_name or "/" in name or os.path.isdir(option):  # noqa: PTH112 - Path.is_dir raises an error for a long name
+        name, origin = "", option
+    if name and not NAME.fullmatch(name):
+        raise WrongConfiguration(OPTION, "a name may have 1 to 64 letters, digits, _ and -, as in photos=./photos")
+    try:
+        source = read_source({"origin": origin, "public": is_public})
+    except ValueError as error:
+        raise WrongConfiguration(OPTION, str(error)) from None
+    if not source.address:
+        raise WrongConfiguration(OPTION, "name a folder or an address, as in photos=./photos")
+    if source.folder and not os.path.isdir(source.folder):  # noqa: PTH112 - as above
+        raise WrongConfiguration(OPTION, f"there is no folder {source.folder}; name one that has pictures, as in photos=./photos")
+    last = source.address.rstrip("/").rpartition("/")[2]
+    return name or re.sub(r"[^A-Za-z0-9_-]+", "-", unquote(last)).strip("-")[:64] or "pictures", source
+
+
+def how_to_see(settings: Settings) -> str:
+    """Returns a paragraph with a URL for each public source, or an empty text."""
+    lines = []
+    for name, source in settings.sources.items():
+        if source.public:
+            path = _example(source.folder, own_folders(source, settings, settings.embedded_dir)) if source.folder else None
+            note = "" if path else f"   (PATH: a picture in {source.address})" if source.address else "   (PATH: a key's end)"
+            lines.append(f"  {settings.base_url}{PREFIX}{name}/{path or 'PATH'}?w=400{note}\n")
+    return f"\nSee a source's pictures by their path, in any size:\n\n{''.join(lines)}" if lines else ""
+
+
+def _example(root: Path, hidden: Sequence[Path]) -> str | None:
+    """Returns the encoded path of a picture that the source shows."""
+    from cli.push.finding import is_picture  # its package imports the client, which `serve` doesn't need
+
+    for file in islice(_entries(root, {os.path.realpath(folder) for folder in hidden}), MAX_SEARCHED):
+        with suppress(OSError, UnicodeError, ImageNotFound):
+            if not file.is_symlink() and is_picture(file):
+                return quote(decoded_path(quote(file.relative_to(root).as_posix())))
+    return None
+
+
+def _entries(root: Path, hidden: set[str]) -> Iterator[Path]:
+    """Also yields folders, so that a limit on the entries limits the search."""
+    from cli.push.finding import is_left_out
+
+    for parent, folders, files in os.walk(root):
+        if os.path.realpath(parent) in hidden:
+            folders.clear()
+            continue
+        folders[:] = sorted(name for name in folders if not is_left_out(Path(name), ()))
+        yield Path(parent)
+        yield from (Path(parent, name) for name in sorted(files) if not name.startswith("."))

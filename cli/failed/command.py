@@ -1,0 +1,162 @@
+"""`image-processor failed`: lists, shows and retries failed images. It reads the database alone, so it works without RabbitMQ."""
+
+import json
+import re
+import sys
+from collections import Counter
+from contextlib import aclosing
+from dataclasses import asdict
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Annotated, Any
+from uuid import UUID
+
+import typer
+
+from cli.errors import RequestFailed, WrongUsage
+from cli.installation import DATA, quiet_settings, run_with_ports
+from cli.text import counted, printable
+from common.domain.job import Job, image_of
+from common.domain.rendition import FailureCode
+
+if TYPE_CHECKING:
+    from common.ports import Ports
+
+_AGE = re.compile(r"([0-9]{1,6})([smhdw])")
+_UNITS = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
+
+app = typer.Typer(help="List failed images, show why they failed, and retry them.", no_args_is_help=True)
+
+
+def parse_age(text: str) -> timedelta:
+    found = _AGE.fullmatch(text)
+    if found is None:
+        raise typer.BadParameter("must be a number followed by s, m, h, d or w, such as 30m, 12h or 7d")
+    return timedelta(**{_UNITS[found[2]]: int(found[1])})
+
+
+CODES = Annotated[list[FailureCode] | None, typer.Option("--code", help="only images with this error code; repeatable")]
+OWNER = Annotated[str | None, typer.Option(metavar="SUBJECT", help="only images of this user (the token's `sub`)")]
+NEWER = Annotated[
+    timedelta | None,
+    typer.Option(parser=parse_age, metavar="AGE", help="only images that failed within this time, such as 30m, 12h or 7d"),
+]
+
+
+@app.command("list")
+def list_(
+    code: CODES = None,
+    owner: OWNER = None,
+    newer_than: NEWER = None,
+    limit: Annotated[int | None, typer.Option(min=1, help="list at most this many; default: all")] = None,
+    as_json: Annotated[bool, typer.Option("--json", help="print JSON lines on a terminal, too")] = False,
+    data: DATA = None,
+) -> None:
+    """List failed images, the newest upload first.
+
+    Prints a table on a terminal, and otherwise one JSON object a line with every field of the image."""
+    from cli.failed.retry_failed import FailedFilter, find_failed
+
+    criteria = FailedFilter(codes=frozenset(code or ()), owner=owner, newer_than=newer_than)
+    write = to_json if as_json or not sys.stdout.isatty() else to_row
+
+    async def read(ports: "Ports") -> None:
+        async with aclosing(find_failed(ports, criteria)) as images:
+            count = 0
+            async for image in images:
+                typer.echo(write(image))
+                count += 1
+                if count == limit:
+                    return
+
+    run_with_ports(quiet_settings(data), read)
+
+
+@app.command()
+def show(
+    image_id: Annotated[UUID, typer.Argument(metavar="ID")],
+    data: DATA = None,
+) -> None:
+    """Show everything that the database knows about an image of any status, such as its errors and attempts, as JSON."""
+    from cli.failed.retry_failed import find_jobs
+
+    jobs = run_with_ports(quiet_settings(data), lambda ports: find_jobs(ports, image_id))
+    if not jobs:
+        raise RequestFailed(f"There is no image {image_id}. `image-processor failed list` shows the failed ones.")
+    typer.echo(to_json(*jobs, indent=2))
+
+
+@app.command()
+def retry(
+    image_ids: Annotated[list[UUID] | None, typer.Argument(metavar="[ID]...")] = None,
+    code: CODES = None,
+    owner: OWNER = None,
+    newer_than: NEWER = None,
+    every: Annotated[bool, typer.Option("--all", help="retry every failed image")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="only say which images would be retried")] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="do not ask")] = False,
+    data: DATA = None,
+) -> None:
+    """Process failed images again, with all their attempts.
+
+    Safe to repeat, and for several people at once: an image that isn't failed any more is left alone."""
+    from cli.failed.retry_failed import FailedFilter, find_failed, retry_failed
+
+    criteria = FailedFilter(ids=frozenset(image_ids or ()), codes=frozenset(code or ()), owner=owner, newer_than=newer_than)
+    if criteria == FailedFilter() and not every:
+        raise WrongUsage("Say which images to retry: by their ids, by --code, --owner or --newer-than, or --all.")
+    if not (yes or dry_run or sys.stdin.isatty()):
+        raise WrongUsage("There is no terminal to ask on: add --yes, or --dry-run to see which images would be retried.")
+    settings = quiet_settings(data)
+
+    async def find(ports: "Ports") -> dict[UUID, str]:
+        async with aclosing(find_failed(ports, criteria)) as images:
+            return {image.id: image.failure.code async for image in images if image.failure is not None}
+
+    found = run_with_ports(settings, find)
+    codes = ", ".join(f"{count} {name}" for name, count in Counter(found.values()).most_common())
+    typer.echo(f"{counted(len(found), 'failed image')} to retry{f' ({codes})' if found else ''}.")
+    if not found or dry_run or not (yes or typer.confirm("Retry?")):
+        return
+    retried = 0
+
+    async def retry_all(ports: "Ports") -> None:
+        nonlocal retried
+        for image_id in found:
+            retried += await retry_failed(ports, image_id)
+
+    try:
+        run_with_ports(settings, retry_all)
+    finally:
+        # After an error, too: the same command retries the rest.
+        typer.echo(f"{counted(retried, 'image')} queued again.")
+
+
+def to_json(job: Job, *further: Job, indent: int | None = None) -> str:
+    """Returns every field of a job and its upload, in ASCII. With `further` jobs, adds their joint state and `rows`."""
+    shown = _flat(job)
+    if further:
+        image = asdict(image_of([job, *further]))
+        shown |= {name: image[name] for name in ("status", "failure", "completed_at", "updated_at", "version")}
+        shown["rows"] = [_flat(each) for each in (job, *further)]
+    return json.dumps(shown, default=lambda value: value.isoformat() if isinstance(value, datetime) else str(value), indent=indent)
+
+
+def _flat(job: Job) -> dict[str, Any]:
+    """Operators' scripts rely on these names."""
+    own = asdict(job)
+    upload, has_others = own.pop("upload"), own.pop("has_others")
+    own["deaths"] = own.pop("crashes")
+    del own["has_message"], own["is_finished"]
+    return {
+        **upload,
+        **own,
+        "upload_id": None if job.is_first else job.image_id,
+        "has_more": job.is_first and has_others,
+        "rows": [],
+    }
+
+
+def to_row(image: Job) -> str:
+    """Returns the image as a row of a table: its id, when and why it failed, and after how many attempts."""
+    code, detail = (image.failure.code, image.failure.detail) if image.failure else ("", "")
+    return printable(f"{image.id}  {image.updated_at:%Y-%m-%d %H:%M:%SZ}  {code:<18}  {image.attempts:>3}  {detail}")

@@ -1,0 +1,73 @@
+"""Find failed images and process them again, for operators."""
+
+from collections.abc import AsyncGenerator
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from uuid import UUID
+
+from common.domain.job import Job
+from common.observability.telemetry import about, log
+from common.ports import Ports
+from common.usecases.announce import announce
+
+PAGE = 100
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FailedFilter:
+    """Which failed images an operator means: those that match every field. An empty field matches all.
+
+    `newer_than`: the time since the failure, by the database's clock."""
+
+    ids: frozenset[UUID] = frozenset()
+    codes: frozenset[str] = frozenset()
+    owner: str | None = None
+    newer_than: timedelta | None = None
+
+    def matches(self, job: Job, now: datetime) -> bool:
+        return (
+            job.failure is not None
+            and (not self.codes or job.failure.code in self.codes)
+            and (self.owner is None or job.owner == self.owner)
+            and (self.newer_than is None or now - job.updated_at < self.newer_than)
+        )
+
+
+async def find_jobs(ports: Ports, image_id: UUID) -> list[Job]:
+    """Returns the jobs of an image's renditions. For the id of a further rendition, returns its job alone. Raises Unavailable."""
+    image = await ports.images.get(image_id)
+    ids = [each.id for each in image.renditions] if image else []
+    # A replacement without renditions has a job, too.
+    if image is None or (image.first is None and image.replaces):
+        ids.insert(0, image_id)
+    return [job for job_id in ids if (job := await ports.images.job(job_id))]
+
+
+async def find_failed(ports: Ports, criteria: FailedFilter) -> AsyncGenerator[Job, None]:
+    """Yields the matching jobs, the newest upload first. Raises Unavailable."""
+    now = await ports.upkeep.now()
+    if criteria.ids:
+        for image_id in sorted(criteria.ids, reverse=True):
+            for job in await find_jobs(ports, image_id):
+                if criteria.matches(job, now):
+                    yield job
+        return
+    before: UUID | None = None
+    while jobs := await ports.catalog.failures(owner=criteria.owner, before=before, limit=PAGE):
+        for job in jobs:
+            if criteria.matches(job, now):
+                yield job
+        before = jobs[-1].id
+
+
+async def retry_failed(ports: Ports, job_id: UUID) -> bool:
+    """Queues a failed rendition again, with all its attempts. The dispatcher of any worker publishes its message.
+
+    Safe to repeat: returns False, and changes nothing, if it isn't failed any more. Raises Unavailable."""
+    job = await ports.jobs.retry_failed(job_id)
+    if job is None:
+        return False
+    await announce(ports, job)
+    with about(job):
+        log.info("failed image queued again")
+    return True

@@ -1,1 +1,0 @@
-"""API keys, which an operator makes."""

@@ -1,1 +1,0 @@
-"""Archives: many originals in one download."""

@@ -1,0 +1,118 @@
+"""Fetch an image's file from the store, and check that it is unchanged."""
+
+import asyncio
+import hashlib
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import cache
+from pathlib import Path
+from uuid import UUID, uuid4
+from weakref import WeakValueDictionary
+
+from common.domain.image import RawObject, Upload
+from common.domain.rendition import FailureCode
+from common.errors import DISK_FULL, BlobNotFound, Full, PictureRefused, RenderInterrupted
+from common.ports import Ports
+from common.ports.blob_store import IN_MEMORY_BYTES, Bucket
+
+# A worker keeps this many files of marks in its memory, and this many bytes. The latest one stays whatever its size.
+MAX_CACHED_MARKS = 1000
+MAX_CACHED_BYTES = 32 << 20
+
+NewPath = Callable[[], Path]
+
+
+@contextmanager
+def temporary_paths() -> Iterator[NewPath]:
+    """Yields a function that names a new temporary file. The files are removed at the end of the block."""
+    with ExitStack() as closing:
+        # A cancelled copy may still write for a moment. Such a file goes with the process's other temporary files.
+        folder = cache(lambda: closing.enter_context(tempfile.TemporaryDirectory(prefix="image-", ignore_cleanup_errors=True)))
+        yield lambda: Path(folder(), uuid4().hex)
+
+
+@contextmanager
+def full_disk_is_an_outage() -> Iterator[None]:
+    """Turns the error of a full disk into Full."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in DISK_FULL:
+            raise
+        raise Full("disk of the worker", str(error)) from error
+
+
+async def fetch_file(ports: Ports, file: RawObject, new_path: NewPath) -> Path | bytes:
+    """Returns the file's bytes, up to IN_MEMORY_BYTES. Writes a larger file to the path that `new_path` returns, and returns that.
+
+    Raises BlobNotFound, Unavailable, and RenderInterrupted if the store returns other bytes than were uploaded."""
+    content: Path | bytes
+    if file.size_bytes <= IN_MEMORY_BYTES:
+        # One more byte shows an object that has grown.
+        content = await ports.blobs.read(Bucket.RAW, file.key, file.size_bytes + 1)
+        sha256 = hashlib.sha256(content).hexdigest()
+    else:
+        content = new_path()
+        sha256 = await ports.blobs.fetch(Bucket.RAW, file.key, content)
+    if sha256 != file.sha256:  # the result would be another picture's
+        detail = "The object store gives back other bytes than were uploaded. Upload it again."
+        raise RenderInterrupted(FailureCode.SOURCE_MISSING, detail)
+    return content
+
+
+class MarkFiles:
+    """The files of the watermarks that a worker has used lately. The caller decides who may have one."""
+
+    def __init__(self) -> None:
+        # By key. The least recently used comes first.
+        self._cached: dict[str, bytes] = {}
+        self._fetching: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+
+    async def fetch(self, ports: Ports, mark: RawObject, new_path: NewPath) -> Path | bytes:
+        """Returns the file, as `fetch_file` does.
+
+        Raises PictureRefused if it is gone, Unavailable, and RenderInterrupted if the store returns other bytes."""
+        async with self._fetching.setdefault(mark.key, asyncio.Lock()):
+            cached = self._cached.pop(mark.key, None)
+            if cached is None:
+                fetched = await _fetch_mark(ports, mark, new_path)
+                self._cache(mark.key, fetched if isinstance(fetched, bytes) else await asyncio.to_thread(fetched.read_bytes))
+                return fetched
+            self._cache(mark.key, cached)
+        if len(cached) <= IN_MEMORY_BYTES:
+            return cached
+        path = new_path()
+        await asyncio.to_thread(path.write_bytes, cached)
+        return path
+
+    def forget(self, key: str) -> None:
+        self._cached.pop(key, None)
+
+    def _cache(self, key: str, content: bytes) -> None:
+        cached = self._cached
+        while cached and (len(cached) >= MAX_CACHED_MARKS or sum(map(len, cached.values())) + len(content) > MAX_CACHED_BYTES):
+            del cached[next(iter(cached))]
+        cached[key] = content
+
+
+async def _fetch_mark(ports: Ports, mark: RawObject, new_path: NewPath) -> Path | bytes:
+    try:
+        return await fetch_file(ports, mark, new_path)
+    except BlobNotFound:
+        raise mark_is_gone(UUID(mark.key)) from None
+    except RenderInterrupted as error:
+        detail = f"The object store gives back other bytes than were uploaded for the watermark {mark.key}. Upload it again."
+        raise RenderInterrupted(error.failure_code, detail, UUID(mark.key)) from None
+
+
+def mark_is_gone(mark_id: UUID) -> PictureRefused:
+    """Returns the error for a watermark that no longer exists."""
+    detail = f"The watermark {mark_id} is gone. Upload the mark again, and ask for this picture with the mark's new id."
+    return PictureRefused(FailureCode.SOURCE_MISSING, detail, mark_id)
+
+
+async def find_mark(ports: Ports, owner: str | None, mark_id: UUID) -> Upload | None:
+    """Returns one of the owner's images. With None, any owner will do."""
+    job = await ports.images.job(mark_id)
+    return job.upload if job is not None and job.is_first and owner in (None, job.owner) else None

@@ -1,0 +1,73 @@
+"""Remove the objects and the rows of images that are marked as deleted. gateway/images/delete_image.py explains the order."""
+
+import asyncio
+from uuid import UUID
+
+from common.domain.job import Job
+from common.errors import Unavailable
+from common.observability.telemetry import DELETED, about, log
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.rendition_store import DELETION_GRACE
+from common.usecases.announce import announce
+
+# How long to wait before trying again to remove what couldn't be removed.
+GRACE = DELETION_GRACE
+# Removed at the same time, so that an object store that hangs costs one time limit for all of them.
+BATCH = 10
+# A caller can retry a rendition without limit. Beyond this many attempts, ask the store which attempts left a result.
+FEW_ATTEMPTS = 3
+
+
+async def finish_due_deletions(ports: Ports) -> None:
+    """Finishes the deletions that are due. A failure ends this round, and what failed is due again after GRACE."""
+    while True:
+        try:
+            due = await ports.dispatch.take_due(BATCH, GRACE, deleted=True)
+        except Unavailable as error:
+            log.warning("deletions postponed", service=error.service, reason=error.reason)
+            return
+        async with asyncio.TaskGroup() as group:
+            finishing = [group.create_task(_finish_later(ports, job)) for job in due]
+        if len(due) < BATCH or not all(task.result() for task in finishing):
+            return
+
+
+async def _finish_later(ports: Ports, job: Job) -> bool:
+    with about(job):
+        try:
+            await finish_deletion(ports, [job])
+            return True
+        except Unavailable as error:
+            log.warning("deletion postponed", service=error.service, reason=error.reason)
+            return False
+
+
+async def finish_deletion(ports: Ports, jobs: list[Job]) -> None:
+    """Removes the objects first, and the rows last. Raises Unavailable; then the rows that are left are still due."""
+    is_upload = jobs[0].is_first
+    if is_upload:
+        await announce(ports, *jobs)
+    for job in reversed(jobs):
+        for key in await _result_keys(ports, job):
+            await ports.blobs.delete(Bucket.PROCESSED, key)
+        if job.is_first:
+            await delete_variants(ports, job.id)
+            await ports.blobs.delete(Bucket.RAW, job.upload.raw_key)
+        await ports.images.remove(job.id)
+    if is_upload:
+        DELETED.inc()
+
+
+async def delete_variants(ports: Ports, image_id: UUID) -> None:
+    """Deletes an image's recorded variants. A gateway that records one later finds the image gone, and deletes it."""
+    variants = await ports.variants.of_image(image_id)
+    for start in range(0, len(variants), BATCH):
+        await asyncio.gather(*(ports.blobs.delete(Bucket.PROCESSED, each.key) for each in variants[start : start + BATCH]))
+    await ports.variants.remove(variants)
+
+
+async def _result_keys(ports: Ports, job: Job) -> list[str]:
+    if job.fence <= FEW_ATTEMPTS:
+        return job.result_keys
+    return [key async for key in ports.blobs.keys(Bucket.PROCESSED, str(job.id))]

@@ -1,1 +1,0 @@
-"""Reading, listing, changing and deleting stored images."""

@@ -1,1 +1,0 @@
-"""Queueing, claiming and processing jobs."""

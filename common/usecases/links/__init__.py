@@ -1,1 +1,0 @@
-"""Makes links, and finds the pictures that they show."""

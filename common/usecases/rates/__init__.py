@@ -1,1 +1,0 @@
-"""Counts requests against an account's rate or a source's budget."""

@@ -1,1 +1,0 @@
-"""Shows pictures by their path, and keeps copies of an origin's files."""

@@ -1,1 +1,0 @@
-"""Chores, health checks and operators' commands."""

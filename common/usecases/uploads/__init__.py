@@ -1,1 +1,0 @@
-"""Taking pictures in."""

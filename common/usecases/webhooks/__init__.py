@@ -1,1 +1,0 @@
-"""Managing webhooks, and sending events to them."""

@@ -1,0 +1,1 @@
+"""Archives: many originals in one ZIP."""

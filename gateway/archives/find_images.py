@@ -1,0 +1,110 @@
+"""Find the images of an archive, by their ids or by a list's filters, and name their files."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from typing import NamedTuple
+from uuid import UUID
+
+from common.domain.image import Upload
+from common.domain.principal import Principal
+from common.errors import ImageNotFound, TooLarge
+from common.ports import Ports
+from common.ports.catalog import ListFilter
+from common.ports.work_limits import WorkLimits
+from gateway.archives.name_files import ArchiveNames, common_folder, folder_of, portable_name
+from gateway.images.list_images import list_images
+
+MAX_IMAGES = 10_000
+# How many images are read at once. Each may have kilobytes of metadata.
+BATCH = 200
+
+
+class ArchivedFile(NamedTuple):
+    image_id: UUID
+    path: str
+    size_bytes: int
+    created_at: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class Archive:
+    """The contents of a ZIP.
+
+    `name`: of the download, without an extension. `trashed_until`: when the last of its images was trashed; 0 if none is."""
+
+    name: str
+    files: list[ArchivedFile]
+    trashed_until: float
+
+
+class _Found(NamedTuple):
+    image_id: UUID
+    folder: str
+    filename: str
+    content_type: str
+    size_bytes: int
+    created_at: datetime
+    trashed_time: float
+
+
+async def listed_ids(ports: Ports, limits: WorkLimits, principal: Principal, wanted: ListFilter) -> list[UUID]:
+    """Returns the ids of a whole list. Raises TooLarge, and ImageNotFound if the list is empty."""
+    ids: list[UUID] = []
+    after = None
+    while True:
+        async with limits.searches.slot(principal.subject):
+            page = await list_images(ports, principal, wanted, after=after, limit=BATCH)
+        ids += [image.id for image in page.items]
+        if len(ids) > MAX_IMAGES:
+            raise TooLarge(f"One ZIP holds up to {MAX_IMAGES:,} images, and these are more. Download them in parts.")
+        if (after := page.last) is None:
+            break
+    if not ids:
+        raise ImageNotFound("There are no images here to download. Choose another folder, or other filters.")
+    return ids
+
+
+async def find_archive(
+    ports: Ports, limits: WorkLimits, principal: Principal, ids: Sequence[UUID], folder: str | None, trashed_until: float
+) -> Archive:
+    """Returns the files, oldest first. Raises ImageNotFound for an id that is unknown or somebody else's, and for an image
+    that was trashed after `trashed_until`, in seconds since 1970.
+
+    `folder`: what paths are relative to. None means the deepest folder that has all the images."""
+    found: list[_Found] = []
+    wanted = sorted(set(ids))
+    for start in range(0, len(wanted), BATCH):
+        some = wanted[start : start + BATCH]
+        async with limits.searches.slot(principal.subject):
+            jobs = {job.id: job for job in await ports.catalog.first_jobs(some)}
+        for image_id in some:
+            job = jobs.get(image_id)
+            if job is None or not principal.may_see(job.owner):
+                raise ImageNotFound(f"There is no image with the id {image_id}. It may be deleted; download the others without it.")
+            if trashed_time(job.upload) > trashed_until:
+                raise ImageNotFound(f"The image {image_id} is in the trash now. Start the download again.")
+            found.append(_found(job.upload, job.created_at))
+    return await limits.in_thread(principal.subject, partial(_named, found, folder))
+
+
+def trashed_time(upload: Upload) -> float:
+    """Returns when the image was trashed, in seconds since 1970, or 0 if it isn't in the trash."""
+    return upload.trashed_at.timestamp() if upload.trashed_at else 0.0
+
+
+def _found(upload: Upload, created_at: datetime) -> _Found:
+    folder = folder_of(upload.key or upload.trashed_key)
+    return _Found(upload.id, folder, upload.filename, upload.content_type, upload.size_bytes, created_at, trashed_time(upload))
+
+
+def _named(found: Sequence[_Found], folder: str | None) -> Archive:
+    top = common_folder([each.folder for each in found]) if folder is None else folder
+    names = ArchiveNames()
+    files = []
+    for each in found:
+        path = names.add(each.folder.removeprefix(top), each.filename, each.content_type)
+        files.append(ArchivedFile(each.image_id, path, each.size_bytes, each.created_at))
+    name = portable_name(top.rstrip("/").rpartition("/")[2] or "pictures")
+    return Archive(name, files, max(each.trashed_time for each in found))

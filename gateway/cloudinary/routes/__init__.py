@@ -1,0 +1,1 @@
+"""Cloudinary's API over HTTP: its routes, its bodies and its responses."""

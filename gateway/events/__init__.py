@@ -1,0 +1,1 @@
+"""Events, as a stream or as pages: what became final or was deleted."""

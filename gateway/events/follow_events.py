@@ -1,0 +1,143 @@
+"""Follow new events, for all streams of a process.
+
+Each stream reads the events after its own position. One task polls for new events, and wakes the streams that get them.
+Notifications make that fast, and it works without them.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractContextManager, suppress
+from contextvars import Context
+from dataclasses import dataclass
+from datetime import timedelta
+from uuid import UUID
+from weakref import WeakValueDictionary
+
+from common.domain.event import ALL_TYPES, EventType
+from common.domain.principal import Principal
+from common.errors import EventsExpired, ImageProcessorError, Unavailable
+from common.observability.telemetry import log
+from common.ports import Ports
+from common.ports.work_limits import Slots
+from common.runtime.waiters import Waiters
+from gateway.events.read_events import PAGE_EVENTS, DescribedEvent, visible_owner
+
+# An event may become visible shortly after its notification. So this polls again soon, and then less and less often.
+SHORTEST_PAUSE_SECONDS = 0.05
+LONGEST_PAUSE_SECONDS = 2.0
+# Pages that streams at the same position share.
+SHARED_PAGES = 30
+
+ReadEvents = Callable[[Principal, UUID, frozenset[EventType]], Awaitable[list[DescribedEvent]]]
+EncodeEvent = Callable[[str, str, str], str]
+"""Writes an event's id, type and data as a stream sends them."""
+# Whose events, after which position, and of which types.
+_PageKey = tuple[str | None, UUID, frozenset[EventType]]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Page:
+    """Events as a stream sends them. `last`: the position after them."""
+
+    text: bytes
+    count: int
+    last: UUID
+
+
+class EventFeed:
+    """The new events of all streams in this process."""
+
+    def __init__(
+        self, ports: Ports, read: ReadEvents, encode: EncodeEvent, keep_for: timedelta, reads: Slots, stopping: asyncio.Event
+    ) -> None:
+        self.stopping = stopping
+        self._ports = ports
+        self._read, self._encode = read, encode
+        self._keep_for = keep_for
+        # By the owner whose events they get.
+        self._streams: Waiters[str | None] = Waiters()
+        self._watching: asyncio.Task[None] | None = None
+        self._shared: dict[_PageKey, Page | None] = {}
+        self._reads = reads
+        self._reading: WeakValueDictionary[_PageKey, asyncio.Lock] = WeakValueDictionary()
+
+    def following(self, caller: Principal) -> AbstractContextManager[asyncio.Event]:
+        """Yields an event that is set when the caller may have new events."""
+        if self._watching is None or self._watching.done():
+            # With an empty context, as its log lines don't belong to the request that happens to start it.
+            self._watching = asyncio.create_task(self._watch(), context=Context())
+        return self._streams.waiting_for(visible_owner(caller))
+
+    async def after(self, caller: Principal, position: UUID, types: frozenset[EventType]) -> Page | None:
+        """Returns the caller's next events, if any, for a stream that is `following`. Raises EventsExpired and Unavailable."""
+        key = visible_owner(caller), position, types
+        # Of the streams at one position, the first reads for all.
+        async with self._reading.setdefault(key, asyncio.Lock()):
+            # If there are new events while this reads, `_watch` replaces the pages, and this one isn't shared any more.
+            shared = self._shared
+            if key not in shared:
+                async with self._reads.slot(caller.subject):
+                    events = await self._read(caller, position, types)
+                if len(shared) >= SHARED_PAGES:
+                    shared.clear()
+                shared[key] = _page(events, self._encode) if events else None
+            return shared[key]
+
+    async def _watch(self) -> None:
+        """Ends by itself after the last stream, because a cancelled query would cost a connection to the database."""
+        position: UUID | None = None
+        pause = SHORTEST_PAUSE_SECONDS
+        with self._ports.notifier.subscribe(None) as notified:
+            while self._streams:
+                was_notified = notified.is_set()
+                notified.clear()
+                owners: set[str | None] = set()
+                is_behind = False
+                try:
+                    if position is None:
+                        position = await self._ports.events.latest_event(None, ALL_TYPES)
+                        owners = self._streams.keys
+                    elif events := await self._ports.events.events_after(position, None, PAGE_EVENTS, self._keep_for, ALL_TYPES):
+                        position, is_behind = events[-1].id, len(events) == PAGE_EVENTS
+                        owners = {None, *(event.owner for event in events)}
+                except EventsExpired:
+                    # The database was restored. The streams notice that themselves.
+                    position = None
+                    continue
+                except Unavailable as error:
+                    log.debug("no events while the database is away", reason=error.reason)
+                self._shared = {}
+                for owner in owners:
+                    self._streams.wake(owner)
+                if is_behind:
+                    continue
+                pause = SHORTEST_PAUSE_SECONDS if owners or was_notified else min(2 * pause, LONGEST_PAUSE_SECONDS)
+                # Not more often than that, however many notifications there are.
+                await asyncio.sleep(SHORTEST_PAUSE_SECONDS)
+                await is_set_within(notified, pause)
+
+
+async def is_set_within(event: asyncio.Event, seconds: float) -> bool:
+    try:
+        async with asyncio.timeout(seconds):
+            return await event.wait()
+    except TimeoutError:
+        return False
+
+
+def _page(events: list[DescribedEvent], encode: EncodeEvent) -> Page:
+    text = "".join(encode(str(event.id), event.type, event.text) for event in events)
+    return Page(text=text.encode(), count=len(events), last=events[-1].id)
+
+
+# A verifier accepts a revoked key for up to 3 seconds. With a pause and a timeout, that makes the 5 that are promised.
+PAUSE_SECONDS = TIMEOUT_SECONDS = 1.0
+
+
+async def watch_api_key(ports: Ports, secret: str) -> None:
+    """Returns when the key is revoked, has expired, or can't be checked."""
+    with suppress(ImageProcessorError, TimeoutError):
+        while True:
+            await asyncio.sleep(PAUSE_SECONDS)
+            async with asyncio.timeout(TIMEOUT_SECONDS):
+                await ports.tokens.verify(secret)

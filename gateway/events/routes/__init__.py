@@ -1,0 +1,1 @@
+"""The route of the events, and its stream."""

@@ -1,0 +1,1 @@
+"""Stored images and their renditions: reading, listing, changing and deleting them."""

@@ -1,0 +1,132 @@
+"""Make further pictures from an upload that is stored already, or was sent just now."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+
+from common.domain.cost import MarkSizes, check_cost, result_bytes
+from common.domain.ids import uuid7
+from common.domain.image import Priority, Upload
+from common.domain.job import Job, new_job
+from common.domain.processing import Processing, parse
+from common.domain.rendition import AskedBy, ImageStatus, Rendition
+from common.domain.steps import Watermark
+from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing
+from common.formats import Format, Limits
+from common.ports import Ports
+from common.ports.renderer import INSTALL_MODELS
+from common.usecases.announce import announce
+from common.usecases.publish_job import FIRST_DISPATCH, publish
+from gateway.images.check_watermarks import check_marks, keep_marks, sizes_of
+from gateway.images.copy_files import keep_original
+from gateway.images.legacy_variants import owners_rendition
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RenditionPolicy:
+    """`max_renditions`: how many renditions an image may have.
+    `max_stored_bytes`: how much its owner may have stored; None for no limit.
+    `auto_jxl`: `format:auto` may choose JPEG XL.
+    `has_face_models`: says whether the worker has them. None if workers run elsewhere, where only they know."""
+
+    limits: Limits
+    render_seconds: float
+    max_renditions: int
+    max_stored_bytes: int | None
+    stale_after: timedelta
+    has_face_models: Callable[[], bool] | None = None
+    auto_jxl: bool = False
+
+
+def check_models(steps: Processing, policy: RenditionPolicy) -> None:
+    """Checks that the face models are there if they are needed.
+
+    Raises InvalidProcessing if a rendition would have to wait for models that are known to be missing."""
+    if policy.has_face_models and steps.needs_faces and not policy.has_face_models():
+        raise InvalidProcessing(f"fill:face needs models that this server lacks. Run `{INSTALL_MODELS}` on it, or use fill:auto.")
+
+
+def expected_bytes(
+    steps: Processing,
+    kind: Format,
+    size: tuple[int, int],
+    frames: int,
+    policy: RenditionPolicy,
+    marks: MarkSizes | None = None,
+    *,
+    pages: int | None = None,
+) -> int:
+    """Returns how large the result may become, for an upload of that format, size, and number of frames or pages.
+
+    Raises InvalidProcessing if the processing isn't possible, is over a limit, or takes too long."""
+    frames = max(1, frames)
+    steps.check_page(kind, pages)
+    if (steps.page or 1) == 1:  # only a worker learns the size of a later page
+        steps.check_size(kind, size, frames, policy.limits)
+        check_cost(steps, kind, size, frames, policy.render_seconds, marks)
+    return min(result_bytes(steps, kind, size, frames), policy.limits.result_bytes)
+
+
+async def check_with_marks(ports: Ports, upload: Upload, steps: Processing, policy: RenditionPolicy) -> None:
+    """Raises InvalidProcessing if the upload's owner lacks one of the marks, or if the processing takes too long with them."""
+    marks = sizes_of(await check_marks(ports, upload.owner, [steps]))
+    expected_bytes(
+        steps, Format(upload.content_type), (upload.width, upload.height), upload.frames, policy, marks, pages=upload.pages
+    )
+
+
+def further_rendition(upload: Upload, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy) -> Job:
+    """Returns the new job of a further rendition. Raises InvalidProcessing."""
+    check_models(steps, policy)
+    now = datetime.now(UTC)
+    size = upload.width, upload.height
+    rendition = Rendition(
+        id=uuid7(),
+        image_id=upload.id,
+        owner=upload.owner,
+        filename=upload.filename,
+        asked_by=asked_by,
+        processing=steps.canonical,
+        updated_at=now,
+        expected_bytes=expected_bytes(steps, Format(upload.content_type), size, upload.frames, policy, pages=upload.pages),
+    )
+    return new_job(upload, rendition, priority, now)
+
+
+async def add_named_rendition(
+    ports: Ports, upload: Upload, name: str, steps: Processing, priority: Priority, policy: RenditionPolicy
+) -> Rendition:
+    """Does what `add_rendition` does, after making a source's copy durable."""
+    if upload.is_trashed:
+        raise ImageTrashed
+    requested = further_rendition(upload, steps, policy, priority, AskedBy.NAME)
+    await keep_original(ports, upload)
+    return await add_rendition(ports, requested, name, policy)
+
+
+async def add_rendition(ports: Ports, requested: Job, name: str | None, policy: RenditionPolicy) -> Rendition:
+    """Makes a further rendition of a stored upload, and returns it. `name`: from now on, it means this rendition.
+
+    Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has failed, and is
+    asked for by name, it is tried again. Without a name, call `owners_rendition` first.
+    Raises ImageNotFound if the upload is gone or trashed, TooManyRenditions, QuotaExceeded, and Unavailable.
+    Raises InvalidProcessing if one of its marks is missing or too large, unless the picture is made already."""
+    before = None if name is None else await owners_rendition(ports, requested.image_id, requested.processing)
+    if Watermark.name in requested.processing:
+        if before is None or before.result is None:
+            await check_with_marks(ports, requested.upload, parse(requested.processing), policy)
+        await keep_marks(ports, requested.owner, [parse(requested.processing)])
+    job = await ports.renditions.add_rendition(requested, name, FIRST_DISPATCH, policy.max_renditions, policy.max_stored_bytes)
+    if job is None:
+        raise ImageNotFound
+    is_retried = before is not None and before.status is ImageStatus.FAILED and job.status is ImageStatus.QUEUED
+    is_taken_over = name is not None and job.asked_by is AskedBy.LINK
+    if is_taken_over:
+        job = replace(job, asked_by=AskedBy.NAME)
+    # A link's picture may have shared the message of other links.
+    if job.id == requested.id or is_retried or (is_taken_over and not job.attempts):
+        await publish(ports, job, policy.stale_after)
+    if name is not None:
+        # The job doesn't know the new name, so the image has to be read again.
+        await announce(ports, replace(job, has_others=True))
+    return job.rendition

@@ -1,0 +1,59 @@
+"""Change an image's file name, tags, metadata or focus, move it, trash it or restore it, whatever its status."""
+
+from dataclasses import replace
+
+from common.domain.change import Change
+from common.domain.image import Image
+from common.domain.job import Account
+from common.domain.principal import Principal
+from common.errors import ImageNotFound, PreconditionFailed, Unavailable
+from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, log
+from common.ports import Ports
+from common.ports.work_limits import WorkLimits
+from common.usecases.announce import announce_images
+from gateway.images.call_worker import WorkerCall, read_on_worker
+from gateway.images.copy_files import displaces_copy_unproven, keep_original
+
+WAIT_SECONDS = 10.0
+
+
+async def change_image(ports: Ports, limits: WorkLimits, principal: Principal, found: Image, change: Change) -> Image:
+    """Returns the changed image. `found`: the image as the caller has read it.
+
+    Raises ImageNotFound if the caller can't see it, and what `keep_original`, `read_on_worker` and `ImageStore.change` do."""
+    async with limits.changes.slot(principal.subject):
+        if not await displaces_copy_unproven(ports, found, change):
+            return await _apply(ports, principal, found, change)
+    # Only a readable file may take the key of a source's copy. Other changes go on while a worker reads it.
+    failure = await read_on_worker(ports, limits, WorkerCall(principal.subject, Account(found.owner), WAIT_SECONDS), found)
+    async with limits.changes.slot(principal.subject):
+        return await _apply(ports, principal, found, replace(change, is_readable=failure is None))
+
+
+async def _apply(ports: Ports, principal: Principal, found: Image, change: Change) -> Image:
+    if change.tags or change.metadata or change.focus:
+        await keep_original(ports, found)
+    try:
+        changed = await ports.images.change(found.id, None if principal.is_admin else principal.subject, change)
+    except PreconditionFailed:
+        # The caller reads the image again, and the cache may not have its newest version.
+        if current := await ports.images.get(found.id):
+            await _update_cache(ports, current)
+        raise
+    if changed is None:
+        raise ImageNotFound
+    image = changed.image
+    if change.sets_focus or change.may_change_key:
+        # Gateways remember the pictures of links, and the image of a path with its focus.
+        await announce_images(ports, [image, *changed.affected])
+    else:
+        await _update_cache(ports, image)
+    return image
+
+
+async def _update_cache(ports: Ports, image: Image) -> None:
+    try:
+        await ports.cache.put(image)
+    except Unavailable as error:
+        CACHE_LOST_INVALIDATIONS.inc()
+        log.debug("cache not updated", reason=error.reason)

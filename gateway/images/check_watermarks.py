@@ -1,0 +1,54 @@
+"""Find the images that a processing lays over a picture as watermarks, and keep those that are a source's copies."""
+
+from collections.abc import Collection, Iterable
+from uuid import UUID
+
+from common.domain.cost import MarkSizes
+from common.domain.image import Upload
+from common.domain.processing import Processing
+from common.errors import FileLost, InvalidProcessing
+from common.formats import Format
+from common.ports import Ports
+from common.usecases.fetch_file import find_mark
+from gateway.images.copy_files import LOST, keep_original
+
+
+async def check_marks(
+    ports: Ports, owner: str, processings: Iterable[Processing], operators_marks: Collection[UUID] = ()
+) -> list[Upload]:
+    """Returns the watermarks of these processings, each once.
+
+    Raises InvalidProcessing unless each is an image of this owner, or one of `operators_marks`. Somebody else's looks like
+    one that doesn't exist.
+    A trashed mark is refused here, but still serves the jobs that wait, so that none has failed when it is restored."""
+    marks = []
+    for mark_id in dict.fromkeys(mark_id for steps in processings for mark_id in steps.marks):
+        if (mark := await find_mark(ports, None if mark_id in operators_marks else owner, mark_id)) is None:
+            raise InvalidProcessing(
+                f"watermark:{mark_id}: the picture's owner has no image with this id. "
+                "Upload the mark with the same account, and use the id of that upload."
+            )
+        if mark.is_trashed:
+            raise InvalidProcessing(f"watermark:{mark_id}: this image is in the trash. Restore it, or use another mark.")
+        marks.append(mark)
+    return marks
+
+
+def sizes_of(marks: Iterable[Upload]) -> MarkSizes:
+    """Returns the sizes that count for a render's cost. An SVG is drawn only as large as it is needed."""
+    return {mark.id: (mark.width, mark.height) for mark in marks if not Format(mark.content_type).is_drawn}
+
+
+async def keep_marks(ports: Ports, owner: str, processings: Iterable[Processing]) -> None:
+    """Calls `keep_mark` for each of the owner's watermarks that is still there."""
+    for mark_id in {mark_id for steps in processings for mark_id in steps.marks}:
+        if mark := await find_mark(ports, owner, mark_id):
+            await keep_mark(ports, mark)
+
+
+async def keep_mark(ports: Ports, mark: Upload) -> None:
+    """Makes a copy durable, and the owner's work, so that no 404 or eviction deletes it. Raises what `keep_original` does."""
+    if mark.copy:
+        await keep_original(ports, mark)
+        if not await ports.keys.mark_linked(mark.id):
+            raise FileLost(LOST)

@@ -1,0 +1,45 @@
+"""Delete an image, whatever its status.
+
+The row is marked as deleted first. From then on, readers and workers don't find the image. The row stays due until all else is
+gone, so `finish_due_deletions`, which every worker calls in a loop, removes what couldn't be removed at once. A worker that is
+rendering the image stores a result, finds no row for it, and removes it.
+
+Two things may remain for a moment:
+- The cache may show the image for a few seconds if it is unavailable, or if this process ends before it tells the cache.
+- A worker that is killed right after it stored the result of a deleted image leaves that object behind. The sweep removes it.
+"""
+
+from datetime import UTC, datetime
+from uuid import UUID
+
+from common.domain.job import image_of
+from common.domain.principal import Principal
+from common.errors import ImageNotFound, PreconditionFailed
+from common.observability.telemetry import log
+from common.ports import Ports
+from common.usecases.finish_deletion import GRACE, finish_deletion
+from gateway.images.get_image import get_image
+
+_END_OF_TIME = datetime(9999, 1, 1, tzinfo=UTC)
+
+
+async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> None:
+    """Deletes an image. If only the object store is unavailable, the image is still hidden, and a worker removes its objects later.
+
+    Raises ImageNotFound if the caller can't see the image, and Unavailable if the database or the object store is unavailable."""
+    jobs = await ports.images.mark_deleted(image_id, None if principal.is_admin else principal.subject, GRACE)
+    if not jobs:
+        raise ImageNotFound
+    log.info("image deleted", image_id=str(image_id), status=image_of(jobs).status)
+    await finish_deletion(ports, jobs)
+
+
+async def delete_trashed_image(ports: Ports, principal: Principal, image_id: UUID) -> None:
+    """Does what `delete_image` does, but raises PreconditionFailed unless the image is in the trash. A concurrent restore wins."""
+    await get_image(ports, principal, image_id)
+    if not (jobs := await ports.upkeep.purge(image_id, _END_OF_TIME)):
+        if await ports.images.job(image_id) is None:
+            raise ImageNotFound
+        raise PreconditionFailed("The image is not in the trash, so it wasn't deleted. Somebody may have restored it.")
+    log.info("image deleted", image_id=str(image_id), status=image_of(jobs).status)
+    await finish_deletion(ports, jobs)

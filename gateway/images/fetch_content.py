@@ -1,0 +1,167 @@
+"""Find the processed picture or the original upload, and open it for streaming."""
+
+import hashlib
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
+from dataclasses import dataclass
+from uuid import UUID
+
+from common.domain.image import Image, Upload
+from common.domain.principal import Principal
+from common.domain.rendition import FailureCode, Rendition
+from common.errors import BlobNotFound, FileLost, ImageNotFound, ProcessingFailed, ResultNotReady, Unavailable
+from common.formats import Format
+from common.ports import Ports
+from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
+from gateway.images.copy_files import opened_in_folder, prepare_download
+from gateway.images.get_image import get_image
+
+# Fits into a socket's send buffer. Linux allows twice net.core.wmem_max for that, which is 416 KiB on most machines.
+PART_BYTES = 256 * 1024
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Content:
+    """Describes an object without asking the object store. It leaves out the image, which can take half a megabyte.
+
+    `is_variant`: the object may go at any time, and has a trailer after these bytes.
+    `is_disposable`: it was stored without waiting for the disk, and is made again if it is deleted.
+    `in_folder`: there is no object, and this copy's file is read from its source's folder. Such a copy has no labels."""
+
+    owner: str
+    filename: str
+    content_type: str
+    size_bytes: int
+    sha256: str
+    bucket: Bucket
+    key: str
+    is_variant: bool = False
+    is_disposable: bool = False
+    in_folder: Upload | None = None
+
+    @property
+    def may_have_scripts(self) -> bool:
+        """Whether this is an original, such as an SVG, that a browser must not open."""
+        return self.bucket is Bucket.RAW and Format(self.content_type).traits.may_have_scripts
+
+
+async def find_content(ports: Ports, principal: Principal, image_id: UUID) -> Content:
+    """Finds the processed picture. Raises ImageNotFound, ResultNotReady or ProcessingFailed."""
+    # A caller who has just seen the status `completed` must get the picture.
+    image = await get_image(ports, principal, image_id, lambda image: first_of(image).status.is_final)
+    return content_of(first_of(image))
+
+
+async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, name: str) -> Rendition:
+    """Returns the rendition with this name. Raises ImageNotFound."""
+
+    def is_final(image: Image) -> bool:
+        rendition = image.named().get(name)
+        return rendition is not None and rendition.status.is_final
+
+    rendition = (await get_image(ports, principal, image_id, is_final)).named().get(name)
+    if rendition is None:
+        raise ImageNotFound("The image has no rendition with this name. Choose one of its `renditions`, or make it with PUT.")
+    return rendition
+
+
+def first_of(image: Image) -> Rendition:
+    """Returns the first rendition that the upload asked for. Raises ImageNotFound if there is none."""
+    if image.first is None:
+        raise ImageNotFound("The upload asked for no rendition. Fetch its original, or make a rendition with PUT.")
+    return image.first
+
+
+def processing_failed(code: FailureCode, detail: str) -> ProcessingFailed:
+    return ProcessingFailed(f"Processing failed ({code}): {detail}")
+
+
+def content_of(rendition: Rendition) -> Content:
+    """Finds the picture of a rendition. Raises ResultNotReady or ProcessingFailed."""
+    if rendition.failure is not None:
+        raise processing_failed(rendition.failure.code, rendition.failure.detail)
+    result = rendition.result
+    if result is None:
+        raise ResultNotReady(f"The image is {rendition.status}; ask again in a second.")
+    return Content(
+        owner=rendition.owner,
+        filename=rendition.filename,
+        content_type=result.content_type,
+        size_bytes=result.size_bytes,
+        sha256=result.sha256,
+        bucket=Bucket.PROCESSED,
+        key=result.key,
+    )
+
+
+async def find_original(ports: Ports, principal: Principal, image_id: UUID) -> Content:
+    """Finds the file as it was uploaded. Raises ImageNotFound, and what `prepare_download` does."""
+    return await original_of(ports, await get_image(ports, principal, image_id))
+
+
+async def original_of(ports: Ports, image: Image) -> Content:
+    """Finds the file of an image that the caller may see. Raises what `prepare_download` does."""
+    return Content(
+        owner=image.owner,
+        filename=image.filename,
+        content_type=image.content_type,
+        size_bytes=image.size_bytes,
+        sha256=image.sha256,
+        bucket=Bucket.RAW,
+        key=image.raw_key,
+        in_folder=image if await prepare_download(ports, image) else None,
+    )
+
+
+@asynccontextmanager
+async def opened(ports: Ports, content: Content, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
+    """Opens the object, or the given part of it. Raises ImageNotFound if the image was just deleted, or the object is cut."""
+    if content.is_variant:
+        part = part or range(content.size_bytes)
+    try:
+        async with ports.blobs.open(content.bucket, content.key, part, read_bytes) as blob:
+            if part is None and blob.size_bytes != content.size_bytes:
+                raise FileLost
+            yield blob
+    except BlobNotFound:
+        if content.is_variant:  # caches would keep a 404
+            raise Unavailable("object store", "a variant was evicted just now") from None
+        raise ImageNotFound from None
+
+
+@asynccontextmanager
+async def opened_in_parts(ports: Ports, content: Content, part: range | None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
+    """Does what `opened` does, but asks the store for only one large read, or a few small ones, at a time. Reading raises
+    ImageNotFound if the image is deleted meanwhile, and Unavailable at the end of a whole variant that is damaged.
+
+    All that the store is asked for waits in the system's buffers while the client doesn't read. If it doesn't fit there, MinIO
+    waits, too, and can't delete the object."""
+    part_bytes = max(PART_BYTES, read_bytes)
+    whole = part or range(content.size_bytes)
+    if content.in_folder:
+        async with opened_in_folder(ports, content.in_folder, whole) as blob:
+            yield blob
+        return
+    async with AsyncExitStack() as current:
+        is_small = len(whole) <= PART_BYTES
+        # The first part is small, because the client may not read it for a long time.
+        first = await current.enter_async_context(opened(ports, content, part if is_small else whole[:PART_BYTES], read_bytes))
+
+        async def chunks() -> AsyncGenerator[bytes, None]:
+            blob, digest = first, hashlib.sha256() if content.is_variant and len(whole) == content.size_bytes else None
+            for start in (0, *range(PART_BYTES, len(whole), part_bytes)):
+                if start:
+                    await current.aclose()
+                    blob = await current.enter_async_context(opened(ports, content, whole[start : start + part_bytes], read_bytes))
+                async for chunk in blob.chunks:
+                    if digest:
+                        digest.update(chunk)
+                    yield chunk
+            if digest and digest.hexdigest() != content.sha256:
+                await current.aclose()
+                if content.is_disposable:
+                    await ports.blobs.delete(content.bucket, content.key)
+                raise Unavailable("object store", f"the object {content.key} is damaged")
+
+        async with aclosing(chunks()) as all_chunks:
+            yield first if is_small else Blob(size_bytes=len(whole), chunks=all_chunks)

@@ -1,0 +1,1 @@
+"""The routes of stored images and their renditions."""

@@ -1,0 +1,122 @@
+"""Routes of one image: its resource, status and bytes, and its deletion."""
+
+from functools import partial
+from typing import Annotated, Any
+
+from fastapi import APIRouter, Query, Request, Response
+
+from common.domain import processing
+from common.domain.image import Image
+from common.formats import Format
+from common.resources import ImageResource, StatusResource
+from gateway.auth import Caller, CallerOrReader
+from gateway.http.bodies import describes_json
+from gateway.http.negotiation import require_json, wants_content
+from gateway.images.delete_image import delete_image, delete_trashed_image
+from gateway.images.fetch_content import content_of, find_content, find_original, first_of
+from gateway.images.routes.changes import ImageChange, patch_image
+from gateway.problems import DOCUMENTED
+from gateway.requests.parameters import ImageId
+from gateway.responses.reading import (
+    BYTES,
+    CACHED,
+    IMAGE,
+    KNOWN,
+    NEGOTIATED,
+    add_read,
+    content_response,
+    image_resource,
+    json_response,
+    resource_response,
+)
+from gateway.responses.schemas import Deleted
+from gateway.responses.waiting import awaited
+from gateway.state import InGateway, gateway_of
+
+OnlyIfTrashed = Annotated[bool, Query(description="`true` deletes the image only if it is in the trash, and otherwise gets 412")]
+
+
+def images_router() -> APIRouter:
+    router = APIRouter(tags=["Images"], responses=DOCUMENTED)
+    of_state = _headers(Prefer="wait=30", If_None_Match='W/"3"')
+    of_bytes = _headers(If_None_Match='"9f86d081884c7d65"', Range="bytes=0-65535", If_Range='"9f86d081884c7d65"')
+    for path in (f"{IMAGE}/status", "/status/{id}"):
+        add_read(router, path, read_status, response_model=StatusResource, responses=KNOWN, openapi_extra=of_state)
+    add_read(router, IMAGE, read_image, response_model=ImageResource, responses=BYTES, openapi_extra=of_state)
+    for path in (f"{IMAGE}/content", "/image/{id}"):
+        add_read(router, path, read_content, response_class=Response, responses=BYTES, openapi_extra=of_bytes)
+    add_read(router, f"{IMAGE}/original", read_original, response_class=Response, responses=BYTES, openapi_extra=of_bytes)
+    of_change = describes_json(ImageChange) | _headers(If_Match="*")
+    router.add_api_route(IMAGE, patch_image, methods=["PATCH"], response_model=ImageResource, openapi_extra=of_change)
+    router.add_api_route(IMAGE, delete, methods=["DELETE"], response_model=Deleted)
+    return router
+
+
+def _headers(**examples: str) -> dict[str, Any]:
+    """Describes request headers for OpenAPI. They have no pattern, because malformed ones are ignored (RFC 7240, RFC 9110)."""
+    return {
+        "parameters": [
+            {"name": name.replace("_", "-"), "in": "header", "schema": {"type": "string"}, "example": example}
+            for name, example in examples.items()
+        ]
+    }
+
+
+async def read_image(caller: CallerOrReader, image_id: ImageId, request: Request) -> Response:
+    """The image resource as JSON, or the processed picture if `Accept` prefers `image/*` to JSON."""
+    gateway = await gateway_of(request)  # cheaper than the dependency
+    image = await gateway.image(caller, image_id)
+    as_picture = wants_content(request.headers, _content_type(image))
+    image, applied = await awaited(request, gateway, caller, image, partial(gateway.image, caller, image_id))
+    if as_picture:
+        # A cached image that isn't final may be old.
+        async with gateway.limits.reads.slot(caller.subject):
+            content = content_of(first_of(image)) if image.status.is_final else await find_content(gateway.ports, caller, image_id)
+        return await content_response(request, gateway, caller, content, NEGOTIATED | applied)
+    if image.is_abridged:  # whole, it can be as large as a page of a search
+        async with gateway.limits.searches.slot(caller.subject):
+            image = await gateway.whole_image(caller, image_id)
+            resource = await image_resource(gateway, image)
+    else:
+        resource = await image_resource(gateway, image)
+    return resource_response(request, image, resource, applied, has_link=resource.has_presigned_urls)
+
+
+async def read_status(caller: CallerOrReader, image_id: ImageId, request: Request) -> Response:
+    """The image's progress: `uploaded` → `queued` → `processing` → `completed` or `failed`."""
+    gateway = await gateway_of(request)  # cheaper than the dependency
+    image = await gateway.image(caller, image_id)
+    require_json(request.headers)
+    image, applied = await awaited(request, gateway, caller, image, partial(gateway.image, caller, image_id))
+    return resource_response(request, image, StatusResource.of(image), applied)
+
+
+# These two ignore Accept, because browsers' <img> and download programs rarely set it to what they can really use.
+async def read_content(caller: CallerOrReader, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
+    """The processed picture, whatever `Accept` says; `409` until there is one."""
+    async with gateway.limits.reads.slot(caller.subject):
+        content = await find_content(gateway.ports, caller, image_id)
+    return await content_response(request, gateway, caller, content, CACHED)
+
+
+async def read_original(caller: CallerOrReader, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
+    """The bytes as uploaded, whatever `Accept` says."""
+    async with gateway.limits.reads.slot(caller.subject):
+        content = await find_original(gateway.ports, caller, image_id)
+    return await content_response(request, gateway, caller, content, CACHED)
+
+
+async def delete(caller: Caller, gateway: InGateway, image_id: ImageId, trashed: OnlyIfTrashed = False) -> Response:
+    """Deletes the image with its original and result, even while it is being processed."""
+    async with gateway.limits.changes.slot(caller.subject):
+        await (delete_trashed_image if trashed else delete_image)(gateway.ports, caller, image_id)
+    return json_response(Deleted(), {"Cache-Control": "no-store"})
+
+
+def _content_type(image: Image) -> str:
+    """Returns the type of the result, also before there is one."""
+    if image.first is None:
+        return image.content_type
+    if image.result is not None:
+        return image.result.content_type
+    return processing.parse(image.processing, keeps_unknown=True).output_format(Format(image.content_type)).value

@@ -1,0 +1,153 @@
+"""Routes that list the caller's images, tags and folders, and say how much they have stored."""
+
+import asyncio
+from typing import Annotated, Literal
+
+from fastapi import APIRouter, Query, Request, Response
+
+from common.domain.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_WORDS, checked_key, checked_tags, checked_words
+from common.domain.rendition import ImageStatus
+from common.ports.catalog import ListFilter
+from common.resources import IMAGES
+from gateway.auth import CallerOrReader
+from gateway.http.negotiation import require_json
+from gateway.images.list_images import get_usage, list_folders, list_images, list_tags
+from gateway.problems import DOCUMENTED
+from gateway.requests.cursors import cursor_of, cursor_of_folder, cursor_of_text, folder_in, position_in, tag_in
+from gateway.requests.parameters import PRINTABLE, Cursor, Limit
+from gateway.responses.reading import NOT_CACHED, add_read, image_resource, json_response
+from gateway.responses.schemas import FOLDERS, TAGS, USAGE, Folder, FolderPage, ImagePage, TagCount, TagPage, UsageResource
+from gateway.state import InGateway
+
+Status = Annotated[ImageStatus | None, Query(description="only images with this status")]
+Owner = Annotated[str | None, PRINTABLE, Query(description="only this subject's images; somebody else's need the role admin")]
+Name = Annotated[str | None, PRINTABLE, Query(description="only images whose file name contains this, in capitals or not")]
+Tags = Annotated[list[str], Query(default_factory=list, description="only images with this tag; if repeated, with all of them")]
+Key = Annotated[str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only the image with exactly this key")]
+KeyPrefix = Annotated[str | None, Query(max_length=LONGEST_KEY, description="only keys that begin with exactly this")]
+Sha256 = Annotated[str | None, Query(pattern=r"^[0-9a-fA-F]{64}$", description="only images whose original has this hash, in hex")]
+WORDS = f"up to {MAX_WORDS} words, each of which is a part of the file name, the key, a tag or `metadata.alt`"
+Search = Annotated[str, Query(max_length=LONGEST_SEARCH, description=WORDS)]
+Trashed = Annotated[bool, Query(description="`true` lists only the images in the trash")]
+Earlier = Annotated[bool, Query(description="`false` leaves out the earlier versions of replaced images")]
+Order = Annotated[Literal["newest", "oldest"], Query(description="which images come first")]
+# It has a part of a key in hex, and a character may have four bytes.
+FolderCursor = Annotated[str | None, Query(max_length=8 * LONGEST_KEY + 100, description="`next_cursor` of the previous page")]
+
+
+def listing_router() -> APIRouter:
+    router = APIRouter(tags=["Images"], responses=DOCUMENTED)
+    add_read(router, IMAGES, list_page, response_model=ImagePage)
+    add_read(router, TAGS, tag_page, response_model=TagPage)
+    add_read(router, FOLDERS, folder_page, response_model=FolderPage)
+    add_read(router, USAGE, usage, response_model=UsageResource)
+    return router
+
+
+async def list_page(
+    caller: CallerOrReader,
+    gateway: InGateway,
+    request: Request,
+    tag: Tags,
+    status: Status = None,
+    limit: Limit = 20,
+    cursor: Cursor = None,
+    owner: Owner = None,
+    name: Name = None,
+    key: Key = None,
+    key_prefix: KeyPrefix = None,
+    sha256: Sha256 = None,
+    order: Order = "newest",
+    q: Search = "",
+    trashed: Trashed = False,
+    earlier: Earlier = True,
+) -> Response:
+    """The caller's images, newest first unless `order` says otherwise; with the role `admin`, everybody's."""
+    require_json(request.headers)
+    tags, key, words = checked_tags(tag, "tag"), checked_key(key), checked_words(q)
+    key_prefix, sha256 = checked_key(key_prefix, "key_prefix"), sha256 and sha256.lower()
+    # Filters that aren't used are left out, so that the cursors of earlier releases go on working.
+    filters = [name, key, *sorted(tags)] if tags or key else [name] if name else []
+    if key_prefix or sha256 or order != "newest":
+        filters = [name, key, *sorted(tags), None, key_prefix, sha256, order]
+    if words or trashed or not earlier:
+        filters += [None, " ".join(words), str(trashed), str(earlier)]
+    query = (caller.subject, owner, status, *filters)
+    after = None if cursor is None else position_in(cursor, *query)
+    wanted = ListFilter(
+        owner=owner,
+        status=status,
+        name=name,
+        tags=tags,
+        key=key,
+        key_prefix=key_prefix,
+        sha256=sha256,
+        words=words,
+        trashed=trashed,
+        earlier=earlier,
+        oldest_first=order == "oldest",
+    )
+    async with gateway.limits.searches.slot(caller.subject):
+        page = await list_images(gateway.ports, caller, wanted, after=after, limit=limit)
+        # Within the slot, because a page can take megabytes of memory.
+        items = []
+        for image in page.items:
+            items.append(await image_resource(gateway, image))
+            # Signing a link can take most of a millisecond. This lets other requests run in between.
+            await asyncio.sleep(0)
+    return json_response(ImagePage(items=items, next_cursor=cursor_of(page.last, *query) if page.last else None), NOT_CACHED)
+
+
+async def tag_page(
+    caller: CallerOrReader,
+    gateway: InGateway,
+    request: Request,
+    limit: Limit = 100,
+    cursor: Cursor = None,
+    owner: Owner = None,
+    earlier: Earlier = True,
+) -> Response:
+    """The caller's tags, sorted, each with its number of images; with the role `admin`, everybody's."""
+    require_json(request.headers)
+    query = (caller.subject, owner) if earlier else (caller.subject, owner, "current")
+    after = None if cursor is None else tag_in(cursor, *query)
+    async with gateway.limits.searches.slot(caller.subject):
+        found = await list_tags(gateway.ports, caller, owner=owner, after=after, limit=limit + 1, earlier=earlier)
+    items = [TagCount(tag=tag, count=count) for tag, count in found[:limit]]
+    next_cursor = cursor_of_text(items[-1].tag, *query) if len(found) > limit else None
+    return json_response(TagPage(items=items, next_cursor=next_cursor), NOT_CACHED)
+
+
+async def folder_page(
+    caller: CallerOrReader,
+    gateway: InGateway,
+    request: Request,
+    key_prefix: KeyPrefix = None,
+    limit: Limit = 100,
+    cursor: FolderCursor = None,
+    owner: Owner = None,
+) -> Response:
+    """The next level of the caller's keys, up to the first slash after `key_prefix`, sorted; with the role `admin`, everybody's."""
+    require_json(request.headers)
+    prefix = checked_key(key_prefix, "key_prefix") or ""
+    after = None if cursor is None else folder_in(cursor, prefix, caller.subject, owner)
+    async with gateway.limits.searches.slot(caller.subject):
+        found = await list_folders(gateway.ports, caller, owner=owner, key_prefix=prefix, after=after, limit=limit + 1)
+    next_cursor = cursor_of_folder(found[limit - 1], prefix, caller.subject, owner) if len(found) > limit else None
+    items = [Folder(key_prefix=folder) for folder in found[:limit]]
+    return json_response(FolderPage(items=items, next_cursor=next_cursor), NOT_CACHED)
+
+
+async def usage(caller: CallerOrReader, gateway: InGateway, request: Request, owner: Owner = None) -> Response:
+    """How much the caller has stored, and may store. An upload that would exceed the limit is refused with `409`."""
+    require_json(request.headers)
+    async with gateway.limits.searches.slot(caller.subject):
+        found = await get_usage(gateway.ports, caller, owner)
+    content = UsageResource(
+        account=caller.subject,
+        role=caller.role,
+        images=found.images,
+        stored_bytes=found.stored_bytes,
+        max_stored_bytes=gateway.settings.max_stored_bytes,
+    )
+    return json_response(content, NOT_CACHED)

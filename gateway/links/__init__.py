@@ -1,0 +1,1 @@
+"""Signed links: making them, and finding the pictures that they show."""

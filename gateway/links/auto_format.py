@@ -1,0 +1,111 @@
+"""Decides which rendition a link with `format:auto` shows to a client."""
+
+from dataclasses import dataclass, replace
+from functools import lru_cache
+
+from common.dialects import Original
+from common.dialects.vectors import CLEANED, only_scales
+from common.domain.image import Upload
+from common.domain.media_types import best_match, media_ranges, ranked_types
+from common.domain.processing import Processing
+from common.domain.quality import same_look
+from common.errors import InvalidProcessing
+from common.formats import Format
+from common.formats.photos import HEAD_BYTES, is_opaque_and_lossy
+from common.ports import Ports
+from gateway.images.add_rendition import RenditionPolicy, expected_bytes
+from gateway.images.copy_files import read_start
+
+SHOWN_EVERYWHERE = (Format.JPEG, Format.PNG, Format.GIF)
+MODERN = (Format.JXL, Format.AVIF, Format.WEBP)
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """Processings between which only stored data can decide.
+
+    `legacy` counts if its rendition `is_legacy`: the link may have shown that, and links keep their bytes. Otherwise `for_photo`
+    counts if the upload `is_photo`, and else `usual`."""
+
+    usual: Processing
+    for_photo: Processing | None
+    legacy: Processing | None
+
+
+def picture_formats(accept: str, usual: Format, *, with_jxl: bool = False) -> list[Format]:
+    """Returns AVIF, WebP and the usual format, as far as the client takes them, the one that it likes best first.
+
+    `with_jxl` puts JPEG XL first. These formats have to be named, because programs that accept `image/*` or everything often
+    can't show them."""
+    return ranked_types(accept, [kind for kind in MODERN if with_jxl or kind is not Format.JXL], usual)
+
+
+@lru_cache(maxsize=512)
+def choices(steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy) -> tuple[Processing | Choice, ...]:
+    """Returns the processing in each format that the client takes and this picture can have: the best first, and at least one.
+
+    Cached, because to check twenty steps takes milliseconds."""
+    own = steps.output_format(Format(upload.content_type))
+    fallback, photo_fallback = _fallbacks(steps, upload, accept, own)
+
+    def ranked(usual: Format, *, with_jxl: bool = False) -> list[Format]:
+        taken = picture_formats(accept, usual, with_jxl=with_jxl)
+        return [kind for kind in taken if kind is usual or _is_possible(steps, upload, kind, policy)]
+
+    def translated(output: Format) -> Processing:
+        return replace(_in_format(steps, output, own), quality=steps.quality and same_look(steps.quality, output))
+
+    def choice(output: Format) -> Processing | Choice:
+        usual = translated(output)
+        for_photo = translated(photo_fallback) if output is fallback and output is not photo_fallback else None
+        return Choice(usual, for_photo, legacy) if for_photo or legacy not in (None, usual) else usual
+
+    legacy = next((_in_format(steps, kind, own) for kind in ranked(own)), None)
+    return tuple(map(choice, ranked(fallback, with_jxl=policy.auto_jxl) or [fallback]))
+
+
+@lru_cache(maxsize=512)
+def link_choices(steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy) -> tuple[Processing | Choice, ...]:
+    """Like `choices`, but an SVG that is only scaled is sent as a cleaned file, if the client takes that."""
+    if (
+        upload.content_type == Format.SVG
+        and best_match(media_ranges(accept), Format.SVG)
+        and only_scales(steps, Original.of(upload))
+    ):
+        return (CLEANED,)
+    return choices(steps, upload, accept, policy)
+
+
+async def is_photo(ports: Ports, upload: Upload) -> bool:
+    """Returns whether JPEG suits the upload, from the first bytes of its file. Raises what `read_start` does."""
+    return is_opaque_and_lossy(await read_start(ports, upload, HEAD_BYTES))
+
+
+def _fallbacks(steps: Processing, upload: Upload, accept: str, own: Format) -> tuple[Format, Format]:
+    """Returns the formats for a client that names neither AVIF nor WebP: the usual one, and the one for a photo."""
+    if own in SHOWN_EVERYWHERE:
+        return own, own
+    if _moves(steps, upload):
+        return Format.GIF, Format.GIF
+    taken = [kind for kind in (Format.PNG, Format.JPEG) if kind in picture_formats(accept, kind)] or [Format.PNG, Format.JPEG]
+    gets_alpha = steps.background is None and any(step.adds_alpha for step in steps.steps)
+    return taken[0], taken[-1 if own in MODERN and not gets_alpha else 0]
+
+
+def _is_possible(steps: Processing, upload: Upload, output: Format, policy: RenditionPolicy) -> bool:
+    size = upload.width, upload.height
+    try:
+        expected_bytes(replace(steps, format=output), Format(upload.content_type), size, upload.frames, policy)
+    except InvalidProcessing:
+        return False
+    return output.is_animated or not _moves(steps, upload)
+
+
+def _in_format(steps: Processing, output: Format, own: Format) -> Processing:
+    """Without a format, it is the same rendition as that of an upload or link that names none."""
+    return steps if output is own and steps != Processing() else replace(steps, format=output)
+
+
+def _moves(steps: Processing, upload: Upload) -> bool:
+    kind = Format(upload.content_type)
+    return upload.frames > 1 and not steps.first_frame and (kind.is_animated or kind is Format.AVIF)

@@ -1,0 +1,172 @@
+"""Finds the picture that a link shows, and adds its rendition on the first request.
+
+Links are public, so thousands of clients may request the same picture at once. A cache holds recent rows and small pictures. On a
+miss, concurrent requests share one query, and then one wait for the worker. The query runs to its end even if its clients leave,
+so the picture is made anyway.
+"""
+
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import cast
+from uuid import UUID
+
+from common.domain.image import Priority, Upload
+from common.domain.link import Link
+from common.domain.principal import VISITORS, visitors_of
+from common.domain.processing import Processing, parse
+from common.domain.rendition import AskedBy, FailureCode, Rendition
+from common.domain.steps.plugin import AbsentStep
+from common.domain.variant import SMALL_BYTES
+from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.client import Client
+from common.ports.statuses import CACHED_SECONDS
+from common.ports.work_limits import WorkLimits
+from common.runtime.cache import Cache
+from common.runtime.coalescer import Coalescer
+from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
+from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from gateway.images.copy_files import keep_original
+from gateway.images.legacy_variants import owners_rendition
+from gateway.links.auto_format import Choice, is_photo, link_choices
+from gateway.links.verify_link import seconds_left
+
+CACHE_BYTES = 64 * 1024 * 1024
+# The maximum that a cache entry takes beside the picture's bytes.
+OVERHEAD_BYTES = 8192
+
+Key = tuple[UUID, Processing | Choice | None]
+"""An image's id, and the processing of one of its renditions (None: the upload)."""
+
+
+@dataclass(frozen=True, slots=True)
+class Picture:
+    """A rendition, with its bytes if it is small. Only the key of an upload has `upload`."""
+
+    rendition: Rendition
+    body: bytes | None = None
+    upload: Upload | None = None
+
+    @property
+    def is_final(self) -> bool:
+        return self.rendition.status.is_final
+
+    def size_bytes(self) -> int:
+        return OVERHEAD_BYTES + len(self.body or b"")
+
+
+class LinkedPictures:
+    def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
+        self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
+        self._cache: Cache[Key, Picture] = Cache(CACHE_BYTES, CACHED_SECONDS, Picture.size_bytes)
+        self._queries = Coalescer(self._load)
+        self._waits = Coalescer(self._wait_until_final, cancel_abandoned=True)
+
+    async def find(self, client: Client, link: Link) -> Picture:
+        """Returns the link's picture once its rendition is final.
+
+        Raises LinkExpired, ImageNotFound, InvalidProcessing, TooManyRenditions, QuotaExceeded, and Unavailable after too long."""
+        if link.expires_at:
+            seconds_left(link.expires_at)
+        if not link.picks_format:
+            return await self._final_picture(client, (link.image_id, link.steps))
+        if (first := self._cache.get((link.image_id, None))) is None:
+            async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
+                first = await waiting.wait_for(self._queries, (link.image_id, None))
+        options = link_choices(link.steps, cast(Upload, first.upload), client.accept, self._policy)
+        *better, last = options if link.steps.marks else options[:1]
+        # Once a watermark is deleted, no new format can be made. But the client may accept one that is stored.
+        for option in better:
+            with suppress(InvalidProcessing):
+                picture = await self._final_picture(client, (link.image_id, option))
+                if (failure := picture.rendition.failure) is None or failure.code is not FailureCode.SOURCE_MISSING:
+                    return picture
+        return await self._final_picture(client, (link.image_id, last))
+
+    async def _final_picture(self, client: Client, key: Key) -> Picture:
+        cached = self._cache.get(key)
+        if cached and cached.is_final:
+            return cached
+        async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
+            picture: Picture = cached if cached else await waiting.wait_for(self._queries, key)
+            if picture.is_final:
+                return picture
+            async with self._limits.waits.slot(visitors_of(picture.rendition.owner)):
+                return await waiting.wait_for(self._waits, key)
+
+    async def _wait_until_final(self, key: Key) -> Picture:
+        """Repeats the query whenever the image changes. The clients wake only once, when this returns."""
+        while not (picture := await self._get(key)).is_final:
+            await self._cache.wait_until_stale(key, picture)
+        return picture
+
+    async def _get(self, key: Key) -> Picture:
+        return self._cache.get(key) or await self._queries.run(key)
+
+    async def _load(self, key: Key) -> Picture:
+        return await self._cache.load(key, partial(self._query, key), self._ports.notifier.subscribe(key[0]))
+
+    async def _query(self, key: Key) -> Picture:
+        image_id, steps = key
+        if steps is None:
+            return await self._query_upload(image_id)
+        stale = self._cache.get_stale(key)
+        if isinstance(steps, Choice):
+            steps = parse(stale.rendition.processing, keeps_unknown=True) if stale else await self._choose(image_id, steps)
+        async with self._limits.reads.slot(VISITORS):
+            rendition = await owners_rendition(self._ports, image_id, steps.canonical)
+        return await self._with_body(rendition or await self._add(await self._upload(image_id), steps), stale)
+
+    async def _add(self, upload: Upload, steps: Processing) -> Rendition:
+        if any(isinstance(step, AbsentStep) for step in steps.steps):
+            parse(steps.canonical)  # raises the error that names the unknown step
+        if self._ports.check_room:
+            self._ports.check_room()  # the visitor would otherwise wait for a picture that can't be stored
+        job = further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK)
+        try:
+            # This can take seconds while the broker is unavailable, so it must not hold a slot that stored pictures need.
+            async with self._limits.changes.slot(visitors_of(upload.owner)):
+                await keep_original(self._ports, upload)
+                return await add_rendition(self._ports, job, None, self._policy)
+        except QuotaExceeded as error:
+            error.detail = "The image's owner has no room left for another picture."  # visitors needn't know the quota
+            raise
+
+    async def _with_body(self, rendition: Rendition, known: Picture | None) -> Picture:
+        """Returns the picture, with its bytes if it is small. `known`: an earlier state, whose bytes may still be right."""
+        result = rendition.result
+        if result is None or result.size_bytes > SMALL_BYTES:
+            return Picture(rendition)
+        if known and known.body and known.rendition.result == result:
+            return Picture(rendition, known.body)
+        try:
+            async with self._limits.transfers.slot(visitors_of(rendition.owner)):
+                return Picture(rendition, await self._ports.blobs.read(Bucket.PROCESSED, result.key, result.size_bytes))
+        except BlobNotFound:
+            raise ImageNotFound from None
+
+    async def _query_upload(self, image_id: UUID) -> Picture:
+        """Reads only the first of the image's rows. Drops names and labels, which can take 100 kilobytes."""
+        async with self._limits.reads.slot(VISITORS):
+            job = await self._ports.images.job(image_id)
+        if job is None or not job.is_first or job.upload.is_trashed:
+            raise ImageNotFound
+        return Picture(job.rendition, upload=replace(job.upload, names={}, tags=(), metadata={}))
+
+    async def _upload(self, image_id: UUID) -> Upload:
+        return cast(Upload, (await self._get((image_id, None))).upload)
+
+    async def _choose(self, image_id: UUID, choice: Choice) -> Processing:
+        if choice.legacy:
+            async with self._limits.reads.slot(VISITORS):
+                stored = await self._ports.renditions.rendition(image_id, choice.legacy.canonical)
+            if stored and stored.is_legacy and not stored.failure:
+                return choice.legacy
+        if choice.for_photo is None:
+            return choice.usual
+        upload = await self._upload(image_id)
+        async with self._limits.transfers.slot(visitors_of(upload.owner)):
+            return choice.for_photo if await is_photo(self._ports, upload) else choice.usual

@@ -1,0 +1,98 @@
+"""Links, by which anybody can see a picture: making one, and following one."""
+
+from datetime import UTC, datetime, timedelta
+
+from fastapi import APIRouter, Request, Response
+from pydantic import BaseModel, ConfigDict, Field
+
+from common.domain.link import PREFIX
+from common.errors import ImageNotFound
+from gateway.auth import Caller
+from gateway.http.bodies import describes_json, json_body
+from gateway.images.fetch_content import content_of
+from gateway.links.check_link import check_link
+from gateway.links.verify_link import verify_link
+from gateway.problems import DOCUMENTED
+from gateway.requests.client import HttpClient
+from gateway.requests.parameters import ImageId
+from gateway.requests.renditions import DESCRIBED, linked
+from gateway.responses.pictures import picture_response, public_headers, tag_headers, tagged_not_found
+from gateway.responses.reading import BYTES, IMAGE, add_read, json_response
+from gateway.state import InGateway, gateway_of
+
+# A century.
+LONGEST_SECONDS = 36_525 * 86_400
+
+
+class LinkRequest(BaseModel):
+    model_config = ConfigDict(extra="forbid", title="WantedLink")  # as published in /openapi.json
+
+    processing: str = Field(json_schema_extra=DESCRIBED)
+    expires_in: int | None = Field(None, ge=1, le=LONGEST_SECONDS, description="seconds; without it, the link has no end")
+
+
+class LinkResource(BaseModel):
+    """`expires_at` is null for a link without an end."""
+
+    url: str
+    expires_at: datetime | None
+
+
+def links_router() -> APIRouter:
+    router = APIRouter(tags=["Links"], responses=DOCUMENTED)
+    router.add_api_route(
+        f"{IMAGE}/links",
+        make_link,
+        methods=["POST"],
+        status_code=201,
+        response_model=LinkResource,
+        openapi_extra=describes_json(LinkRequest),
+    )
+    return router
+
+
+def shown_router() -> APIRouter:
+    router = APIRouter(tags=["Links"], responses=DOCUMENTED)
+    names = {"signature": {}, "id": {"format": "uuid"}, "steps": {"description": "of a processing, with / between them"}}
+    parameters = [
+        {"name": name, "in": "path", "required": True, "schema": {"type": "string", **kind}} for name, kind in names.items()
+    ]
+    add_read(
+        router,
+        f"{PREFIX}{{signature}}/{{id}}/{{steps:path}}",
+        show_picture,
+        response_class=Response,
+        responses=BYTES,
+        openapi_extra={"parameters": parameters},
+    )
+    # Whatever else begins like a link isn't signed either.
+    add_read(router, f"{PREFIX}{{link:path}}", show_picture, include_in_schema=False)
+    return router
+
+
+async def make_link(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
+    """Make a link by which anybody can see a picture made from this image. The picture is made when the link is first used."""
+    image = await gateway.image(caller, image_id)
+    body = await json_body(request, LinkRequest)
+    settings = gateway.settings
+    text = linked(body.processing, settings)
+    await check_link(gateway.ports, gateway.limits, gateway.renditions, caller, image, text)
+    ends = None if body.expires_in is None else datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=body.expires_in)
+    resource = LinkResource(url=settings.link(image.id, text, ends), expires_at=ends)
+    response = json_response(resource, {"Cache-Control": "no-store"})
+    response.status_code = 201
+    return response
+
+
+async def show_picture(request: Request) -> Response:
+    """The picture, for anybody who has the link. It is made on the first request, and kept."""
+    gateway = await gateway_of(request)
+    # The server has removed the percent-encoding, which proxies may change.
+    link = verify_link(gateway.settings.signing_keys, request.scope["path"])
+    try:
+        picture = await gateway.links.find(HttpClient(request), link)
+    except ImageNotFound as error:
+        return tagged_not_found(request, error, str(link.image_id))
+    headers = public_headers(gateway.settings.link_max_age, link.expires_at, picks_format=link.picks_format, is_immutable=True)
+    headers |= tag_headers([str(link.image_id), *map(str, link.steps.marks)])
+    return await picture_response(request, gateway, content_of(picture.rendition), picture.body, headers)

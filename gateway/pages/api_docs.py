@@ -1,0 +1,80 @@
+"""/docs: a page with the API's description. Its button *Authorize* takes an API key, or logs in at the issuer of tokens.
+
+The page works without the internet, because its script and style sheet come from the package fastapi-offline.
+"""
+
+import json
+from functools import lru_cache
+from importlib.resources import files
+from pathlib import Path
+from typing import Any
+
+from fastapi import FastAPI, Request, Response
+from fastapi.openapi.docs import get_swagger_ui_html, get_swagger_ui_oauth2_redirect_html
+
+from common.config.settings import Settings
+from common.ports.issuer import Endpoints
+from gateway.pages.web_page import KnownFiles, endpoints_of
+from gateway.responses.reading import add_read
+
+DOCS = "/docs"
+OPENAPI = "/openapi.json"
+REDIRECT = f"{DOCS}/oauth2-redirect"
+ASSETS = f"{DOCS}/assets"
+
+
+def realm_scheme(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
+    """Describes the login at the issuer for OpenAPI."""
+    return {"type": "oauth2", "description": "A user or a backend", "flows": _flows(settings, endpoints)}
+
+
+def _flows(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
+    """Says how to get a token. The Python client reads this too. Auth0 gives a JWT only to those who name the audience."""
+    if not endpoints.token:
+        return {}
+    person: dict[str, Any] = {"tokenUrl": endpoints.token, "scopes": {}}
+    backend = dict(person)
+    if settings.oidc_issuer:
+        for flow, scopes in ((person, settings.oidc_scopes), (backend, settings.oidc_backend_scopes)):
+            flow.update({"scopes": dict.fromkeys(scopes, ""), "x-audience": settings.oidc_audience[0]})
+    by_page = {"authorizationCode": person | {"authorizationUrl": endpoints.authorization}} if endpoints.authorization else {}
+    return by_page | {"password": person, "clientCredentials": backend}
+
+
+def _authorize_button(settings: Settings) -> dict[str, Any]:
+    options: dict[str, Any] = {"clientId": settings.login_client_id, "usePkceWithAuthorizationCodeGrant": True}
+    if settings.oidc_issuer:
+        options |= {"scopes": settings.oidc_scopes, "additionalQueryStringParams": {"audience": settings.oidc_audience[0]}}
+    return options
+
+
+def add_docs(app: FastAPI, settings: Settings) -> None:
+    @lru_cache(maxsize=1)
+    def encoded(endpoints: Endpoints) -> bytes:
+        """FastAPI's own route would take milliseconds for this in each request."""
+        described = app.openapi()
+        if settings.has_issuer:
+            described["components"]["securitySchemes"]["realm"] = realm_scheme(settings, endpoints)
+        return json.dumps(described).encode()
+
+    async def description(request: Request) -> Response:
+        return Response(encoded(await endpoints_of(request, settings)), media_type="application/json")
+
+    async def docs() -> Response:
+        return get_swagger_ui_html(
+            openapi_url=OPENAPI,
+            title=app.title,
+            swagger_js_url=f"{ASSETS}/swagger-ui-bundle.js",
+            swagger_css_url=f"{ASSETS}/swagger-ui.css",
+            swagger_favicon_url="data:,",
+            oauth2_redirect_url=REDIRECT,
+            init_oauth=_authorize_button(settings) if settings.has_issuer else None,
+        )
+
+    async def redirect() -> Response:
+        return get_swagger_ui_oauth2_redirect_html()
+
+    add_read(app.router, OPENAPI, description, include_in_schema=False)
+    add_read(app.router, DOCS, docs, include_in_schema=False)
+    add_read(app.router, REDIRECT, redirect, include_in_schema=False)
+    app.mount(ASSETS, KnownFiles(Path(str(files("fastapi_offline")), "static")))

@@ -1,0 +1,192 @@
+"""Adds each operation's errors and headers to /openapi.json, so that generated clients know them.
+
+Most follow from what FastAPI says of the operation: that it needs a token, has a body, or serves ranges. `OWN` has the rest.
+"""
+
+from collections.abc import Iterator
+from typing import Any, Literal
+
+from fastapi import FastAPI
+from pydantic import BaseModel
+
+from common.ports.issuer import Endpoints
+from gateway.http.negotiation import JSON
+from gateway.pages.api_docs import realm_scheme
+from gateway.problems import ERRORS, MEDIA_TYPE, STATUSES
+
+Json = dict[str, Any]
+
+KINDS = {kind.slug: kind for kind in (*ERRORS.values(), *STATUSES.values())}
+_UNMADE = "not-ready processing-failed"
+_ONE_MORE = "invalid-processing too-many-renditions quota-exceeded"
+_BY_TICKET = "invalid-ticket ticket-expired validation rate-limited unavailable"
+# The problems that only some operations have, by the beginning of their id, which is the name of the route's function.
+OWN = {
+    "upload_": "bad-multipart invalid-processing idempotency-mismatch key-taken quota-exceeded",
+    "patch_image_": "precondition-failed key-taken",
+    "delete_api_v1_images": "precondition-failed",
+    "upload_api_v1_images": "import-failed",
+    "issue_ticket_": _ONE_MORE,
+    "upload_by_ticket_": _BY_TICKET,
+    "read_by_ticket_": _BY_TICKET,
+    "put_announced_file_": _BY_TICKET,
+    "announce_upload_": _ONE_MORE,
+    "complete_upload_": "not-uploaded key-taken too-large unsupported-media-type invalid-processing quota-exceeded",
+    "read_image_": _UNMADE,
+    "read_content_": _UNMADE,
+    "read_rendition_": _UNMADE,
+    "make_rendition_": _ONE_MORE,
+    "remove_rendition_": "rendition-of-upload",
+    "make_link_": "invalid-processing",
+    "check_processing_": "invalid-processing not-found invalid-link link-expired unsupported-media-type too-large origin-failed",
+    "preview_image_": "invalid-processing processing-failed origin-failed",
+    "show_picture_": f"invalid-link link-expired processing-failed unavailable {_ONE_MORE}",
+    "show_by_path_": "invalid-link link-expired validation invalid-processing too-large unsupported-media-type rate-limited "
+    "processing-failed too-many-renditions origin-failed unavailable",
+    "purge_api_": "not-found",
+    "issue_archive_": "not-found",
+    "read_archive_": "unavailable",
+    "read_events_": "events-expired",
+    "create_api_v1_webhooks": "quota-exceeded",
+}
+WITH_LOCATION = ("upload_", "complete_upload_", "create_api_v1_webhooks")
+WAITING = ("read_image_", "read_status_", "read_rendition_", "make_rendition_", "upload_by_ticket_", "read_by_ticket_")
+
+HEADERS = {
+    "Accept-Ranges": "`bytes`, if the response is a picture",
+    "Cache-Control": "Who may cache the response, and for how long",
+    "Cache-Tag": "The tags by which a CDN drops this response, with commas between them",
+    "Content-Disposition": "The file's name, if the response is a picture",
+    "Content-Range": "Which bytes these are, and how many there are in all",
+    "ETag": "For If-Match, If-None-Match and If-Range",
+    "Location": "The address of what was created",
+    "Preference-Applied": "The wait that was granted, if Prefer asked for one",
+    "RateLimit-Limit": "Requests that are allowed in a window",
+    "RateLimit-Policy": "The limit and the window's seconds, as in `100;w=60`",
+    "RateLimit-Remaining": "Requests that are left in this window",
+    "RateLimit-Reset": "Seconds until requests are allowed again",
+    "Retry-After": "Seconds after which to retry, if that can help",
+    "Surrogate-Key": "The same tags as in Cache-Tag, with spaces between them",
+    "Vary": "The request's headers on which the response depends",
+    "WWW-Authenticate": "What is wrong with the token (RFC 6750)",
+}
+OF_STATUS = {
+    "206": ["Content-Range"],
+    "401": ["WWW-Authenticate"],
+    "403": ["WWW-Authenticate"],
+    "409": ["Retry-After"],
+    "416": ["Content-Range"],
+    "429": ["Retry-After", *(name for name in HEADERS if name.startswith("RateLimit"))],
+    "502": ["Retry-After"],
+    "503": ["Retry-After"],
+}
+# Generators of TypeScript join an operation's successful responses into one type, and have no field of "resource or string". So
+# beside JSON, other media types get a schema that no JSON value matches, which is `never` in TypeScript.
+NO_JSON = {"type": "string", "format": "binary", "enum": [], "description": "Not JSON. Read the body as bytes or as a stream."}
+
+
+class Health(BaseModel):
+    status: Literal["ok"]
+
+
+class ReadinessReport(BaseModel):
+    status: Literal["ok", "degraded", "unavailable"]
+    checks: dict[str, str]
+
+
+class DescribedApi(FastAPI):
+    def openapi(self) -> Json:
+        if self.openapi_schema:
+            return self.openapi_schema
+        document = super().openapi()
+        paths, schemas = document["paths"], document["components"]["schemas"]
+        settings, components = self.state.gateway.settings, document["components"]
+        if settings.has_issuer:
+            realm = realm_scheme(settings, Endpoints.of_realm(settings.issuer))
+            components["securitySchemes"] = {"realm": realm, **components["securitySchemes"]}
+        for path, operations in paths.items():
+            for method, operation in operations.items():
+                if settings.has_issuer and "security" in operation:
+                    operation["security"].insert(0, {"realm": []})
+                _complete(method, path, operation)
+        for path, status, model, meaning in (
+            ("/health", "200", Health, "The process is running"),
+            ("/health/ready", "200", ReadinessReport, "Ready"),
+            ("/health/ready", "503", ReadinessReport, "Not ready"),
+        ):
+            schemas[model.__name__] = model.model_json_schema()
+            paths[path]["get"]["responses"][status] = _response(meaning, "application/json", model.__name__)
+        rendition = paths["/api/v1/images/{id}/renditions/{name}"]
+        rendition["get"]["responses"]["200"]["content"] |= rendition["put"]["responses"]["200"]["content"]
+        for operations in paths.values():
+            for operation in operations.values():
+                _leave_json_the_only_value(operation)
+        return document
+
+
+def _leave_json_the_only_value(operation: Json) -> None:
+    responses = operation["responses"]
+    content = responses.get("200", {}).get("content", {})
+    if JSON not in content or len(content) == 1:
+        return
+    responses["200"]["content"] = {kind: body if kind == JSON else {"schema": NO_JSON} for kind, body in content.items()}
+    if "206" in responses:
+        # With JSON, because openapi-fetch doesn't skip a response whose every type is `never`.
+        responses["206"]["content"] = responses["200"]["content"]
+        responses["206"]["description"] += ". Always of the picture: JSON is listed only for generated clients"
+
+
+def _complete(method: str, path: str, operation: Json) -> None:
+    responses = operation["responses"]
+    kinds = [KINDS[slug] for slug in sorted(set(_problems(method, path, operation)))]
+    for status in sorted({kind.status for kind in kinds}):
+        slugs = ", ".join(f"`{kind.slug}`" for kind in kinds if kind.status == status)
+        responses[str(status)] = _response(slugs, MEDIA_TYPE, "Problem")
+    for status, response in responses.items():
+        for name in _headers(method, operation, status):
+            response.setdefault("headers", {})[name] = {"description": HEADERS[name], "schema": {"type": "string"}}
+    asked = ["If-None-Match", "Range", "If-Range"] if "206" in responses else []
+    for name in asked + (["Prefer"] if operation["operationId"].startswith(WAITING) else []):
+        if all(each["name"] != name for each in operation["parameters"]):
+            operation["parameters"].append({"name": name, "in": "header", "schema": {"type": "string"}})
+
+
+def _problems(method: str, path: str, operation: Json) -> Iterator[str]:
+    responses = operation["responses"]
+    yield from ("headers-too-large", "internal")
+    if "security" in operation:
+        yield from ("unauthorized", "forbidden", "validation", "rate-limited", "unavailable")
+        if method == "get" and "application/json" in responses.get("200", {}).get("content", ()):
+            yield "not-acceptable"
+    if "{" in path:
+        yield "not-found"
+    if "requestBody" in operation:
+        yield from ("bad-request", "too-large", "unsupported-media-type")
+    if "206" in responses:
+        yield "range-not-satisfiable"
+    for beginning, slugs in OWN.items():
+        if operation["operationId"].startswith(beginning):
+            yield from slugs.split()
+
+
+def _headers(method: str, operation: Json, status: str) -> Iterator[str]:
+    responses, name = operation["responses"], operation["operationId"]
+    yield from OF_STATUS.get(status, ())
+    if name.startswith(("show_picture_", "show_by_path_")) and (status[0] in "23" or status == "404"):
+        yield from ("Cache-Tag", "Surrogate-Key")
+    if status[0] not in "23":
+        return
+    if method == "get" and ("security" in operation or "206" in responses):
+        yield from ("Cache-Control", "Vary")
+    if "304" in responses or ("412" in responses and method == "patch"):
+        yield "ETag"
+    if "206" in responses and status != "304":
+        yield from ("Accept-Ranges", "Content-Disposition")
+    if name.startswith(WAITING):
+        yield from ("Preference-Applied", "Retry-After")
+    if name.startswith(WITH_LOCATION):
+        yield "Location"
+
+
+def _response(meaning: str, media_type: str, schema: str) -> Json:
+    return {"description": meaning, "content": {media_type: {"schema": {"$ref": f"#/components/schemas/{schema}"}}}}

@@ -1,0 +1,152 @@
+"""Translates between URLs and processings, in both directions. Nothing is stored, and no file is fetched from an origin."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
+from uuid import UUID
+
+from common.dialects import Original
+from common.dialects.canonical import canonical
+from common.dialects.imgix.writing import Parameters, format_word, proposed_parameters
+from common.dialects.url_parser import IMGPROXY, PREFIXES, UrlParser
+from common.dialects.vectors import CLEANED, drawn
+from common.domain import link
+from common.domain.image import Upload
+from common.domain.principal import Principal, Role
+from common.domain.processing import Processing
+from common.domain.source import DIGEST_MARK, PREFIX, Source, SourcePath, path_in
+from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, UnsupportedMedia
+from common.formats import Format
+from common.ports import Ports
+from common.ports.work_limits import WorkLimits
+from gateway.images.add_rendition import RenditionPolicy, check_with_marks
+from gateway.images.get_image import get_image
+from gateway.links.verify_link import verify_link
+from gateway.sources.budget import Requester
+from gateway.sources.choose_processing import ProcessingChooser
+from gateway.sources.fetch_copy import is_shown
+from gateway.sources.pdf_policy import check_shown
+from gateway.sources.resolve_path import PathResolver
+
+NOT_YOURS = (
+    "You have no image at this URL. Log in as the source's owner or as an admin. "
+    "If the source hasn't fetched the file yet, open the URL once."
+)
+
+
+class UrlTranslator:
+    def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy) -> None:
+        self._ports, self._limits, self._policy = ports, limits, policy
+        self._chooser = ProcessingChooser(ports, limits, policy)
+        self._pages = self._chooser.pages
+        self._resolver = PathResolver(ports, limits)
+
+    async def read(self, caller: Principal, parser: UrlParser, base_url: str, url: str) -> tuple[UUID, str]:
+        """Returns the image that a link or a source's URL shows, and the processing as a link would have it.
+
+        Raises ImageNotFound, also if the caller may not see the image, and the errors that a visitor of the URL would get."""
+        path, query = _own_path(parser, base_url, url)
+        if path.startswith(link.PREFIX):
+            found = verify_link(parser.link_keys, unquote(path))
+            async with self._limits.reads.slot(caller.subject):
+                await get_image(self._ports, caller, found.image_id)
+            return found.image_id, link.linked_text(found.steps, picks_format=found.picks_format)
+        request = parser.parse(path, query)
+        if not caller.may_see(request.source.owner):
+            raise ImageNotFound(NOT_YOURS)
+        upload = await self._image_at(caller, request.source_path)
+        marks = tuple([await self._image_at(caller, each) for each in request.mark_paths])
+        options, requester = request.options, Requester(request.source, True)
+        if options.auto_formats and not options.as_stored:
+            steps = request.processing(Original.of(await self._pages.at_page(upload, options.page, requester)), marks)
+        else:  # the steps may depend on what only the file tells, such as its orientation
+            steps = (await self._chooser.choose(request, upload, marks, "", requester))[0]
+        picks_format = bool(options.auto_formats) and steps != CLEANED
+        return upload.id, link.linked_text(replace(steps, format=None) if picks_format else steps, picks_format=picks_format)
+
+    async def write(self, caller: Principal, parser: UrlParser, upload: Upload, processing: str) -> str | None:
+        """Returns the path and query by which a source shows what a link with this processing does, or None if there is none.
+
+        It is signed only if it has to be, and never for a reader. Raises InvalidProcessing if the picture can't be made."""
+        steps, picks_format = link.parse_linked(processing)
+        async with self._limits.reads.slot(caller.subject):
+            await check_with_marks(self._ports, upload, steps, self._policy)
+        if not (paths := [*_paths_of(parser, upload)]):
+            return None
+        original = Original.of(await self._pages.at_page(upload, steps.page or 1, Requester(paths[0][0], True)))
+        wanted = canonical(drawn(steps) if original.kind.is_drawn else steps, original, picks_format=picks_format)
+        for is_signed in (False,) if caller.role is Role.READER else (False, True):
+            for source, path in paths:
+                for parameters in _proposals(parser, source, original, steps, wanted, picks_format):
+                    query = urlencode(parameters, safe=":,", quote_via=quote)
+                    if is_signed:
+                        signature = link.signature_of(parser.link_keys[0], f"{path}?{query}" if query else path)
+                        query = f"{query}&s={signature}".removeprefix("&")
+                    if _shows(parser, path, query, original, wanted, picks_format):
+                        return f"{path}?{query}" if query else path
+        return None
+
+    async def _image_at(self, caller: Principal, asked: SourcePath) -> Upload:
+        for each in await self._resolver.candidates(asked, ""):
+            async with self._limits.reads.slot(caller.subject):
+                upload = await self._ports.keys.by_key(each.source.owner, each.plain.key)
+                if each.target and (upload is None or upload.copy):
+                    upload = await self._ports.keys.by_key(each.source.owner, each.key)
+            if upload and is_shown(each, upload):
+                check_shown(each.source, upload)
+                return upload
+        raise ImageNotFound(NOT_YOURS)
+
+
+def _own_path(parser: UrlParser, base_url: str, url: str) -> tuple[str, str]:
+    """Returns the path and the query as a gateway's routes would get them. Any host will do, since a CDN has its own name."""
+    with suppress(ValueError):
+        parts = urlsplit(url.strip())
+        if prefix := parser.hosts.get(parts.hostname or ""):
+            return prefix + parts.path.removeprefix("/"), parts.query
+        for path in (parts.path.removeprefix(urlsplit(base_url).path), parts.path):
+            if path.startswith((link.PREFIX, *PREFIXES)):
+                return path, parts.query
+        if parser.imgproxy_shape.match(parts.path):
+            return IMGPROXY + parts.path.removeprefix("/"), parts.query
+    raise InvalidParameter("url", f"takes a link or a source's URL, whose path begins with {', '.join((link.PREFIX, *PREFIXES))}")
+
+
+def _paths_of(parser: UrlParser, upload: Upload) -> Iterator[tuple[Source, str]]:
+    """Yields each source that shows the image, with the path of its URL."""
+    key = upload.key or ""
+    for name, source in sorted(parser.sources.items()):
+        if key and DIGEST_MARK not in key and source.owner == upload.owner and key.startswith(source.key_prefix):
+            within = quote(key.removeprefix(source.key_prefix))
+            with suppress(ImageNotFound, UnsupportedMedia):
+                check_shown(source, upload)
+                if (path := path_in(source, within)).key == key and is_shown(path, upload):
+                    yield source, f"{PREFIX}{name}/{within}"
+
+
+def _proposals(
+    parser: UrlParser, source: Source, original: Original, steps: Processing, wanted: Processing, picks_format: bool
+) -> Iterator[Parameters]:
+    """Yields parameters that may show the picture, the plainest first."""
+    has_focus = original.focus is not None
+    forms = [proposed_parameters(each, picks_format=picks_format, has_focus=has_focus) for each in (steps, wanted)]
+    forms += [{"preset": name} for name, preset in parser.presets.items() if preset == steps]
+    forms.append({"steps": link.linked_text(steps, picks_format=picks_format)})
+    # An SVG is sent as a file unless a format is named. An empty parameter turns off one of the source's defaults.
+    named = {} if picks_format else {"fm": format_word(steps.output_format(original.kind))}
+    turned_off = {name: "" for name, _ in parse_qsl(source.defaults)}
+    for form in forms:
+        for more in ({}, named, turned_off, turned_off | named):
+            yield form | {name: value for name, value in more.items() if name not in form}
+
+
+def _shows(parser: UrlParser, path: str, query: str, original: Original, wanted: Processing, picks_format: bool) -> bool:
+    try:
+        request = parser.parse(path, query)
+        made = request.processing(original)
+    except (ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing):
+        return False
+    # A link with format:auto sends an SVG that is only scaled as a file, too.
+    is_same = made == wanted or (picks_format and made.format is Format.SVG)
+    return is_same and bool(request.options.auto_formats) == picks_format

@@ -1,0 +1,1 @@
+"""Previews: a processing's result, which isn't stored."""

@@ -1,0 +1,91 @@
+"""Render the picture that a link would show, without keeping it. So it costs no rendition and no quota."""
+
+import asyncio
+from dataclasses import replace
+from functools import partial
+from uuid import uuid4
+
+from common.domain.image import Upload
+from common.domain.job import Account
+from common.domain.link import parse_linked
+from common.domain.principal import Principal
+from common.domain.processing import Processing
+from common.domain.rendition import Failure, FailureCode
+from common.errors import ImageTrashed, Unavailable
+from common.observability.telemetry import log
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.client import Client
+from common.ports.work_limits import WorkLimits
+from common.runtime.coalescer import Coalescer
+from common.usecases.fetch_file import find_mark
+from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
+from gateway.images.add_rendition import RenditionPolicy
+from gateway.images.call_worker import Render, WorkerCall, render_on_worker
+from gateway.images.copy_files import keep_original
+from gateway.images.fetch_content import Content, processing_failed
+from gateway.links.auto_format import is_photo, link_choices
+
+
+class Previews:
+    def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
+        self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
+
+    async def render(self, client: Client, caller: Principal, upload: Upload, processing: str) -> tuple[Content, bytes | None]:
+        """Returns the picture, with its bytes if it is small. A large one is in the store: call `discard` after sending it.
+
+        `processing`: a link's canonical text. The render is dropped if the client leaves.
+        Raises InvalidProcessing, ProcessingFailed, what `located_original` does, and Unavailable after too long."""
+        if upload.is_trashed:
+            raise ImageTrashed
+
+        async def work(_: None) -> Render:
+            return await self._render(caller, upload, await self._in_format(caller, upload, processing, client.accept))
+
+        async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
+            reply, _, key, _ = await waiting.wait_for(Coalescer(work, cancel_abandoned=True), None)
+        if isinstance(reply, Failure):
+            raise processing_failed(reply.code, reply.detail)
+        content = Content(
+            owner=upload.owner,
+            filename=upload.filename,
+            content_type=reply.rendered.content_type,
+            size_bytes=reply.rendered.size_bytes,
+            sha256=reply.rendered.sha256,
+            bucket=Bucket.PROCESSED,
+            key=key,
+            is_variant=True,
+        )
+        return content, reply.content
+
+    async def discard(self, content: Content) -> None:
+        """Removes a large preview from the store."""
+        try:
+            await self._ports.blobs.delete(content.bucket, content.key)
+        except Unavailable as error:
+            log.warning("preview left for the sweep", service=error.service, reason=error.reason)
+
+    async def _in_format(self, caller: Principal, upload: Upload, processing: str, accept: str) -> Processing:
+        steps, picks_format = parse_linked(processing)
+        if not picks_format:
+            return steps
+        # The choices are cached by the upload, whose names and labels can take 100 kilobytes.
+        best = link_choices(steps, replace(upload, names={}, tags=(), metadata={}), accept, self._policy)[0]
+        if isinstance(best, Processing):
+            return best
+        async with self._limits.transfers.slot(caller.subject):
+            return best.for_photo if best.for_photo and await is_photo(self._ports, upload) else best.usual
+
+    async def _render(self, caller: Principal, upload: Upload, steps: Processing) -> Render:
+        # No row records a large preview, so the sweep removes what a crash leaves.
+        call, prefix = WorkerCall(caller.subject, Account(upload.owner)), f"preview {uuid4()} "
+        render = partial(render_on_worker, self._ports, self._limits, call, upload, steps, self._policy, key_prefix=prefix)
+        made = await render()
+        if not isinstance(made.reply, Failure) or made.reply.code is not FailureCode.SOURCE_MISSING:
+            return made
+        async with self._limits.changes.slot(caller.subject):
+            lost = await find_mark(self._ports, upload.owner, made.reply.mark_id) if made.reply.mark_id else upload
+            if lost is None or not lost.is_copy:
+                return made
+            await keep_original(self._ports, lost)  # fetches the file again
+        return await render()

@@ -1,0 +1,44 @@
+"""The route that shows what a processing makes of an image, without keeping the picture."""
+
+from functools import partial
+from typing import Annotated
+
+from fastapi import APIRouter, Query, Request, Response
+
+from gateway.auth import Caller
+from gateway.problems import DOCUMENTED
+from gateway.requests.client import HttpClient
+from gateway.requests.parameters import ImageId
+from gateway.requests.renditions import DESCRIBED, linked
+from gateway.responses.downloads import download
+from gateway.responses.reading import BYTES, IMAGE, add_read, policy_of
+from gateway.state import InGateway
+
+Text = Annotated[str | None, Query(description="as in a link, with | between the steps", json_schema_extra=DESCRIBED)]
+
+
+def previews_router() -> APIRouter:
+    router = APIRouter(tags=["Renditions"], responses=DOCUMENTED)
+    add_read(router, f"{IMAGE}/preview", preview_image, response_class=Response, responses={200: BYTES[200]})
+    return router
+
+
+async def preview_image(
+    caller: Caller, gateway: InGateway, image_id: ImageId, request: Request, processing: Text = None
+) -> Response:
+    """The picture that a link with this processing would show. It isn't kept, so it costs no rendition and no quota."""
+    image = await gateway.image(caller, image_id)
+    content, body = await gateway.previews.render(HttpClient(request), caller, image, linked(processing, gateway.settings))
+    headers = {
+        **policy_of(content),
+        "Cache-Control": "private",
+        "Vary": "Accept, Authorization",
+        "Content-Type": content.content_type,
+        "Content-Length": str(content.size_bytes),
+    }
+    if body is not None:
+        return Response(b"" if request.method == "HEAD" else body, headers=headers)
+    if request.method == "HEAD":
+        await gateway.previews.discard(content)
+        return Response(headers=headers)
+    return await download(gateway, caller.subject, content, None, headers, afterwards=partial(gateway.previews.discard, content))

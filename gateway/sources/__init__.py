@@ -1,0 +1,1 @@
+"""Pictures by path, and the copies of an origin's files."""

@@ -1,0 +1,96 @@
+"""Count unsigned work against a public source's budgets. Signed requests, and all while Redis is unavailable, are admitted.
+
+A source has two budgets of `new_per_minute`: one for what is stored, and one for the paths that its origin is asked for. So missing
+paths can't use up the first. One client's address gets half of each.
+"""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+
+from common.domain.job import Account
+from common.domain.principal import visitors_of
+from common.domain.source import Source
+from common.errors import RateLimited, Unavailable
+from common.observability.telemetry import RATE_UNKNOWN, log
+from common.ports import Ports
+from common.runtime.coalescer import Coalescer, Key, Value
+from gateway.client_wait import WaitingClient
+
+# A variant counts as one more for each of these amounts in its estimate.
+UNIT_SECONDS, UNIT_BYTES = 0.5, 4 * 1024 * 1024
+_STORED, _PATHS = "source", "paths of"
+
+
+@dataclass(frozen=True, slots=True)
+class Requester:
+    """Who asks a source for a picture. `address`: the client's, or "" if it is unknown.
+
+    Requesters that differ only in the address are equal, so they share tasks."""
+
+    source: Source
+    is_signed: bool
+    address: str = field(default="", compare=False)
+
+    @property
+    def account(self) -> str:
+        """The account that the gateway's limits charge."""
+        return visitors_of(self.source.owner) if self.is_signed else f"unsigned visitors of {self.source.owner}"
+
+    def workers_account(self, owner: str) -> Account:
+        """Returns the account that the workers charge for a picture of this owner."""
+        return Account(owner, is_linked=True, is_unsigned=not self.is_signed)
+
+
+@asynccontextmanager
+async def spending_on_fetch(ports: Ports, requester: Requester) -> AsyncIterator[None]:
+    """Wraps a request to the origin. If the block raises an error, it counts only as a missing path. Raises RateLimited."""
+    await _spend(ports, requester, _STORED, 0)
+    await _spend(ports, requester, _PATHS, 1)
+    yield
+    with suppress(RateLimited):
+        await _spend(ports, requester, _STORED, 1)
+
+
+async def spend_on_variant(ports: Ports, requester: Requester, seconds: float, size_bytes: int = 0) -> None:
+    """Counts a new variant, and a costly or large one as several. Raises RateLimited."""
+    units = 1 + int(max(seconds / UNIT_SECONDS, size_bytes / UNIT_BYTES))
+    # Any variant must fit into an address's half, even after its fetch.
+    await _spend(ports, requester, _STORED, min(units, max(1, requester.source.new_per_minute // 4)))
+
+
+async def wait_on_own_budget(waiting: WaitingClient, requester: Requester, tasks: Coalescer[Key, Value], key: Key) -> Value:
+    """Waits for a task that requesters share. Starts it again if it was refused only because of another client's address."""
+    while True:
+        try:
+            return await waiting.wait_for(tasks, key)
+        except RateLimited as error:
+            if error.address in ("", requester.address):
+                raise
+
+
+async def _spend(ports: Ports, requester: Requester, budget: str, units: int) -> None:
+    """With 0 units, only checks that one is left."""
+    if requester.is_signed:
+        return
+    name, address = requester.source.name, requester.address
+    limiter, whole, own = ports.budgets[name], f"{budget} {name}", f"{budget} {name} for {address}"
+    # An address pays double from a budget of the same size, which makes it half.
+    doubled = min(2 * max(1, units), requester.source.new_per_minute)
+    try:
+        if address:
+            # Neither may pay for a request that the other refuses.
+            await limiter.check(whole, max(1, units))
+            try:
+                await (limiter.admit if units else limiter.check)(own, doubled)
+            except RateLimited as error:
+                error.address = address
+                raise
+        await (limiter.admit if units else limiter.check)(whole, max(1, units))
+    except RateLimited as error:
+        share = ", and half of them for one client" if error.address else ""
+        error.detail = f"This source makes {error.limit} new pictures a minute{share}; try again in {error.reset_seconds} seconds."
+        raise
+    except Unavailable as error:
+        RATE_UNKNOWN.inc()
+        log.debug("budget not looked up", reason=error.reason)

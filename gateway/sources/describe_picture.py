@@ -1,0 +1,60 @@
+"""Describes the image at a source's path as JSON, which is then sent and cached as a picture would be."""
+
+import hashlib
+import json
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from common.dialects import Original, UrlOptions
+from common.dialects.description import Description, Facts
+from common.dialects.url_parser import ParsedRequest
+from common.domain.ids import time_of
+from common.domain.image import Upload
+from common.domain.processing import parse
+from common.domain.variant import Variant
+from common.formats import Size
+from common.ports.client import Client
+from gateway.sources.budget import Requester
+from gateway.sources.find_variant import VariantRequest, Variants
+
+# The image's own placeholder may be that of a crop or a marked picture, so a description has a small variant made for it.
+_WHOLE = parse("resize:100x100:down|frame:1|format:png")
+_FOR_PLACEHOLDER = UrlOptions(processing=lambda _: _WHOLE, is_preset=True)
+
+
+async def describe_picture(
+    variants: Variants,
+    client: Client,
+    request: ParsedRequest,
+    requester: Requester,
+    upload: Upload,
+    description: Description,
+    *,
+    is_first: bool,
+    orientation: int,
+) -> Variant:
+    """Returns the JSON in place of a picture. Only its placeholder is stored. Raises what `Variants.find` does."""
+    original, placeholder = Original.of(upload), None
+    if description.needs_placeholder:
+        steps = replace(request, options=_FOR_PLACEHOLDER).processing(original)
+        placeholder = (
+            await variants.find(client, VariantRequest(upload, steps, requester, is_first=is_first, for_placeholder=True))
+        ).placeholder
+
+    def result_size() -> Size:
+        return [original.size, *(size for _, size in request.processing(original).sizes(original.size))][-1]
+
+    facts = Facts(
+        kind=original.kind,
+        size=original.size,
+        size_bytes=upload.size_bytes,
+        frames=original.frames,
+        pages=upload.pages,
+        focus=original.focus,
+        placeholder=placeholder,
+        result_size=result_size,
+        orientation=orientation,
+    )
+    body = json.dumps(description.write(facts)).encode()
+    sha256, made_at = hashlib.sha256(body).hexdigest(), datetime.fromtimestamp(time_of(upload.id), UTC)
+    return Variant(key="", content_type="application/json", size_bytes=len(body), sha256=sha256, made_at=made_at, body=body)

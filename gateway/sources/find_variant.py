@@ -1,0 +1,242 @@
+"""Finds a variant: in memory, in the store, or by one call to a render process. A new one is stored in the background.
+
+Concurrent requests share each step. A render runs to its end even if its clients leave, so the next request finds the picture.
+"""
+
+import asyncio
+import time
+from collections.abc import Collection
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from uuid import UUID
+
+from common.domain.cloudinary import is_free
+from common.domain.cost import render_seconds
+from common.domain.image import Upload
+from common.domain.processing import Processing
+from common.domain.rendition import Failure, FailureCode
+from common.domain.turns import FETCHED_BYTES_PER_SECOND
+from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant, VariantId
+from common.errors import BlobNotFound, RateLimited, Unavailable
+from common.formats import Format
+from common.observability.telemetry import SOURCE_HANDOVERS, log, stage
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.client import Client
+from common.ports.render_calls import RenderedPicture
+from common.ports.statuses import CACHED_SECONDS
+from common.ports.work_limits import WorkLimits
+from common.runtime.cache import Cache
+from common.runtime.coalescer import Coalescer
+from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
+from gateway.images.add_rendition import RenditionPolicy
+from gateway.images.call_worker import Render, WorkerCall, render_on_worker
+from gateway.images.legacy_variants import as_variant
+from gateway.sources.budget import Requester, spend_on_variant, wait_on_own_budget
+from gateway.sources.eviction import SourceRoom
+from gateway.sources.recent_failures import RenderFailures
+
+CACHE_BYTES, OVERHEAD_BYTES = 32 * 1024 * 1024, 4096
+# While this many pictures wait to be stored, further ones aren't stored.
+MAX_UNSTORED = 128
+# How long a gateway that stops waits for its pictures to be stored.
+FLUSH_SECONDS = 2.0
+# A drawing's size says little about its cost. Unsigned, it gets this much CPU time, and this multiple of its estimate.
+DRAWING_SECONDS, DRAWING_FACTOR = 2.0, 4
+
+
+@dataclass(frozen=True, slots=True)
+class VariantRequest:
+    """The variant that a request needs.
+
+    `steps` are canonical. `operators_marks`: the images that it may draw as watermarks, whoever owns them.
+
+    `is_first`: the image was added while this request ran, so the store has no variant of it.
+    `for_placeholder`: the variant keeps its placeholder. It has a name of its own, so no URL shows its picture."""
+
+    upload: Upload = field(compare=False)
+    steps: Processing = field(compare=False)
+    requester: Requester
+    operators_marks: frozenset[UUID] = frozenset()
+    is_first: bool = field(default=False, compare=False)
+    for_placeholder: bool = False
+    id: VariantId = field(init=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "id", VariantId.of(self.upload.id, self.key_prefix + self.steps.canonical))
+
+    @property
+    def key_prefix(self) -> str:
+        return "placeholder of " if self.for_placeholder else ""
+
+
+class VariantFailed(Exception):
+    """A render that failed."""
+
+    def __init__(self, failure: Failure) -> None:
+        super().__init__(failure.detail)
+        self.failure = failure
+
+
+class Variants:
+    """Finds variants, makes the missing ones, and caches them and their failures in memory."""
+
+    def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
+        self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
+        self._memory: Cache[VariantId, Variant] = Cache(
+            CACHE_BYTES, CACHED_SECONDS, lambda each: OVERHEAD_BYTES + len(each.body or b"")
+        )
+        self._failures = RenderFailures(ports, limits)
+        self._reads, self._renders = Coalescer(self._read), Coalescer(self._render)
+        self._storing: set[asyncio.Task[None]] = set()
+        self.room = SourceRoom(ports, policy.max_renditions)
+
+    async def find(self, client: Client, request: VariantRequest) -> Variant:
+        """Returns the variant, and makes it if it isn't stored.
+
+        Raises VariantFailed, InvalidProcessing, RateLimited, what `located_original` does, and Unavailable on a timeout."""
+        if (variant := self._memory.get(request.id)) and variant.body:
+            return variant
+        async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
+            if not request.is_first and (variant := await waiting.wait_for(self._reads, request)):
+                return variant
+            async with self._limits.waits.slot(request.requester.account):
+                return await wait_on_own_budget(waiting, request.requester, self._renders, request)
+
+    def forget(self, image_ids: Collection[UUID]) -> None:
+        """Drops these images' pictures and failures from memory."""
+        self._memory.discard_if(lambda each: each.image_id in image_ids)
+        self._failures.forget(image_ids)
+
+    async def flush(self) -> None:
+        """Waits briefly for the pictures that are being stored, and writes the bookkeeping."""
+        if self._storing:
+            await asyncio.wait(self._storing, timeout=FLUSH_SECONDS)
+        await self.room.flush()
+
+    async def _read(self, request: VariantRequest) -> Variant | None:
+        """Returns the stored variant, or else a rendition with the same processing."""
+        ports, requester = self._ports, request.requester
+        try:
+            async with self._limits.transfers.slot(requester.account):
+                # A large one is sent from the store, where any gateway may have evicted it.
+                if (known := self._memory.get(request.id)) and (known.body or await _is_stored(ports, known)):
+                    return known
+                if known:
+                    self._memory.discard(request.id)
+                variant = await _stored_variant(ports, request.id.key)
+        except Unavailable:
+            if (variant := self._memory.get_stale(request.id)) and variant.body:
+                return variant
+            raise
+        if request.for_placeholder and not (variant and variant.placeholder):
+            return None
+        if variant:
+            self.room.count_variant(requester.source, request.id, variant, is_new=False)
+        # Earlier releases drew an SVG wrongly, and left metadata in its cleaned file.
+        elif request.upload.content_type != Format.SVG:
+            async with self._limits.reads.slot(requester.account):
+                rendition = await ports.renditions.rendition(request.upload.id, request.steps.canonical)
+            if rendition:
+                async with self._limits.transfers.slot(requester.account):
+                    variant = await as_variant(ports, rendition)
+                self.room.count_row(requester.source, rendition.id)
+        if variant:
+            self._memory.put(request.id, variant)
+        return variant
+
+    async def _render(self, request: VariantRequest) -> Variant:
+        if variant := self._memory.get(request.id):  # another render has ended since the read
+            return variant
+        if failure := await self._failures.of(request.upload, request.requester, request):
+            raise VariantFailed(failure)
+        began = time.monotonic()
+        reply, steps, key, _ = await self._call(request)
+        if isinstance(reply, Failure):
+            # The caller fetches a lost file again.
+            if reply.code is not FailureCode.SOURCE_MISSING or not (request.upload.copy or request.steps.marks):
+                self._failures.remember(request.upload, request.requester, request, reply, began)
+            raise VariantFailed(reply)
+        SOURCE_HANDOVERS.labels("taken" if reply.content else "missed").inc()
+        # A large picture has to pass through the store. It gets the key of what it shows, so it is never found as `fill:face`.
+        made = request if steps == request.steps else replace(request, steps=steps)
+        variant = replace(Variant.of(key, reply.rendered, reply.made_at, reply.content), is_provisional=made is not request)
+        if request.for_placeholder and reply.rendered.color and reply.rendered.thumbhash:
+            variant = replace(variant, placeholder=(reply.rendered.color, reply.rendered.thumbhash))
+        self._memory.put(request.id, variant)
+        self.room.lend_placeholder(request.upload, made.steps, reply.rendered)
+        if variant.body is None or (len(self._storing) < MAX_UNSTORED and not variant.is_provisional):
+            task = asyncio.create_task(self._store(made, variant))
+            self._storing.add(task)
+            task.add_done_callback(self._storing.discard)
+        return variant
+
+    async def _call(self, request: VariantRequest) -> Render:
+        """Has a worker render the variant, and pays for that from the budget."""
+        ports, upload, steps, requester = self._ports, request.upload, request.steps, request.requester
+        kind, source = Format(upload.content_type), requester.source
+        seconds = render_seconds(steps, kind, (upload.width, upload.height), max(1, upload.frames))
+        cpu_seconds = DRAWING_SECONDS + DRAWING_FACTOR * seconds if kind.is_drawn and not requester.is_signed else None
+
+        async def pay(size_bytes: int) -> None:
+            if not (source.cloud and is_free(source.cloud, (upload.key or "").removeprefix(source.key_prefix), upload, steps)):
+                await spend_on_variant(ports, requester, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND, size_bytes)
+
+        made = await render_on_worker(
+            ports,
+            self._limits,
+            WorkerCall(requester.account, requester.workers_account(upload.owner), is_quick=True, cpu_seconds=cpu_seconds),
+            upload,
+            steps,
+            self._policy,
+            key_prefix=request.key_prefix,
+            operators_marks=request.operators_marks,
+            admit=pay,
+        )
+        if isinstance(made.reply, RenderedPicture):
+            # Pins the watermarks, so that a 404 at the origin doesn't delete them. A new id would outdate every variant.
+            for mark_id in made.unpinned_marks:
+                async with self._limits.changes.slot(requester.account):
+                    await ports.keys.mark_linked(mark_id)
+        elif made.reply.code is FailureCode.TIME_LIMIT:
+            with suppress(RateLimited):
+                await spend_on_variant(ports, requester, cpu_seconds or self._policy.render_seconds)
+        return made
+
+    async def _store(self, request: VariantRequest, variant: Variant) -> None:
+        """Stores a small picture, and counts a picture of any size. The worker has already stored a large one."""
+        try:
+            if variant.body:
+                async with self._limits.transfers.slot(request.requester.account):
+                    with stage("put"):
+                        whole = variant.body + variant.trailer
+                        await self._ports.blobs.put(Bucket.PROCESSED, variant.key, whole, variant.content_type, durable=False)
+            self.room.count_variant(request.requester.source, request.id, variant, is_new=True)
+        except Unavailable as error:
+            log.warning("variant not stored", image_id=str(request.upload.id), service=error.service, reason=error.reason)
+
+
+async def _is_stored(ports: Ports, variant: Variant) -> bool:
+    try:
+        head = await ports.blobs.head(Bucket.PROCESSED, variant.key, 16)
+    except BlobNotFound:
+        return False
+    return head.size_bytes >= variant.size_bytes and variant.begins_with(head.content)
+
+
+async def _stored_variant(ports: Ports, key: str) -> Variant | None:
+    """Reads a variant from the store. Returns None if the object is missing, cut short or damaged."""
+    try:
+        head = await ports.blobs.head(Bucket.PROCESSED, key, SMALL_BYTES + TRAILER_BYTES)
+        size_bytes = head.size_bytes - TRAILER_BYTES
+        if size_bytes <= SMALL_BYTES:
+            body, trailer = head.content[:size_bytes], head.content[size_bytes:]
+        else:
+            async with ports.blobs.open(Bucket.PROCESSED, key, range(size_bytes, head.size_bytes)) as blob:
+                body, trailer = None, b"".join([chunk async for chunk in blob.chunks])
+    except BlobNotFound:
+        return None
+    variant = Variant.from_trailer(key, trailer)
+    return (
+        replace(variant, body=body) if variant and variant.size_bytes == size_bytes and variant.begins_with(head.content) else None
+    )

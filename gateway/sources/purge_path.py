@@ -1,0 +1,149 @@
+"""Purge a source's path: forget its variants and failures, and have the next request ask the origin.
+
+A copy is only marked as stale, so its labels, renditions and links stay, and it is still shown while the origin is unavailable.
+Other gateways need no notification. They keep images and pictures for CACHED_SECONDS, and look for a purge before they use a
+failure that they have remembered for longer (recent_failures.py).
+"""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import NamedTuple
+from urllib.parse import quote
+from uuid import UUID
+
+from common.domain.addresses import is_chosen_by_query
+from common.domain.cache_tags import key_digest, key_stem, tags_to_purge
+from common.domain.image import Upload
+from common.domain.principal import Principal
+from common.domain.sentinels import HIDDEN_VALIDATOR, as_purged
+from common.domain.source import DIGEST_MARK, Source, SourcePath, decoded_path
+from common.errors import ImageNotFound, InvalidParameter, OriginFailed, OriginRefused
+from common.observability.telemetry import log
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.catalog import ListFilter
+from common.usecases.announce import notify
+from gateway.sources.eviction import CALLS_AT_ONCE
+from gateway.sources.resolve_path import TIMEOUT_SECONDS
+from gateway.sources.show_picture import SourcePictures
+
+NO_SOURCE = "None of your sources has this {}. Only a source's owner and admins may purge its pictures."
+# One purge covers at most this many copies by query or by spelling.
+MAX_COPIES = 100
+
+
+class Target(NamedTuple):
+    """A plain path, and the key that was asked for, which may be that of a copy by query or by spelling.
+
+    `is_one_of_many`: the query says which picture is meant, so the path's other copies are other pictures."""
+
+    path: SourcePath
+    key: str
+    is_one_of_many: bool = False
+
+
+def targets_of_file(caller: Principal, file: SourcePath) -> list[Target]:
+    """Returns the targets to purge for a URL. Raises ImageNotFound if the source is somebody else's."""
+    if not caller.may_see(file.source.owner):
+        raise ImageNotFound(NO_SOURCE.format("URL"))
+    return [Target(file.plain, file.key, is_chosen_by_query(f"{file.path}?{file.query}"))]
+
+
+def targets_of_key(ports: Ports, caller: Principal, key: str) -> list[Target]:
+    """Returns the key's path in each source that the caller may purge. Raises ImageNotFound if there is none."""
+    plain = key.partition(DIGEST_MARK)[0]
+    sources = [each for each in ports.sources.values() if caller.may_see(each.owner) and plain.startswith(each.key_prefix)]
+    if not sources:
+        raise ImageNotFound(NO_SOURCE.format("key"))
+    return [Target(SourcePath(each, plain.removeprefix(each.key_prefix)), key) for each in sources]
+
+
+async def purge_path(ports: Ports, pictures: SourcePictures, link_keys: Sequence[bytes], targets: list[Target]) -> list[str]:
+    """Purges the paths, and returns their cache tags and those of their images. It is safe to repeat.
+
+    Raises InvalidParameter if a path has too many copies, or stands for many files."""
+    # Variants that this gateway has just made aren't recorded before that.
+    await pictures.flush()
+    tags: list[str] = []
+    done: set[UUID] = set()
+    for target in targets:
+        owner = target.path.source.owner
+        real, is_available = await _in_folder(ports, target.path)
+        paths = {target.path, real}
+        keys = sorted(each.source.key_prefix + each.path for each in paths)
+        await _check_is_one_file(ports, target)
+        # First, so that a fetch on its way either finds this record or has written a copy that is read below.
+        for key in keys:
+            await ports.variants.note_purge(key_digest(owner, key))
+        images = await _images_of(ports, target, keys)
+        new = [each for each in images if each.id not in done]
+        for image in new:
+            # A folder's file isn't stored, so while the folder is unavailable, the variants are all that can be shown.
+            await _outdate(ports, image, keeps_variants=image.is_copy and not is_available)
+        image_ids = [each.id for each in images]
+        pictures.forget(paths, image_ids)
+        # Last, because the event makes a CDN ask again.
+        for image_id in [each.id for each in new] if images else [None]:
+            await ports.events.add_invalidation(owner, image_id, keys)
+        done |= {*image_ids}
+        tags += tags_to_purge(link_keys, owner, image_ids, keys)
+        log.info("path purged", source=target.path.source.name, images=len(images))
+    return list(dict.fromkeys(tags))
+
+
+async def _check_is_one_file(ports: Ports, target: Target) -> None:
+    """Refuses a wildcard or a folder, which CDNs would take, unless an image or a file of the origin has that very name."""
+    source, path = target.path.source, target.path.path
+    if ("*" not in path and path.rpartition("/")[2]) or await ports.keys.by_key(source.owner, target.key):
+        return
+    if source.origin and "*" in path:
+        with suppress(ImageNotFound, OriginRefused):
+            async with ports.origins[source.name].open(decoded_path(quote(path))):
+                return
+    raise InvalidParameter("url", "names no file. A purge takes no wildcard and no folder, so purge each picture by its own URL")
+
+
+async def _in_folder(ports: Ports, asked: SourcePath) -> tuple[SourcePath, bool]:
+    """Returns the path that a folder's link leads to, and whether the folder is available. Other origins aren't asked."""
+    source: Source = asked.source
+    if not source.is_folder:
+        return asked, True
+    with suppress(OriginFailed, TimeoutError):
+        async with asyncio.timeout(TIMEOUT_SECONDS):
+            await ports.origins[source.name].check()
+            real = await ports.origins[source.name].resolve(asked.path)
+        return (asked if source.hides(real) or not real.isprintable() else SourcePath(source, real)), True
+    return asked, False
+
+
+async def _images_of(ports: Ports, target: Target, keys: list[str]) -> list[Upload]:
+    """Returns the images that hold or wait for the plain keys and the target's own, and the path's other copies."""
+    owner, own_keys = target.path.source.owner, dict.fromkeys([*keys, target.key])
+    # Before the holders, so that a copy which takes its key meanwhile is found as one or the other.
+    holders = [copy for key in own_keys for copy in await ports.keys.waiting_copies(owner, key)]
+    holders += [holder for key in own_keys if (holder := await ports.keys.by_key(owner, key))]
+    others: dict[UUID, Upload] = {}
+    wanted = ListFilter(owner=owner, key_prefix=key_stem(target.key) + DIGEST_MARK)
+    while not target.is_one_of_many and len(others) <= MAX_COPIES:
+        if not (page := await ports.catalog.page(wanted, before=next(reversed(others), None), limit=MAX_COPIES + 1)):
+            break
+        others |= {each.id: each for each in page}
+    if len(others) > MAX_COPIES:
+        if DIGEST_MARK not in target.key:
+            raise InvalidParameter("url", f"this path has over {MAX_COPIES} copies by query. Purge each by its URL, with the query")
+        others = {}
+    return list(({each.id: each for each in holders} | others).values())
+
+
+async def _outdate(ports: Ports, image: Upload, *, keeps_variants: bool) -> None:
+    if image.copy and image.copy.validator != HIDDEN_VALIDATOR:
+        await ports.keys.mark_checked(image.id, as_purged(image.copy))
+    await notify(ports, image.id)
+    if keeps_variants:
+        return
+    await ports.variants.evict_earlier_sizes_of(image.id)
+    variants = await ports.variants.of_image(image.id)
+    for start in range(0, len(variants), CALLS_AT_ONCE):
+        await asyncio.gather(*(ports.blobs.delete(Bucket.PROCESSED, each.key) for each in variants[start : start + CALLS_AT_ONCE]))
+    await ports.variants.remove(variants)

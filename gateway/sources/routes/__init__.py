@@ -1,0 +1,1 @@
+"""The routes of pictures by path, and of purges."""

@@ -1,0 +1,115 @@
+"""Pictures by path, for anybody: the URLs of sources, of imgproxy and of thumbor."""
+
+from functools import lru_cache
+from pathlib import PurePosixPath
+
+from fastapi import APIRouter, Request, Response
+
+from common.dialects.url_parser import IMGPROXY, THUMBOR, UrlParser
+from common.domain.cache_tags import key_tag
+from common.domain.filenames import safe_name
+from common.domain.source import PREFIX
+from common.errors import ImageNotFound
+from gateway.auth import CallerOrReader
+from gateway.http.filenames import content_disposition
+from gateway.http.negotiation import require_json
+from gateway.problems import DOCUMENTED
+from gateway.requests.client import HttpClient
+from gateway.responses.pictures import picture_response, public_headers, tag_headers, tagged_not_found
+from gateway.responses.reading import BYTES, NOT_CACHED, add_read, json_response
+from gateway.responses.schemas import SOURCES, SourceList, SourceResource
+from gateway.state import InGateway, gateway_of
+
+# Longer URLs are parsed for each request, so that the caches stay small.
+CACHED_CHARACTERS = 1000
+_parse_cached = lru_cache(maxsize=2048)(UrlParser.parse)
+# In a file's name. With more, the headers could outgrow a proxy's buffer.
+NAMED_CHARACTERS = 200
+# A load balancer may ask by address, without THUMBOR_HOST.
+HEALTHCHECKS = "/healthcheck", f"{THUMBOR}healthcheck", f"{THUMBOR}healthcheck/"
+_PARAMETERS = {
+    "w": "the width in pixels",
+    "h": "the height in pixels",
+    "fit": "clip, max, crop, min, scale, fill or fillmax",
+    "q": "the quality, from 1 to 100",
+    "fm": "the format",
+    "auto": "`format` picks the format by `Accept`",
+    "preset": "a preset's name",
+    "s": "the signature, last",
+}
+
+
+def sources_router() -> APIRouter:
+    router = APIRouter(tags=["Sources"], responses=DOCUMENTED)
+    in_query = [
+        {"name": name, "in": "query", "description": text, "schema": {"type": "string"}} for name, text in _PARAMETERS.items()
+    ]
+    in_path = [{"name": name, "in": "path", "required": True, "schema": {"type": "string"}} for name in ("source", "path")]
+    documentation = {"response_class": Response, "responses": BYTES, "openapi_extra": {"parameters": in_path + in_query}}
+    for path in HEALTHCHECKS:
+        add_read(router, path, thumbor_healthcheck, include_in_schema=False)
+    add_read(router, f"{PREFIX}{{source}}/{{path:path}}", show_by_path, **documentation)
+    for prefix in (IMGPROXY, THUMBOR):
+        add_read(router, f"{prefix}{{url:path}}", show_by_path, include_in_schema=False)
+    add_read(router, SOURCES, list_sources, response_model=SourceList)
+    return router
+
+
+async def list_sources(caller: CallerOrReader, gateway: InGateway, request: Request) -> Response:
+    """The sources that you own. Each shows your image with the key `key_prefix` + PATH at `url`/PATH."""
+    require_json(request.headers)
+    items = [
+        SourceResource(
+            name=name,
+            url=f"{gateway.settings.base_url}{PREFIX}{name}",
+            key_prefix=each.key_prefix,
+            public=each.public,
+            pdf=each.pdf,
+        )
+        for name, each in sorted(gateway.settings.named_sources.items())
+        if each.owner == caller.subject
+    ]
+    return json_response(SourceList(items=items), NOT_CACHED)
+
+
+async def thumbor_healthcheck(request: Request) -> Response:
+    """Says that the process is running, in thumbor's words."""
+    return Response("WORKING", headers={"Cache-Control": "no-cache"}, media_type="text/plain")
+
+
+async def show_by_path(request: Request) -> Response:
+    """A source's picture, in the size that imgix's parameters ask for. It is fetched and made on the first request, and kept."""
+    gateway = await gateway_of(request)
+    path, query = request.scope["raw_path"].decode(errors="replace"), request.scope["query_string"].decode(errors="replace")
+    parse = _parse_cached if len(path) + len(query) <= CACHED_CHARACTERS else UrlParser.parse
+    parsed = parse(gateway.settings.url_parser, path, query)
+    path_tag = key_tag(gateway.settings.url_parser.link_keys[0], parsed.source.owner, parsed.source.key_prefix + parsed.path)
+    try:
+        picture = await gateway.sources.find(HttpClient(request, gateway.settings.proxy_networks), parsed)
+    except ImageNotFound as error:
+        return tagged_not_found(request, error, path_tag)
+    content, options = picture.content, parsed.options
+    headers = public_headers(picture.max_age_seconds, options.expires_at, picks_format=bool(options.auto_formats))
+    headers |= tag_headers([*map(str, picture.image_ids), path_tag])
+    if options.names_file:
+        headers["Content-Disposition"] = _named(options.filename, parsed.path, content.content_type, options.is_attachment)
+    elif options.filename is not None or options.is_attachment:
+        name = safe_name(options.filename or parsed.path, content.content_type)
+        headers["Content-Disposition"] = content_disposition(name, content.content_type, is_attachment=options.is_attachment)
+    return await picture_response(
+        request,
+        gateway,
+        content,
+        picture.body,
+        headers,
+        as_missing=picture.is_fallback,
+        made_at=None if options.description else picture.made_at,  # a description changes with the focus
+        account=picture.account,
+    )
+
+
+@lru_cache(maxsize=2048)
+def _named(filename: str | None, path: str, content_type: str, is_attachment: bool) -> str:
+    """Returns imgproxy's Content-Disposition: the URL's name or that of the file, with the extension of the result."""
+    name = safe_name(filename or PurePosixPath(path).stem[:NAMED_CHARACTERS], content_type)
+    return content_disposition(name, content_type, is_attachment=is_attachment, is_brief=True)

@@ -1,0 +1,59 @@
+"""Purging a source's picture, after its file has changed at the origin."""
+
+from fastapi import APIRouter, Request, Response
+from pydantic import BaseModel, ConfigDict, Field
+
+from common.dialects.locating import file_at
+from common.domain.labels import LONGEST_KEY
+from common.errors import ImageNotFound, InvalidParameter
+from gateway.auth import Caller
+from gateway.http.bodies import describes_json, json_body
+from gateway.problems import DOCUMENTED
+from gateway.responses.reading import json_response
+from gateway.sources.purge_path import NO_SOURCE, purge_path, targets_of_file, targets_of_key
+from gateway.state import InGateway
+
+PURGES = "/api/v1/purges"
+LONGEST_URL = 16_384
+MAX_BODY_BYTES = 2 * LONGEST_URL
+
+
+class PurgeRequest(BaseModel):
+    """The picture to purge. Give either `url` or `key`."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    url: str | None = Field(None, min_length=1, max_length=LONGEST_URL, description="any URL of the picture, in any dialect")
+    key: str | None = Field(
+        None, max_length=LONGEST_KEY, pattern=r"^[^\x00-\x1f]+$", description="the source's `key_prefix` and the path"
+    )
+
+
+class PurgeResource(BaseModel):
+    """The result of a purge. `tags`: the cache tags of the path and its image, as in `Cache-Tag`."""
+
+    tags: list[str]
+
+
+def purges_router() -> APIRouter:
+    router = APIRouter(tags=["Sources"], responses=DOCUMENTED)
+    router.add_api_route(PURGES, purge, methods=["POST"], response_model=PurgeResource, openapi_extra=describes_json(PurgeRequest))
+    return router
+
+
+async def purge(caller: Caller, gateway: InGateway, request: Request) -> Response:
+    """Forget the pictures of a path in one of your sources, so that the next request asks the origin. Your work stays."""
+    body, settings = await json_body(request, PurgeRequest, MAX_BODY_BYTES), gateway.settings
+    if body.url and not body.key:
+        try:
+            targets = targets_of_file(caller, file_at(settings.url_parser, body.url, settings.base_url))
+        except ImageNotFound:
+            # In the same words, whether or not somebody else has such a source.
+            raise ImageNotFound(NO_SOURCE.format("URL")) from None
+    elif body.key and not body.url:
+        targets = targets_of_key(gateway.ports, caller, body.key)
+    else:
+        raise InvalidParameter("url", 'give either this or `key`, as in {"key": "shop/shoes/red.jpg"}')
+    async with gateway.limits.changes.slot(caller.subject):
+        tags = await purge_path(gateway.ports, gateway.sources, settings.signing_keys, targets)
+    return json_response(PurgeResource(tags=tags), {"Cache-Control": "no-store"})

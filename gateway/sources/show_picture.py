@@ -1,0 +1,249 @@
+"""Find the picture that a source's URL shows, or else the source's fallback.
+
+URL → the image at that path (find_image.py) → the processing (choose_processing.py) → its variant (find_variant.py)
+"""
+
+import asyncio
+import time
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager, nullcontext, suppress
+from dataclasses import replace
+from datetime import datetime
+from typing import NamedTuple
+from uuid import UUID
+
+from common.dialects.url_parser import ParsedRequest
+from common.domain.ids import time_of
+from common.domain.image import Upload
+from common.domain.principal import VISITORS
+from common.domain.rendition import FailureCode
+from common.domain.sentinels import HIDDEN_VALIDATOR, purged_at
+from common.domain.source import NO_PICTURE, SourcePath
+from common.domain.variant import Variant
+from common.errors import (
+    FileLost,
+    ImageNotFound,
+    ImageProcessorError,
+    InvalidParameter,
+    InvalidProcessing,
+    OriginRefused,
+    TooLarge,
+    Unavailable,
+    UnsupportedMedia,
+)
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.client import Client
+from common.ports.work_limits import WorkLimits
+from common.runtime.cache import Cache
+from common.usecases.fetch_file import find_mark
+from gateway.images.fetch_content import Content, processing_failed
+from gateway.links.verify_link import seconds_left
+from gateway.sources.budget import Requester
+from gateway.sources.choose_processing import ProcessingChooser
+from gateway.sources.describe_picture import describe_picture
+from gateway.sources.fetch_copy import keeps_changing
+from gateway.sources.find_image import PAUSE_SECONDS, PathImages
+from gateway.sources.find_variant import VariantFailed, VariantRequest, Variants
+from gateway.sources.pdf_policy import MarkCheck, check_shown
+from gateway.sources.recent_failures import MAX_PATHS, MISSING_SECONDS, was_purged
+from gateway.uploads.accept_upload import UploadPolicy
+
+# The picture and a watermark may each have lost its file.
+MAX_ATTEMPTS = 3
+# All pictures of a source may need its watermark. So one that the origin has lost is used for this much longer.
+MARK_GRACE_SECONDS = 600
+
+File = tuple[SourcePath, Upload]
+
+
+class ShownPicture(NamedTuple):
+    """The picture that a source's URL shows.
+
+    `body`: the picture, if it is in memory. `max_age_seconds`: how long caches may keep it. `account`: who the limits charge.
+
+    `image_ids`: the images that it is made of, which are its own and its watermarks."""
+
+    content: Content
+    body: bytes | None
+    made_at: datetime
+    max_age_seconds: int
+    is_fallback: bool
+    account: str
+    image_ids: tuple[UUID, ...]
+
+
+class SourcePictures:
+    """Finds the pictures that sources' URLs show. A gateway has one."""
+
+    def __init__(
+        self, ports: Ports, limits: WorkLimits, policy: UploadPolicy, fetch_seconds: float, stopping: asyncio.Event
+    ) -> None:
+        """`fetch_seconds`: the timeout of a fetch from an origin."""
+        self._ports, self._limits = ports, limits
+        self._images = PathImages(ports, limits, policy, fetch_seconds, stopping)
+        self._chooser = ProcessingChooser(ports, limits, policy.renditions)
+        self._variants = Variants(ports, limits, policy.renditions, stopping)
+        self._mark_check = MarkCheck(ports, limits)
+        self._last_marks: Cache[SourcePath, File] = Cache(MAX_PATHS, MARK_GRACE_SECONDS)
+
+    async def find(self, client: Client, request: ParsedRequest) -> ShownPicture:
+        """Returns the picture. Raises LinkExpired, and what `PathImages.find` and `Variants.find` do."""
+        source, max_age_seconds, is_fallback = request.source, request.max_age_seconds, False
+        requester = Requester(source, request.is_signed, client.address)
+        seconds_left(request.options.expires_at)
+        try:
+            (path, upload), variant, mark_ids = await self._at_path(
+                client, request, requester, request.source_path, request.version
+            )
+            # The origin couldn't be asked.
+            if upload.copy and (purged_at(upload) or self._images.is_new(path, request.version)):
+                max_age_seconds = min(max_age_seconds, PAUSE_SECONDS)
+        except ImageNotFound:
+            found = None
+            if request.fallback_path:
+                with suppress(ImageNotFound):
+                    found = await self._at_path(client, request, requester, request.fallback_path, "")
+            # The URL has asked for its own fallback, so that doesn't count as a missing picture.
+            is_fallback = found is None
+            if found is None:
+                if source.fallback is None:
+                    raise
+                found = await self._at_path(client, request, requester, SourcePath(source, source.fallback), "")
+            (_, upload), variant, mark_ids = found
+            max_age_seconds = min(max_age_seconds, MISSING_SECONDS)
+        if variant.is_provisional:
+            max_age_seconds = min(max_age_seconds, MISSING_SECONDS)
+        content = _content_of(upload, variant)
+        return ShownPicture(
+            content, variant.body, variant.made_at, max_age_seconds, is_fallback, requester.account, (upload.id, *mark_ids)
+        )
+
+    def forget(self, paths: Collection[SourcePath], image_ids: Collection[UUID]) -> None:
+        """Drops what this gateway has in memory of these plain paths and their images."""
+        self._images.forget(paths)
+        self._variants.forget(image_ids)
+        self._chooser.pages.forget(image_ids)
+
+    async def flush(self) -> None:
+        """Finishes the background work. Call it before the gateway stops."""
+        await self._variants.flush()
+
+    async def _at_path(
+        self, client: Client, request: ParsedRequest, requester: Requester, asked: SourcePath, version: str
+    ) -> tuple[File, Variant, list[UUID]]:
+        """Finds the picture at the URL's path.
+
+        Tries again if a file is lost or has changed, or if its image is deleted
+        meanwhile."""
+        mended: set[UUID] = set()
+        from_store: set[UUID] = set()
+        began = time.time()
+        for _ in range(MAX_ATTEMPTS):
+            file = path, upload = await self._images.find(client, asked, requester, version)
+            check_shown(path.source, upload)
+            if upload.id in from_store:
+                upload = replace(upload, key=None)  # only its key leads to a folder
+            marks = [await self._find_mark(client, each) for each in request.mark_paths]
+            if path.target:
+                self._variants.room.count_copy(path.source, upload)
+            try:
+                return file, *await self._variant(client, request, requester, upload, tuple(mark for _, mark in marks), began)
+            except (FileLost, VariantFailed) as error:
+                cause_id = (error.failure.mark_id if isinstance(error, VariantFailed) else None) or upload.id
+                # A watermark by id has no path.
+                cause = next((each for each in (file, *marks) if each[1].id == cause_id), None)
+                if cause is None or cause_id in mended or not _is_lost(error):
+                    raise await self._final_error(error, cause) from None
+            mended.add(cause_id)
+            with nullcontext() if cause is file else _for_a_watermark():
+                if not await self._images.mend(client, *cause):
+                    from_store.add(cause_id)
+        raise keeps_changing()
+
+    async def _variant(
+        self, client: Client, request: ParsedRequest, requester: Requester, upload: Upload, marks: tuple[Upload, ...], began: float
+    ) -> tuple[Variant, list[UUID]]:
+        """Returns the variant, and the ids of its watermarks."""
+        is_first = began <= time_of(upload.id) <= time.time()
+        if description := request.options.description:
+            orientation = await self._chooser.orientation(upload) if description.needs_orientation else 1
+            return await describe_picture(
+                self._variants, client, request, requester, upload, description, is_first=is_first, orientation=orientation
+            ), []
+        *better, last = await self._chooser.choose(request, upload, marks, client.accept, requester)
+        if last.marks:
+            await self._mark_check.check(requester, last.marks, marks)
+        operators = frozenset(image.id for mark, image in zip(request.options.marks, marks, strict=True) if mark.is_operators)
+        for steps in better:
+            with suppress(InvalidProcessing):  # its watermark is deleted, and this format isn't stored
+                return await self._variants.find(client, VariantRequest(upload, steps, requester, operators, is_first)), steps.marks
+        return await self._variants.find(client, VariantRequest(upload, last, requester, operators, is_first)), last.marks
+
+    async def _final_error(self, error: FileLost | VariantFailed, cause: File | None) -> ImageProcessorError:
+        """Returns the error that the visitor gets. Drops a copy that is corrupt."""
+        if cause and cause[1].copy and _is_lost(error):  # its origin may well have it, and caches would keep a 404
+            return Unavailable("object store", "a copy's file is lost again")
+        if isinstance(error, FileLost):
+            return ImageNotFound(NO_PICTURE)
+        if error.failure.code is not FailureCode.CORRUPT_IMAGE:
+            return processing_failed(error.failure.code, error.failure.detail)
+        damaged = UnsupportedMedia(error.failure.detail)
+        if cause:
+            await self._images.drop_corrupt(*cause, damaged)
+        return damaged
+
+    async def _find_mark(self, client: Client, asked: SourcePath) -> File:
+        with _for_a_watermark():
+            try:
+                # A visitor can't choose the watermark, so a spent budget must not keep it from all pictures.
+                mark = await self._images.find(client, asked, Requester(asked.source, True, client.address))
+                check_shown(asked.source, mark[1])
+            except (ImageNotFound, OriginRefused):
+                if (last := self._last_marks.get(asked)) and await self._is_lost_by_origin(asked, *last):
+                    return last
+                self._last_marks.discard(asked)
+                raise
+        self._last_marks.put(asked, mark)
+        return mark
+
+    async def _is_lost_by_origin(self, asked: SourcePath, path: SourcePath, mark: Upload) -> bool:
+        """Whether a watermark is missing only because its origin says so, and not by anything that its owner has done."""
+        if mark.copy is None or purged_at(mark):
+            return False
+        confirmed = time.monotonic() - (time.time() - mark.copy.checked_at.timestamp())
+        async with self._limits.reads.slot(VISITORS):
+            now = await find_mark(self._ports, mark.owner, mark.id)
+            is_hidden = now is not None and now.copy is not None and now.copy.validator == HIDDEN_VALIDATOR
+            return is_hidden and not any([await was_purged(self._ports, mark.owner, each.key, confirmed) for each in {asked, path}])
+
+
+def _is_lost(error: FileLost | VariantFailed) -> bool:
+    return isinstance(error, FileLost) or error.failure.code is FailureCode.SOURCE_MISSING
+
+
+@contextmanager
+def _for_a_watermark() -> Iterator[None]:
+    """Turns a missing or unusable watermark into InvalidParameter.
+
+    Caches would keep an ImageNotFound, and it would lead to the source's fallback."""
+    try:
+        yield
+    except (ImageNotFound, OriginRefused):
+        raise InvalidParameter("watermark", "there is no picture at its address") from None
+    except (UnsupportedMedia, TooLarge) as error:
+        raise InvalidParameter("watermark", f"its file can't be used. {error.detail}") from None
+
+
+def _content_of(upload: Upload, variant: Variant) -> Content:
+    return Content(
+        owner=upload.owner,
+        filename=upload.filename,
+        content_type=variant.content_type,
+        size_bytes=variant.size_bytes,
+        sha256=variant.sha256,
+        bucket=Bucket.PROCESSED,
+        key=variant.key,
+        is_variant=True,
+        is_disposable=not variant.is_rendition,
+    )

@@ -1,0 +1,92 @@
+"""Accept a picture from a ticket's holder."""
+
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, suppress
+from dataclasses import replace
+from functools import partial
+from uuid import UUID
+
+from common.domain.filenames import safe_name
+from common.domain.image import Image
+from common.domain.job import Account
+from common.domain.ticket import Ticket
+from common.domain.upload_options import stored_options
+from common.errors import TicketExpired, Unavailable
+from common.formats import Format
+from common.ports import Ports
+from common.ports.renderer import Measured
+from common.ports.spool import ReceivedFile
+from common.ports.work_limits import WorkLimits
+from gateway.rate_limit import check_rate
+from gateway.tickets.admit_holder import (
+    check_owners_rate,
+    count_for_owner,
+    holders_of,
+    own_account,
+    upload_slot,
+    valid_ticket,
+)
+from gateway.uploads.accept_upload import UploadPolicy, accept_upload
+from gateway.uploads.measure_pdf import measure_pdf
+
+ReceiveFile = Callable[[str, int], AbstractAsyncContextManager[ReceivedFile]]
+"""Receives the file for an account, up to a number of bytes, and discards it on exit."""
+
+
+async def accept_by_ticket(
+    ports: Ports, limits: WorkLimits, policy: UploadPolicy, secret: str, receive: ReceiveFile, key: str | None, request_id: str
+) -> tuple[Ticket, Image]:
+    """Receives the file only once the ticket and the rates allow it. `key`: the idempotency key.
+
+    Raises InvalidTicket, TicketExpired, RateLimited, and what `accept_upload` does."""
+    ticket = await valid_ticket(ports, limits, secret)
+    sender = holders_of(ticket.owner)
+    if key is None:
+        ticket.check_uploads_left()
+    await check_rate(ports, limits, own_account(ticket))
+    if not ticket.is_used_up:
+        await check_owners_rate(ports, limits, ticket.owner)
+    # No header's key has a tab, so this can't be one of the owner's keys, or another ticket's.
+    own_key = key and f"{ticket.id}\t{key}"
+    async with upload_slot(limits, ticket), receive(sender, min(ticket.max_bytes, policy.max_file_bytes)) as file:
+        options, count = stored_options(ticket), partial(count_for_owner, ports, limits, ticket.owner)
+        measure = partial(_measure_for_holder, ports, limits, ticket, file)
+        image = await accept_upload(
+            ports,
+            limits,
+            policy,
+            ticket.owner,
+            file,
+            options,
+            own_key,
+            request_id,
+            ticket.id,
+            sender=sender,
+            on_new=count,
+            measure=measure,
+        )
+    # The ticket was read before the upload, so it lacks this name.
+    return replace(ticket, sent_names={image.id: safe_name(file.filename, image.content_type)}), image
+
+
+async def _measure_for_holder(ports: Ports, limits: WorkLimits, ticket: Ticket, file: ReceivedFile, image_id: UUID) -> Measured:
+    """Measures a PDF for a ticket's holder.
+
+    Uses up an upload first, so that a holder can't keep the workers busy with files that are refused. An outage releases it.
+
+    A PDF that came by this ticket isn't measured again, so a page can repeat its upload even on a used-up ticket."""
+    sender, filename = holders_of(ticket.owner), safe_name(file.filename, Format.PDF)
+    for earlier_id in (each for each, name in ticket.sent_names.items() if name == filename):
+        async with limits.reads.slot(sender):
+            earlier = await ports.images.get(earlier_id)
+        if earlier and earlier.pages and earlier.sha256 == file.sha256:
+            return Measured(width=earlier.width, height=earlier.height, pages=earlier.pages)
+    async with limits.changes.slot(sender):
+        await ports.tickets.reserve_upload(ticket.id, image_id, filename)
+    try:
+        return await measure_pdf(ports, limits, file.content, sender, Account(sender))
+    except Unavailable:
+        with suppress(Unavailable, TicketExpired):
+            async with limits.changes.slot(sender):
+                await ports.tickets.release_upload(ticket.id, image_id)
+        raise

@@ -1,0 +1,117 @@
+"""Finds the ticket whose secret is in a request's path, and keeps its holder within a budget. Secrets are never logged.
+
+A holder is a stranger. They take none of the owner's slots, and only the images that they add count against the owner's rate.
+"""
+
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from uuid import UUID
+
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.rendition import AskedBy
+from common.domain.ticket import Ticket, hash_of
+from common.domain.upload_options import stored_options
+from common.errors import ImageNotFound, InvalidTicket, QuotaExceeded, RateLimited, TicketExpired, Unavailable
+from common.observability.telemetry import RATE_LIMITED
+from common.ports import Ports
+from common.ports.work_limits import WorkLimits
+from gateway.images.get_image import get_image
+from gateway.rate_limit import check_rate
+
+
+async def valid_ticket(ports: Ports, limits: WorkLimits, secret: str, *, is_direct: bool = False) -> Ticket:
+    """Returns the ticket, also if its uploads are used up. Raises InvalidTicket and TicketExpired."""
+    async with limits.reads.slot(holders_of("*")):
+        ticket = await ports.tickets.ticket_with(hash_of(secret))
+    if ticket is None or ticket.is_direct != is_direct:
+        raise InvalidTicket("There is no such ticket. Use its address exactly as you got it, or ask for a new one.")
+    if ticket.expires_at <= datetime.now(UTC):
+        raise TicketExpired("This ticket has expired. Ask for a new ticket.")
+    return ticket
+
+
+def own_account(ticket: Ticket) -> str:
+    """The account for a ticket's own rate and slots."""
+    return f"ticket {ticket.id}"
+
+
+def holders_of(owner: str) -> str:
+    """The account for the gateway's slots. All holders share it, because a shop gives anybody as many tickets as they ask for."""
+    return f"ticket holders of {owner}"
+
+
+@asynccontextmanager
+async def upload_slot(limits: WorkLimits, ticket: Ticket) -> AsyncIterator[None]:
+    """Holds a slot for a holder's upload."""
+    with hiding_the_owner():
+        async with limits.ticket_uploads.slot(own_account(ticket)), limits.uploads.slot(holders_of(ticket.owner)):
+            yield
+
+
+@contextmanager
+def hiding_the_owner() -> Iterator[None]:
+    """Rewords the block's errors that would tell a stranger about the owner or other strangers."""
+    try:
+        yield
+    except QuotaExceeded as error:
+        error.detail = "There is no room for this picture. Send a smaller one, or tell the owner of this site."
+        raise
+    except Unavailable as error:
+        if error.service == "gateway":
+            error.detail = "Too many uploads are under way; try again soon."
+        raise
+
+
+async def check_owners_rate(ports: Ports, limits: WorkLimits, owner: str) -> None:
+    """Raises RateLimited if the owner has no request left for an upload. Counts nothing."""
+    if ports.limiter is None:
+        return
+    try:
+        with suppress(Unavailable):
+            async with limits.reads.slot(holders_of(owner)):
+                await ports.limiter.check(owner)
+    except RateLimited:
+        RATE_LIMITED.inc()
+        raise
+
+
+async def count_for_owner(ports: Ports, limits: WorkLimits, owner: str) -> None:
+    """Counts an upload against the owner's rate. It is accepted already, so nothing can refuse it."""
+    if ports.limiter is not None:
+        with suppress(RateLimited, Unavailable):
+            async with limits.reads.slot(holders_of(owner)):
+                await ports.limiter.admit(owner)
+
+
+async def admit_reader(ports: Ports, limits: WorkLimits, secret: str, image_id: UUID) -> Ticket:
+    """Returns the ticket by which the image came. Raises ImageNotFound, RateLimited, and what `valid_ticket` does."""
+    ticket = await valid_ticket(ports, limits, secret)
+    await check_rate(ports, limits, own_account(ticket))
+    if image_id not in ticket.image_ids:
+        raise ImageNotFound
+    return ticket
+
+
+async def get_ticket_image(ports: Ports, limits: WorkLimits, ticket: Ticket, image_id: UUID) -> Image:
+    """Reads an image in the holders' slots. Raises ImageNotFound, also for a trashed image."""
+    async with limits.reads.slot(holders_of(ticket.owner)):
+        image = await get_image(ports, Principal(subject=ticket.owner), image_id)
+    if image.is_trashed:
+        raise ImageNotFound
+    return image
+
+
+def as_sent(ticket: Ticket, image: Image) -> Image:
+    """Returns the image without what its owner has added or renamed since the upload."""
+    renditions = tuple(each for each in image.renditions if each.asked_by is AskedBy.UPLOAD)
+    return replace(
+        image,
+        filename=ticket.sent_names.get(image.id, image.filename),
+        names={name: steps.canonical for name, steps in stored_options(ticket).renditions.items()},
+        renditions=renditions,
+        kept_placeholder=None,
+        updated_at=max((each.completed_at or each.updated_at for each in renditions), default=image.created_at),
+    )

@@ -1,0 +1,133 @@
+"""Completes a direct upload.
+
+The client can write only to the upload's incoming key, and the image gets a copy. So an address that is used again can't change an
+image, or bring a deleted one back.
+"""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from uuid import UUID
+
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.ticket import Ticket
+from common.domain.upload_options import stored_options
+from common.errors import (
+    BlobNotFound,
+    ImageNotFound,
+    InvalidProcessing,
+    NotUploaded,
+    QuotaExceeded,
+    TicketExpired,
+    TooLarge,
+    Unavailable,
+    UnsupportedMedia,
+)
+from common.formats import Format, sniff
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.spool import ReceivedFile
+from common.ports.work_limits import WorkLimits
+from gateway.images.get_image import get_image
+from gateway.uploads.accept_upload import StoredFile, UploadPolicy, accept_upload, receive_file
+
+# The checks of a JPEG end where its pixels begin. That is within the first of these, unless it has much metadata.
+HEAD_BYTES, LONG_HEAD_BYTES = 96 * 1024, 1024 * 1024
+READ_BYTES = 256 * 1024
+
+
+async def complete_direct_upload(
+    ports: Ports,
+    limits: WorkLimits,
+    policy: UploadPolicy,
+    caller: Principal,
+    upload_id: UUID,
+    idempotency_key: str | None,
+    request_id: str,
+) -> Image:
+    """Returns the upload's image, the same each time. Raises ImageNotFound, NotUploaded, and what `accept_upload` does."""
+    ticket = await _find(ports, limits, caller, upload_id)
+    if ticket.is_used_up:
+        return await _image_of(ports, limits, caller, ticket)
+    try:
+        image = await _accept(ports, limits, policy, ticket, idempotency_key, request_id)
+    except (UnsupportedMedia, TooLarge, InvalidProcessing):
+        await _remove_incoming(ports, limits, ticket)
+        raise
+    except (BlobNotFound, TicketExpired, QuotaExceeded) as error:
+        # Another request may have completed it meanwhile.
+        if (ticket := await _find(ports, limits, caller, upload_id)).is_used_up:
+            return await _image_of(ports, limits, caller, ticket)
+        if isinstance(error, BlobNotFound):
+            raise NotUploaded("The file isn't there. Send it to upload.url, and then complete the upload.") from None
+        raise
+    await _remove_incoming(ports, limits, ticket)
+    return image
+
+
+async def _find(ports: Ports, limits: WorkLimits, caller: Principal, upload_id: UUID) -> Ticket:
+    async with limits.reads.slot(caller.subject):
+        ticket = await ports.tickets.ticket(upload_id)
+    is_alive = ticket and (ticket.is_used_up or ticket.expires_at > datetime.now(UTC))
+    if not (ticket and is_alive and ticket.is_direct and caller.may_see(ticket.owner)):
+        raise ImageNotFound("There is no upload with this id, or it wasn't completed within an hour. Announce the file again.")
+    return ticket
+
+
+async def _image_of(ports: Ports, limits: WorkLimits, caller: Principal, ticket: Ticket) -> Image:
+    async with limits.reads.slot(caller.subject):
+        return await get_image(ports, caller, ticket.image_ids[0])
+
+
+async def _accept(
+    ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, idempotency_key: str | None, request_id: str
+) -> Image:
+    key, size_bytes, sha256 = ticket.incoming_key, ticket.max_bytes, str(ticket.sha256)
+
+    async def accept(file: ReceivedFile | StoredFile) -> Image:
+        return await accept_upload(
+            ports, limits, policy, ticket.owner, file, stored_options(ticket), idempotency_key, request_id, ticket.id
+        )
+
+    def stored(head: bytes | Path) -> StoredFile:
+        return StoredFile(key=key, content=head, filename=ticket.filename, size_bytes=size_bytes, sha256=sha256)
+
+    async with limits.transfers.slot(ticket.owner):
+        head = await ports.blobs.head(Bucket.RAW, key, HEAD_BYTES)
+    # Whether the gateway or the store has checked the file when it arrived. Some stores ignore checksums.
+    is_verified = head.size_bytes == size_bytes and (ticket.secret_hash is not None or head.sha256 == sha256)
+    if is_verified and len(head.content) == size_bytes:
+        return await accept(stored(head.content))
+    if is_verified and sniff(head.content) is Format.JPEG:
+        with suppress(UnsupportedMedia):  # perhaps only because the head is too short
+            return await accept(stored(head.content))
+        if size_bytes > LONG_HEAD_BYTES:
+            async with _fetched(ports, limits, policy, ticket, range(LONG_HEAD_BYTES)) as file:
+                with suppress(UnsupportedMedia):
+                    return await accept(stored(file.content))
+    async with _fetched(ports, limits, policy, ticket, None) as file:
+        if (file.size_bytes, file.sha256) != (size_bytes, sha256):
+            raise NotUploaded("The file that was sent isn't the announced one. Send that one, and then complete the upload.")
+        return await accept(stored(file.content) if is_verified else file)
+
+
+@asynccontextmanager
+async def _fetched(
+    ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, part: range | None
+) -> AsyncIterator[ReceivedFile]:
+    owner, max_bytes = ticket.owner, policy.max_file_bytes
+    with limits.spool(owner, len(part) if part else ticket.max_bytes) as spool:
+        async with (
+            limits.transfers.slot(owner),
+            ports.blobs.open(Bucket.RAW, ticket.incoming_key, part, READ_BYTES) as blob,
+        ):
+            file = await receive_file(spool, blob.chunks, ticket.filename, max_bytes)
+        yield file
+
+
+async def _remove_incoming(ports: Ports, limits: WorkLimits, ticket: Ticket) -> None:
+    with suppress(Unavailable):  # then the sweep removes it
+        async with limits.transfers.slot(ticket.owner):
+            await ports.blobs.delete(Bucket.RAW, ticket.incoming_key)

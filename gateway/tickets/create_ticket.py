@@ -1,0 +1,98 @@
+"""Create a ticket: for any pictures, or for one announced file, which makes it a direct upload."""
+
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
+
+from common.domain.ids import uuid7
+from common.domain.ticket import INCOMING, Ticket, hash_of, new_secret
+from common.domain.upload_options import UploadOptions, options_as_text
+from common.errors import UnsupportedMedia, readable_size, too_large
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.work_limits import WorkLimits
+from common.resources import IMAGES
+from gateway.images.check_watermarks import check_marks, keep_marks
+from gateway.uploads.accept_upload import UploadPolicy
+
+DIRECT_UPLOAD_SECONDS = 3600
+
+
+class NewTicket(NamedTuple):
+    """Only the hash of `secret` is stored. `upload_link`: the URL and headers with which the object store takes a direct upload."""
+
+    ticket: Ticket
+    secret: str
+    upload_link: tuple[str, dict[str, str]] | None = None
+
+
+async def create_ticket(
+    ports: Ports,
+    limits: WorkLimits,
+    policy: UploadPolicy,
+    owner: str,
+    options: UploadOptions,
+    *,
+    expires_in_seconds: int,
+    max_uploads: int,
+    max_bytes: int | None,
+) -> NewTicket:
+    """Raises InvalidProcessing if the owner lacks a watermark, and TooManyTickets."""
+    secret = new_secret()
+    ticket = Ticket(
+        id=uuid7(),
+        owner=owner,
+        secret_hash=hash_of(secret),
+        terms=options_as_text(options, svg=options.takes_svg, pdf=options.takes_pdf),
+        max_bytes=min(max_bytes or policy.max_file_bytes, policy.max_file_bytes),
+        max_uploads=max_uploads,
+        expires_at=datetime.now(UTC) + timedelta(seconds=expires_in_seconds),
+    )
+    await _add(ports, limits, policy, ticket, options)
+    return NewTicket(ticket, secret)
+
+
+def check_announced_size(policy: UploadPolicy, size_bytes: int) -> None:
+    """Raises TooLarge, and UnsupportedMedia for an empty file."""
+    if size_bytes > policy.max_file_bytes:
+        if size_bytes > policy.max_form_bytes:
+            raise too_large("image", policy.max_file_bytes)
+        # Clients up to 0.12 search this text for the route.
+        in_form = f"Send it in a form (POST {IMAGES}), which takes {readable_size(policy.max_form_bytes)}."
+        raise too_large("image", policy.max_file_bytes, in_form, IMAGES)
+    if not size_bytes:
+        raise UnsupportedMedia("The file is empty. Send the whole picture.")
+
+
+async def create_direct_upload(
+    ports: Ports,
+    limits: WorkLimits,
+    policy: UploadPolicy,
+    owner: str,
+    options: UploadOptions,
+    *,
+    size_bytes: int,
+    sha256: str,
+    filename: str | None,
+) -> NewTicket:
+    """Call `check_announced_size` first. The secret works only if there is no `upload_link`. Raises what `create_ticket` does."""
+    upload_id, secret = uuid7(), new_secret()
+    link = ports.blobs.upload_link(Bucket.RAW, f"{INCOMING}{upload_id}", size_bytes, sha256, DIRECT_UPLOAD_SECONDS)
+    ticket = Ticket(
+        id=upload_id,
+        owner=owner,
+        secret_hash=None if link else hash_of(secret),
+        terms=options_as_text(options),
+        max_bytes=size_bytes,
+        expires_at=datetime.now(UTC) + timedelta(seconds=DIRECT_UPLOAD_SECONDS),
+        sha256=sha256,
+        filename=filename,
+    )
+    await _add(ports, limits, policy, ticket, options)
+    return NewTicket(ticket, secret, link)
+
+
+async def _add(ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, options: UploadOptions) -> None:
+    async with limits.changes.slot(ticket.owner):
+        await check_marks(ports, ticket.owner, options.renditions.values())
+        await keep_marks(ports, ticket.owner, options.renditions.values())
+        await ports.tickets.add_ticket(ticket, policy.renditions.max_stored_bytes)

@@ -1,0 +1,116 @@
+"""Direct uploads: a client announces a file, sends it to the object store, and completes the upload."""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from datetime import datetime
+from typing import Literal
+from uuid import UUID
+
+from fastapi import APIRouter, Request, Response
+from pydantic import BaseModel, Field
+
+from common.domain.filenames import safe_name
+from common.resources import ImageResource
+from gateway.auth import Caller
+from gateway.http.bodies import describes_json
+from gateway.http.multipart import with_min_rate
+from gateway.problems import DOCUMENTED
+from gateway.requests.options import ImageRequest, read_json
+from gateway.requests.parameters import ImageId
+from gateway.requests.uploads import KeyHeader, body_in_time
+from gateway.responses.reading import accepted
+from gateway.state import InGateway
+from gateway.tickets.complete_direct_upload import complete_direct_upload
+from gateway.tickets.create_ticket import check_announced_size, create_direct_upload
+from gateway.tickets.routes.tickets import TICKET, ticket_url
+from gateway.tickets.store_announced_file import store_announced_file
+
+UPLOADS = "/api/v1/uploads"
+_BYTES = "application/octet-stream"
+
+
+class AnnouncedFile(ImageRequest):
+    content_type: str = Field("", max_length=255, description="the bytes decide the format, whatever this says")
+    size_bytes: int = Field(ge=0)
+    sha256: str = Field(pattern=r"^[0-9a-fA-F]{64}$", description="in hexadecimal")
+
+
+class UploadRequest(BaseModel):
+    """Send the file as the body of this request, without a token."""
+
+    method: Literal["PUT"]
+    url: str
+    headers: dict[str, str]
+
+
+class DirectUploadLinks(BaseModel):
+    complete: str
+
+
+class DirectUpload(BaseModel):
+    id: UUID = Field(description="of this upload; the image gets its own")
+    upload: UploadRequest
+    expires_at: datetime
+    links: DirectUploadLinks
+
+
+def direct_uploads_router() -> APIRouter:
+    router = APIRouter(tags=["Uploads"], responses=DOCUMENTED)
+    router.post(UPLOADS, status_code=201, response_model=DirectUpload, openapi_extra=describes_json(AnnouncedFile))(announce_upload)
+    router.post(f"{UPLOADS}/{{id}}/complete", status_code=202, response_model=ImageResource)(complete_upload)
+    return router
+
+
+def announced_files_router() -> APIRouter:
+    """This route needs no token."""
+    router = APIRouter(tags=["Uploads"], responses=DOCUMENTED)
+    body = {"requestBody": {"required": True, "content": {_BYTES: {"schema": {"type": "string", "format": "binary"}}}}}
+    router.put(f"{TICKET}/file", response_class=Response, openapi_extra=body)(put_announced_file)
+    return router
+
+
+async def announce_upload(caller: Caller, gateway: InGateway, request: Request) -> Response:
+    """Get an address that takes exactly this file. Send it there, and complete the upload within an hour."""
+    body = await read_json(request, AnnouncedFile)
+    check_announced_size(gateway.uploads, body.size_bytes)
+    ticket, secret, upload_link = await create_direct_upload(
+        gateway.ports,
+        gateway.limits,
+        gateway.uploads,
+        caller.subject,
+        body.checked(caller, gateway.settings),
+        size_bytes=body.size_bytes,
+        sha256=body.sha256.lower(),
+        filename=body.filename and safe_name(body.filename, body.content_type),
+    )
+    url, headers = upload_link or (f"{ticket_url(gateway.settings, secret)}/file", {})
+    resource = DirectUpload(
+        id=ticket.id,
+        upload=UploadRequest(method="PUT", url=url, headers=headers),
+        expires_at=ticket.expires_at,
+        links=DirectUploadLinks(complete=f"{UPLOADS}/{ticket.id}/complete"),
+    )
+    return Response(resource.model_dump_json(), 201, {"Cache-Control": "no-store"}, "application/json")
+
+
+async def put_announced_file(secret: str, gateway: InGateway, request: Request) -> Response:
+    """Takes the file of a direct upload, where clients can't reach the object store."""
+
+    @asynccontextmanager
+    async def open_body() -> AsyncIterator[AsyncIterator[bytes]]:
+        async with body_in_time(request, gateway) as body:
+            yield with_min_rate(body)
+
+    ticket = await store_announced_file(gateway.ports, gateway.limits, secret, open_body, request.headers.get("Content-Length"))
+    # Object stores send an ETag, and some upload widgets wait for it.
+    return Response(headers={"Cache-Control": "no-store", "ETag": f'"{ticket.sha256}"'})
+
+
+async def complete_upload(
+    caller: Caller, gateway: InGateway, upload_id: ImageId, request: Request, key: KeyHeader = None
+) -> Response:
+    """Make an image of the file that was sent, with the checks and the promise of an upload. Repeat it to get the same image."""
+    async with gateway.limits.uploads.slot(caller.subject):
+        request_id = request.state.request_id
+        image = await complete_direct_upload(gateway.ports, gateway.limits, gateway.uploads, caller, upload_id, key, request_id)
+        return await accepted(gateway, image)

@@ -1,0 +1,164 @@
+"""Tickets: an account asks for one, and whoever has its address uploads without a token."""
+
+from contextlib import AbstractAsyncContextManager
+from dataclasses import replace
+from datetime import datetime
+from functools import partial
+from typing import Any
+from uuid import UUID
+
+from fastapi import APIRouter, Request, Response
+from pydantic import BaseModel, ConfigDict, Field, create_model
+
+from common.config.settings import Settings
+from common.domain.image import Image
+from common.domain.principal import Principal
+from common.domain.ticket import MAX_UPLOADS, TICKET_PREFIX, Ticket
+from common.errors import ImageNotFound, Unavailable
+from common.resources import ImageResource, ImageResult, RenditionResource
+from gateway.auth import Caller
+from gateway.http.bodies import describes_json
+from gateway.http.multipart import Form, FormFields
+from gateway.problems import DOCUMENTED
+from gateway.requests.options import OptionsRequest, read_json
+from gateway.requests.parameters import ImageId
+from gateway.requests.uploads import FIELDS, KeyHeader, received_form
+from gateway.responses.reading import add_read, image_resource
+from gateway.responses.waiting import awaited
+from gateway.state import MAX_HELD_RENDITIONS, Gateway, InGateway
+from gateway.tickets.accept_by_ticket import accept_by_ticket
+from gateway.tickets.admit_holder import admit_reader, as_sent, get_ticket_image, holders_of, own_account
+from gateway.tickets.create_ticket import create_ticket
+
+TICKET = f"{TICKET_PREFIX}{{secret}}"
+# If a form has several files, the one with such a name is the picture. Some versions of Uppy call it files[].
+_ONLY_THE_FILE = FormFields(file=(*FIELDS.file, "files[]"), texts={}, is_ignored=lambda _: True, takes_any_file=True)
+_FORM = {"type": "object", "properties": {"image": {"type": "string", "format": "binary"}}, "required": ["image"]}
+_OF_FILE = ("content_type", "size_bytes", "sha256", "width", "height")
+_OF_RENDITION = ("status", "processing", "attempts", "error", "result")
+# The fields of each resource that a ticket's holder sees. All others are for the owner.
+_PUBLIC = {
+    "ImageResult": (*_OF_FILE, "url"),
+    "RenditionResource": _OF_RENDITION,
+    "ImageResource": (
+        *_OF_FILE,
+        *_OF_RENDITION,
+        *("id", "filename", "pages", "priority", "rendition", "renditions", "placeholder"),
+        *("created_at", "updated_at", "completed_at"),
+    ),
+}
+
+
+class TicketRequest(OptionsRequest):
+    model_config = ConfigDict(title="WantedTicket")  # as published in /openapi.json
+
+    expires_in: int = Field(900, ge=1, le=86_400, description="seconds")
+    max_uploads: int = Field(1, ge=1, le=MAX_UPLOADS)
+    max_bytes: int | None = Field(None, ge=1, description="of each picture; the service's own limit holds too")
+    svg: bool = Field(False, strict=True, description="whether visitors may upload SVG files")
+    pdf: bool = Field(False, strict=True, description="whether visitors may upload PDF files")
+
+
+class IssuedTicket(BaseModel):
+    url: str
+    expires_at: datetime
+
+
+def _public(model: type[BaseModel], **types: object) -> Any:
+    """Returns a model with only the public fields. `types` replace those of its fields."""
+    public = _PUBLIC[model.__name__]
+    fields: dict[str, Any] = {
+        name: (types.get(name, field.annotation), ...) for name, field in model.model_fields.items() if name in public
+    }
+    return create_model(f"Public{model.__name__}", **fields)
+
+
+_RESULT = _public(ImageResult) | None
+_RENDITION = _public(RenditionResource, result=_RESULT)
+_IMAGE = _public(ImageResource, result=_RESULT, renditions=dict[str, _RENDITION])  # type: ignore[valid-type]  # made at run time
+
+
+def tickets_router() -> APIRouter:
+    router = APIRouter(tags=["Tickets"], responses=DOCUMENTED)
+    body = describes_json(TicketRequest, is_required=False)
+    router.post("/api/v1/tickets", status_code=201, response_model=IssuedTicket, openapi_extra=body)(issue_ticket)
+    return router
+
+
+def by_ticket_router() -> APIRouter:
+    """These routes need no token."""
+    router = APIRouter(tags=["Tickets"], responses=DOCUMENTED)
+    body = {"requestBody": {"required": True, "content": {"multipart/form-data": {"schema": _FORM}}}}
+    router.post(TICKET, status_code=202, response_model=_IMAGE, openapi_extra=body)(upload_by_ticket)
+    add_read(router, f"{TICKET}/images/{{id}}", read_by_ticket, response_model=_IMAGE)
+    return router
+
+
+async def issue_ticket(caller: Caller, gateway: InGateway, request: Request) -> Response:
+    """Get an address at which a browser can upload without a token. What arrives there belongs to you."""
+    has_body = request.headers.get("Content-Length", "0") != "0" or "Transfer-Encoding" in request.headers
+    body = await read_json(request, TicketRequest) if has_body else TicketRequest.model_validate({})
+    options = replace(body.checked(caller, gateway.settings), takes_svg=body.svg, takes_pdf=body.pdf)
+    new = await create_ticket(
+        gateway.ports,
+        gateway.limits,
+        gateway.uploads,
+        caller.subject,
+        options,
+        expires_in_seconds=body.expires_in,
+        max_uploads=body.max_uploads,
+        max_bytes=body.max_bytes,
+    )
+    issued = IssuedTicket(url=ticket_url(gateway.settings, new.secret), expires_at=new.ticket.expires_at)
+    return Response(issued.model_dump_json(), 201, {"Cache-Control": "no-store"}, "application/json")
+
+
+async def upload_by_ticket(secret: str, gateway: InGateway, request: Request, key: KeyHeader = None) -> Response:
+    """Send a picture, from any origin. The ticket says what is made of it. `Prefer: wait=N` waits for the results."""
+
+    def receive(sender: str, max_bytes: int) -> AbstractAsyncContextManager[Form]:
+        return received_form(request, gateway, sender, _ONLY_THE_FILE, max_bytes)
+
+    request_id = request.state.request_id
+    ticket, image = await accept_by_ticket(gateway.ports, gateway.limits, gateway.uploads, secret, receive, key, request_id)
+    try:
+        response = await _awaited_response(request, gateway, ticket, image)
+    except (Unavailable, ImageNotFound):
+        # The upload is accepted, whatever happens during the wait.
+        response = await _response(gateway, ticket, image, {})
+    response.status_code = 202
+    response.headers["Location"] = f"{ticket_url(gateway.settings, secret)}/images/{image.id}"
+    return response
+
+
+async def read_by_ticket(secret: str, image_id: ImageId, gateway: InGateway, request: Request) -> Response:
+    """An image that came by this ticket, until the ticket expires."""
+    ticket = await admit_reader(gateway.ports, gateway.limits, secret, image_id)
+    return await _awaited_response(request, gateway, ticket, await _abridged(gateway, ticket, image_id))
+
+
+async def _abridged(gateway: Gateway, ticket: Ticket, image_id: UUID) -> Image:
+    """As `Gateway.image`, but in the holders' slots."""
+    image = await get_ticket_image(gateway.ports, gateway.limits, ticket, image_id)
+    return image if image.rendition_count <= MAX_HELD_RENDITIONS else image.abridged()
+
+
+async def _awaited_response(request: Request, gateway: Gateway, ticket: Ticket, image: Image) -> Response:
+    applied: dict[str, str] = {}
+    if gateway.limits.ticket_waits.is_free_for(own_account(ticket)):
+        holders, read = Principal(subject=holders_of(ticket.owner)), partial(_abridged, gateway, ticket, image.id)
+        async with gateway.limits.ticket_waits.slot(own_account(ticket)):
+            image, applied = await awaited(request, gateway, holders, image, read)
+    if image.is_abridged:
+        image = await get_ticket_image(gateway.ports, gateway.limits, ticket, image.id)
+    return await _response(gateway, ticket, image, applied)
+
+
+async def _response(gateway: Gateway, ticket: Ticket, image: Image, headers: dict[str, str]) -> Response:
+    resource = _IMAGE.model_validate(await image_resource(gateway, as_sent(ticket, image)), from_attributes=True)
+    again = {} if image.status.is_final else {"Retry-After": "1"}
+    return Response(resource.model_dump_json(), 200, {"Cache-Control": "no-store", **again, **headers}, "application/json")
+
+
+def ticket_url(settings: Settings, secret: str) -> str:
+    return f"{settings.base_url}{TICKET_PREFIX}{secret}"

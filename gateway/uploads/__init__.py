@@ -1,0 +1,1 @@
+"""Uploads and imports by URL."""

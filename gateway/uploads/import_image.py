@@ -1,0 +1,44 @@
+"""Fetch a picture from an address, and treat it as an upload."""
+
+from collections.abc import AsyncIterator
+from contextlib import ExitStack, asynccontextmanager
+
+from common.domain.image import Image
+from common.domain.upload_options import UploadOptions
+from common.errors import ImportFailed, too_large
+from common.ports import Ports
+from common.ports.spool import ReceivedFile
+from common.ports.work_limits import WorkLimits
+from gateway.uploads.accept_upload import UploadPolicy, accept_upload, receive_file
+
+
+async def import_image(
+    ports: Ports,
+    limits: WorkLimits,
+    policy: UploadPolicy,
+    owner: str,
+    url: str,
+    filename: str | None,
+    options: UploadOptions,
+    key: str | None,
+    request_id: str,
+) -> Image:
+    """Raises ImportFailed, and what `accept_upload` does. The address isn't logged or stored, because it may hold a secret."""
+    async with downloaded(ports, limits, policy, owner, url, filename) as file:
+        return await accept_upload(ports, limits, policy, owner, file, options, key, request_id)
+
+
+@asynccontextmanager
+async def downloaded(
+    ports: Ports, limits: WorkLimits, policy: UploadPolicy, owner: str, url: str, filename: str | None = None
+) -> AsyncIterator[ReceivedFile]:
+    """Fetches the file, and discards it on exit. Raises ImportFailed and TooLarge."""
+    if ports.downloader is None:
+        raise ImportFailed("Imports by URL are not allowed here. Upload the file, or ask the operator to set IMPORT_HOSTS.")
+    with ExitStack() as stack:
+        async with ports.downloader.open(url, owner) as download:
+            if (download.size_bytes or 0) > policy.max_file_bytes:
+                raise too_large("image", policy.max_file_bytes)
+            spool = stack.enter_context(limits.spool(owner, download.size_bytes))
+            file = await receive_file(spool, download.chunks, filename or download.filename, policy.max_file_bytes)
+        yield file

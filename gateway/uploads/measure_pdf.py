@@ -1,0 +1,39 @@
+"""Have a worker measure a PDF. The format is too complex for the gateway to parse, so only a sandboxed process does that."""
+
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from uuid import UUID
+
+from common.domain.job import Account
+from common.domain.rendition import Failure, FailureCode
+from common.errors import TooLarge, UnsupportedMedia
+from common.formats import Format, sniff
+from common.formats.unsupported import NAMED_BY
+from common.ports import Ports
+from common.ports.renderer import Measured
+from common.ports.work_limits import WorkLimits
+from gateway.images.call_worker import WorkerCall, measure_on_worker
+
+Measure = Callable[[UUID], Awaitable[Measured]]
+"""Measures the PDF that will become the image with this id, or refuses it. Tickets and sources have their own rules for that."""
+
+
+def is_pdf(content: bytes | Path) -> bool:
+    """Whether the file begins as a PDF does. Blocks for a path."""
+    if isinstance(content, bytes):
+        return sniff(content[:NAMED_BY]) is Format.PDF
+    with content.open("rb") as file:
+        return is_pdf(file.read(NAMED_BY))
+
+
+async def measure_pdf(
+    ports: Ports, limits: WorkLimits, content: bytes | Path, sender: str, account: Account, page: int = 1
+) -> Measured:
+    """Returns the size of a PDF's page, and how many it has.
+
+    It takes a gateway slot of `sender`, and the workers charge `account`.
+    Raises UnsupportedMedia if it is damaged or needs a password, TooLarge, and Unavailable if no worker replies in time."""
+    reply = await measure_on_worker(ports, limits, WorkerCall(sender, account), content, page)
+    if isinstance(reply, Failure):
+        raise (UnsupportedMedia if reply.code is FailureCode.CORRUPT_IMAGE else TooLarge)(reply.detail)
+    return reply

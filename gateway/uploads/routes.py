@@ -1,0 +1,92 @@
+"""The upload: one operation at three addresses."""
+
+from typing import Any
+
+from fastapi import APIRouter, Request, Response
+
+from common.domain import labels, processing
+from common.domain.image import Priority
+from common.formats import Format
+from common.resources import IMAGES, ImageResource
+from gateway.auth import Caller
+from gateway.http.bodies import is_json
+from gateway.problems import DOCUMENTED
+from gateway.requests.options import REPLACE, ImportRequest, read_json
+from gateway.requests.renditions import DESCRIBED
+from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, options_of, received_form
+from gateway.responses.reading import accepted
+from gateway.state import gateway_of
+from gateway.uploads.accept_upload import accept_upload
+from gateway.uploads.import_image import import_image
+
+ADDRESSES = ("/api/v1/upload", IMAGES, "/upload")
+
+
+def uploads_router() -> APIRouter:
+    router = APIRouter(tags=["Uploads"], responses=DOCUMENTED)
+    for path in ADDRESSES:
+        body = _form_documentation()
+        if path == IMAGES:
+            body["content"]["application/json"] = {"schema": ImportRequest.model_json_schema()}
+        router.add_api_route(
+            path,
+            upload,
+            methods=["POST"],
+            status_code=202,
+            response_model=ImageResource,
+            openapi_extra={"requestBody": body},
+        )
+    return router
+
+
+async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Response:
+    """Send a picture. After a `202` it is safe, and always ends as `completed` or `failed`.
+
+    With an `Idempotency-Key`, the same upload can be repeated for 24 hours, and returns the first one's image."""
+    gateway = await gateway_of(request)  # cheaper than the dependency
+    ports, limits, policy, settings = gateway.ports, gateway.limits, gateway.uploads, gateway.settings
+    owner, request_id = caller.subject, request.state.request_id
+    async with limits.uploads.slot(owner):
+        if request.scope["route"].path == IMAGES and is_json(request):
+            body = await read_json(request, ImportRequest)
+            options = body.checked(caller, settings)
+            image = await import_image(ports, limits, policy, owner, body.url, body.filename, options, key, request_id)
+        else:
+            async with received_form(request, gateway, owner, form_fields(settings), policy.max_form_bytes) as form:
+                image = await accept_upload(ports, limits, policy, owner, form, options_of(form, caller, settings), key, request_id)
+        return await accepted(gateway, image)
+
+
+def _form_documentation() -> dict[str, Any]:
+    """Describes the form. It names only the usual one of the picture's fields, so that /docs shows a form that works."""
+    picture = {"type": "string", "contentMediaType": "application/octet-stream", "format": "binary"}
+    fields = {
+        "image": {**picture, "description": f"The picture. Other names for the field: {', '.join(FIELDS.file[1:])}."},
+        "processing": {
+            "type": "string",
+            "default": processing.DEFAULT,
+            **DESCRIBED,
+            "description": "Steps, separated by |, a preset, or `none` for no rendition. Some steps depend on the picture's size.",
+        },
+        "rendition": {
+            "type": "array",
+            "items": {"type": "string", "pattern": r"^[a-z][a-z0-9_-]{0,31}(=[\s\S]*)?$"},
+            "maxItems": FIELDS.texts["rendition"],
+            "description": "Further pictures to make, as NAME=STEPS, or a preset by its name. Repeat the field for each.",
+        },
+        "priority": {"type": "string", "enum": list(Priority), "default": Priority.NORMAL},
+        "tag": {
+            "type": "array",
+            "items": {"type": "string", "minLength": 1},
+            "description": f"Up to {labels.MAX_TAGS} tags of up to {labels.LONGEST_TAG} characters. Repeat the field for each.",
+        },
+        "metadata": {"type": "string", "default": "{}", "description": "A JSON object of up to 4 KiB, which is only kept."},
+        "key": {"type": "string", "default": "", "maxLength": labels.LONGEST_KEY, "description": "Your own, unique name for it."},
+        "replace": {"type": "boolean", "default": False, "description": REPLACE},
+    }
+    schema = {"type": "object", "properties": fields, "required": ["image"], "additionalProperties": False}
+    kinds = ", ".join(kind.value for kind in Format)
+    return {
+        "required": True,
+        "content": {"multipart/form-data": {"schema": schema, "encoding": {"image": {"contentType": kinds}}}},
+    }

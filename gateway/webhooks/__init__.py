@@ -1,0 +1,1 @@
+"""Managing webhooks. Workers send the events: see worker/webhooks/."""

@@ -1,0 +1,1 @@
+"""Claiming, processing and dispatching jobs."""

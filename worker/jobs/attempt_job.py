@@ -1,0 +1,137 @@
+"""One attempt at a claimed job: fetch the image's file, render the picture, store the result and complete the row."""
+
+import asyncio
+from contextlib import ExitStack
+from dataclasses import fields, replace
+from pathlib import Path
+from typing import BinaryIO, Self
+from uuid import UUID
+
+from common.domain.job import Job
+from common.domain.processing import Processing
+from common.domain.rendition import Result
+from common.domain.sentinels import empty_result_key, placeholder_mark
+from common.domain.turns import TURN_SECONDS
+from common.observability.telemetry import (
+    PROCESSED,
+    log,
+    stage,
+)
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.renderer import Renderer, Spool
+from common.usecases.announce import announce, announce_images
+from common.usecases.fetch_file import MarkFiles, fetch_file, find_mark, full_disk_is_an_outage, mark_is_gone, temporary_paths
+from worker.jobs.end_attempt import record_final
+from worker.renders.render_slots import RenderSlots
+from worker.renders.serve_call import parse_cached
+
+# Releasing an image's other renditions discards the decoded picture.
+# So they keep their turn for this multiple of the time that decoding took.
+DECODING_FACTOR = 3
+# The limit of that, as a multiple of TURN_SECONDS.
+LONGEST_FACTOR = 10
+
+
+class SourceFiles:
+    """The files that all renditions of an image use. Small ones stay in memory. The first large one makes a temporary folder."""
+
+    def __init__(self, ports: Ports, marks: MarkFiles) -> None:
+        self._ports = ports
+        self._marks = marks
+        self._closing = ExitStack()
+        self._path = self._closing.enter_context(temporary_paths())
+        self._source: Path | bytes | None = None
+        self._attempt_paths: list[Path] = []
+        self.shared: BinaryIO | None = None
+        """The pixels that the renderer has decoded once for all renditions."""
+        self.unshared: list[Processing] = []
+        """The processings that will share one decoded picture. Empty once the renderer has been asked to decode it."""
+        self.kept_until = 0.0
+        """Until then, by the event loop's clock, the decoded picture is worth keeping."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._closing.close()
+
+    async def source(self, job: Job) -> Path | bytes:
+        """Fetches the image's file the first time.
+
+        Raises BlobNotFound, Unavailable, and RenderInterrupted if the store returns other bytes than were uploaded."""
+        if self._source is None:
+            with stage("fetch"):
+                self._source = await fetch_file(self._ports, job.upload.raw_object, self._path)
+        return self._source
+
+    async def mark(self, job: Job, mark_id: UUID) -> Path | bytes:
+        """Returns the file of a watermark. Checks in the database each time that the job may use it. Raises as `MarkFiles` does."""
+        if (mark := await find_mark(self._ports, job.owner, mark_id)) is None:
+            self._marks.forget(str(mark_id))
+            raise mark_is_gone(mark_id)
+        return await self._marks.fetch(self._ports, mark.raw_object, self.new_path)
+
+    def new_path(self) -> Path:
+        """Returns a path for a large file that one attempt needs."""
+        self._attempt_paths.append(self._path())
+        return self._attempt_paths[-1]
+
+    def remove_attempt_files(self) -> None:
+        while self._attempt_paths:
+            self._attempt_paths.pop().unlink(missing_ok=True)
+
+    async def share(self, renderer: Renderer, job: Job) -> None:
+        """Decodes a still picture once for all renditions. Later calls do nothing. Raises PictureRefused."""
+        if self.unshared and job.upload.frames == 1:
+            now = asyncio.get_running_loop().time
+            began, processings, self.unshared = now(), self.unshared, []
+            self.shared = await renderer.share(
+                await self.source(job), (job.upload.width, job.upload.height), processings, job.owner
+            )
+            if self.shared is not None:
+                self._closing.enter_context(self.shared)
+            self.kept_until = now() + min(DECODING_FACTOR * (now() - began), LONGEST_FACTOR * TURN_SECONDS)
+
+
+async def attempt_job(ports: Ports, renderer: Renderer, job: Job, files: SourceFiles, slots: RenderSlots) -> None:
+    """Makes the job's picture, and completes its row."""
+    with full_disk_is_an_outage():
+        try:
+            result = await _render_and_store(ports, renderer, job, files, slots)
+        finally:
+            files.remove_attempt_files()
+    if job.is_stand_in:
+        # Its picture isn't stored. Only the placeholder is worth keeping.
+        result = replace(result, key=empty_result_key(job.id), size_bytes=0, sha256=placeholder_mark(is_final=True))
+    with stage("complete"):
+        completed = await ports.jobs.complete(job.id, job.fence, result)
+    if completed is None:
+        PROCESSED.labels("fenced").inc()
+        log.warning("result dropped: the image is gone or was taken over", attempt=job.attempts)
+        await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
+        return
+    PROCESSED.labels("completed").inc()
+    record_final(completed.job, is_retried=job.is_retried)
+    await announce_images(ports, completed.affected)
+    await announce(ports, completed.job)
+    log.info("image completed", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes)
+
+
+async def _render_and_store(ports: Ports, renderer: Renderer, job: Job, files: SourceFiles, slots: RenderSlots) -> Result:
+    source = await files.source(job)
+    steps = parse_cached(job.work)
+    marks = [await files.mark(job, mark_id) for mark_id in steps.marks]
+    # A large file often has a large result, which then needn't pass through memory.
+    target = files.new_path() if isinstance(source, Path) else Spool(files.new_path)
+    with stage("render"):
+        async with slots.slot(job.account):
+            await files.share(renderer, job)
+            rendered = await renderer.render(source, target, steps, job.owner, marks, files.shared)
+    result = Result(key=job.result_key, **{field.name: getattr(rendered, field.name) for field in fields(rendered)})
+    if job.is_stand_in:
+        return result
+    with stage("put"):
+        content = target.content if isinstance(target, Spool) else target
+        await ports.blobs.put(Bucket.PROCESSED, result.key, content, result.content_type)
+    return result

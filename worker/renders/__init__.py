@@ -1,0 +1,1 @@
+"""Renders for gateways that wait, and how they share the render processes with jobs."""

@@ -1,0 +1,99 @@
+"""Render one picture for a gateway that waits. This is the worker's side of `RenderCalls`."""
+
+import asyncio
+from datetime import UTC, datetime
+from functools import lru_cache
+from pathlib import Path
+
+from common.domain import processing
+from common.domain.image import RawObject
+from common.domain.rendition import Failure, FailureCode
+from common.domain.variant import SMALL_BYTES, Variant
+from common.errors import BlobNotFound, InvalidProcessing, RenderFailed, RenderInterrupted, Unavailable
+from common.observability.telemetry import IN_PROGRESS, PROCESSED, log, stage
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.ports.render_calls import MEASURE_SECONDS, AnyReply, AnyRequest, MeasureRequest, RenderedPicture
+from common.ports.renderer import Measured, Renderer, Spool
+from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, full_disk_is_an_outage, temporary_paths
+from worker.renders.render_slots import RenderSlots
+
+# Most pictures have one of a few processings.
+parse_cached = lru_cache(maxsize=256)(processing.parse)
+
+
+class RequestRenderer:
+    """Renders or measures what gateways request, in this worker's render processes."""
+
+    def __init__(self, ports: Ports, renderer: Renderer, slots: RenderSlots, marks: MarkFiles) -> None:
+        self._ports, self._renderer, self._slots, self._marks = ports, renderer, slots, marks
+        # Twice as many requests start as can render, so the next ones fetch their files. The others take no memory yet.
+        self._started = RenderSlots(2 * slots.count)
+
+    async def render(self, request: AnyRequest) -> AnyReply:
+        """Returns the picture, the PDF's measurements, or the reason for a failure.
+
+        Raises Unavailable if the failure isn't the picture's fault."""
+        try:
+            async with self._started.slot(request.account):
+                with IN_PROGRESS.track_inprogress(), full_disk_is_an_outage(), temporary_paths() as new_path:
+                    try:
+                        picture = await self._attempt(request, new_path)
+                    except RenderInterrupted:  # something else may have killed the render process
+                        picture = await self._attempt(request, new_path)
+        except RenderFailed as error:
+            failure = error.failure
+        except BlobNotFound:
+            failure = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again.")
+        except InvalidProcessing as error:
+            raise Unavailable("workers", f"a worker doesn't know a step: {error.detail}") from error
+        except Unavailable:
+            raise
+        except Exception as error:
+            log.error("render ended by an error in the program", exc_info=error)
+            raise Unavailable("workers", f"an error in the program: {type(error).__name__}") from error
+        else:
+            if isinstance(picture, RenderedPicture):
+                PROCESSED.labels("completed").inc()
+            return picture
+        if isinstance(request, MeasureRequest):  # the upload is refused, so no picture has failed
+            return failure
+        PROCESSED.labels(failure.code).inc()
+        log.warning("picture failed", code=failure.code, detail=failure.detail)
+        return failure
+
+    async def _attempt(self, request: AnyRequest, new_path: NewPath) -> RenderedPicture | Measured:
+        ports, original = self._ports, request.original
+        if isinstance(original, RawObject):
+            with stage("fetch"):
+                original = await fetch_file(ports, original, new_path)
+        if isinstance(request, MeasureRequest):
+            async with self._slots.slot(request.account):
+                return await self._renderer.measure(original, request.account.owner, MEASURE_SECONDS, request.page)
+        steps, target = parse_cached(request.processing), Spool(new_path)
+        marks = [await self._marks.fetch(ports, each, new_path) for each in request.marks]
+        async with self._slots.slot(request.account):
+            with stage("render"):
+                rendered = await self._renderer.render(
+                    original,
+                    target,
+                    steps,
+                    request.account.owner,
+                    marks,
+                    cpu_seconds=request.cpu_seconds,
+                    is_quick=request.is_quick,
+                )
+        made_at, content = datetime.now(UTC), target.content
+        if isinstance(content, bytes) and len(content) <= SMALL_BYTES:
+            return RenderedPicture(rendered=rendered, made_at=made_at, content=content)
+        trailer = Variant.of(request.large_key, rendered, made_at).trailer
+        with stage("put"):
+            whole = content + trailer if isinstance(content, bytes) else await asyncio.to_thread(_appended, content, trailer)
+            await ports.blobs.put(Bucket.PROCESSED, request.large_key, whole, rendered.content_type, durable=False)
+        return RenderedPicture(rendered=rendered, made_at=made_at, content=None)
+
+
+def _appended(path: Path, more: bytes) -> Path:
+    with path.open("ab") as file:
+        file.write(more)
+    return path

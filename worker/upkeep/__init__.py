@@ -1,0 +1,1 @@
+"""Periodic work: deletions, expiry, the sweep and the metrics of the backlog."""

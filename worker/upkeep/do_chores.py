@@ -1,0 +1,72 @@
+"""Do the periodic chores: the sweep, and deleting images, events and tickets that are old enough. One of the workers does each."""
+
+import math
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import timedelta
+from uuid import UUID
+
+from common.domain.retention import TRASH_DAYS
+from common.errors import Full, Unavailable
+from common.observability.telemetry import ROWS_WITHOUT_OBJECT, SWEEPS, log
+from common.ports import Ports
+from common.usecases.announce import announce_images
+from worker.upkeep.expire_images import empty_trash, expire_images
+from worker.upkeep.sweep import sweep
+
+EXPIRE_EVERY = timedelta(minutes=10)
+FORGOTTEN_AT_ONCE = 1000
+REPLACEMENTS_AT_ONCE = 100
+# How long an expired ticket is reported as expired. After that, it is unknown.
+KEEP_TICKETS_FOR = timedelta(days=7)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UpkeepPolicy:
+    """`grace`: how long an object must be superfluous before the sweep removes it. `keep_for`: None keeps images for ever.
+    `preset_marks`: the images that presets use as watermarks, which never expire."""
+
+    sweep_every: timedelta
+    grace: timedelta
+    keep_for: timedelta | None
+    keep_events_for: timedelta
+    trash_for: timedelta = timedelta(days=TRASH_DAYS)
+    preset_marks: frozenset[UUID] = frozenset()
+
+
+async def do_chores(ports: Ports, policy: UpkeepPolicy, pause: Callable[[float], Awaitable[bool]]) -> None:
+    """Does the chores that are due. That may take as long as the sweep's grace. If an outage ends a chore, it is done again when it
+    is due next."""
+    try:
+        # Stored data may hold a replacement that a worker before revision 0021 has completed without passing the key on.
+        while replaced := await ports.keys.finish_replacements(REPLACEMENTS_AT_ONCE):
+            await announce_images(ports, replaced)
+        if policy.keep_for is not None and await ports.upkeep.claim_chore("expire", min(EXPIRE_EVERY, policy.keep_for)):
+            await expire_images(ports, policy.keep_for, policy.preset_marks)
+        if await ports.upkeep.claim_chore("trash", min(EXPIRE_EVERY, policy.trash_for)):
+            await empty_trash(ports, policy.trash_for)
+        if await ports.upkeep.claim_chore("events", EXPIRE_EVERY):
+            for forget in (ports.events.forget_events, ports.upkeep.forget_deliveries):
+                while await forget(policy.keep_events_for, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
+                    pass
+            while await ports.tickets.forget_tickets(KEEP_TICKETS_FOR, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
+                pass
+        if await ports.upkeep.claim_chore("sweep", policy.sweep_every):
+            # Creates the buckets if nothing was ever stored. A full store needs the sweep most.
+            with suppress(Full):
+                await ports.blobs.check()
+            found = await sweep(ports, policy.grace, pause)
+            SWEEPS.labels("doubtful" if found.is_doubtful else "done").inc()
+            if not found.is_doubtful:
+                _set_metric(len(found.without_object), 2 * (policy.sweep_every + policy.grace))
+    except Unavailable as error:
+        SWEEPS.labels("unavailable").inc()
+        log.warning("upkeep postponed", service=error.service, reason=error.reason)
+
+
+def _set_metric(without_object: int, good_for: timedelta) -> None:
+    """Sets the metric to NaN after `good_for`: another worker may do the next sweep, and an old number would be wrong."""
+    end = time.monotonic() + good_for.total_seconds()
+    ROWS_WITHOUT_OBJECT.set_function(lambda: without_object if time.monotonic() < end else math.nan)

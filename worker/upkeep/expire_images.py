@@ -1,0 +1,57 @@
+"""Delete images that are older than the operator wants to keep them, or that have been in the trash for long enough.
+
+This marks them as deleted, and the loop of deletions removes their objects. An image that isn't final doesn't expire until it is.
+"""
+
+from collections.abc import Container
+from datetime import UTC, datetime, timedelta
+from uuid import UUID
+
+from common.domain.job import Job, image_of
+from common.observability.telemetry import EXPIRED, about, log
+from common.ports import Ports
+from common.usecases.announce import announce
+
+BATCH = 100
+
+
+async def expire_images(ports: Ports, age: timedelta, exempt: Container[UUID] = ()) -> int:
+    """Deletes images that were uploaded longer than `age` ago, except those in `exempt`, and returns how many.
+
+    Raises Unavailable if the database is unavailable; what was marked until then is deleted all the same."""
+    # By the database's clock and by this process's, so that one wrong clock deletes nothing.
+    uploaded_before = min(await ports.upkeep.now(), datetime.now(UTC)) - age
+    count = 0
+    after: UUID | None = None
+    while jobs := [job for job in await ports.upkeep.scan(after, BATCH) if job.created_at < uploaded_before]:
+        for job in jobs:
+            if job.id in exempt or not await _is_final(ports, job):
+                continue
+            if expired := await ports.images.mark_deleted(job.id, None, timedelta(0)):
+                with about(job):
+                    await announce(ports, *expired)
+                    log.info("image expired")
+                EXPIRED.inc()
+                count += 1
+        after = jobs[-1].id
+    return count
+
+
+async def _is_final(ports: Ports, job: Job) -> bool:
+    """Whether this is an image's first job, and all of the image's renditions are final."""
+    if not job.is_first or job.deleted:
+        return False
+    image = await ports.images.get(job.id) if job.has_others else image_of([job])
+    return image is not None and all(each.status.is_final for each in image.renditions)
+
+
+async def empty_trash(ports: Ports, age: timedelta) -> None:
+    """Deletes images that were trashed longer than `age` ago. Raises Unavailable if the database is unavailable."""
+    # By the database's clock and by this process's, so that one wrong clock deletes nothing.
+    before = min(await ports.upkeep.now(), datetime.now(UTC)) - age
+    while image_ids := await ports.upkeep.trashed_before(before, BATCH):
+        for image_id in image_ids:
+            if jobs := await ports.upkeep.purge(image_id, before):
+                with about(jobs[0]):
+                    await announce(ports, *jobs)
+                    log.info("image purged from the trash")
