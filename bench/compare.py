@@ -25,7 +25,7 @@ from PIL import Image, ImageChops, ImageCms, ImageFilter, ImageOps, ImageStat
 
 from common.errors import PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Limits
-from common.formats.inspection import inspect
+from common.formats.check_upload import inspect
 from worker.imaging.rendering import render_file
 
 SIDE = 64

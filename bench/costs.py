@@ -19,7 +19,7 @@ from worker.imaging.decoding import decode
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import encode
 from worker.imaging.steps.drawing import carried_out
-from worker.pool.child import keep_freed_memory
+from worker.pool.render_process import keep_freed_memory
 
 TURNS = 5
 LIMITS = Limits()

@@ -23,7 +23,7 @@ from common.formats import Limits
 from worker.imaging.rendering import render_file
 from worker.imaging.steps.resampling import covered
 from worker.imaging.subject.focus import focus_of
-from worker.pool.child import keep_freed_memory
+from worker.pool.render_process import keep_freed_memory
 
 OURS, CENTRE = "fill:auto", "centre"
 SHAPES = {"square": (400, 400), "3:1": (600, 200)}

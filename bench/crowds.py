@@ -9,7 +9,7 @@ from typing import Literal
 
 import uvloop
 
-from common.runtime.serving import allow_open_files
+from common.runtime.http_server import allow_open_files
 
 # The proxy's limits count by address, and the honest client has 127.0.0.1.
 SOURCE = "127.0.0.2"

@@ -21,7 +21,7 @@ from fastapi import Depends, FastAPI, Request, Response
 from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
 from common.config.settings import Settings, load
 from common.domain.principal import Principal
-from common.runtime.serving import listen, serve
+from common.runtime.http_server import listen, serve
 from gateway.server import LimitedProtocol
 from tests.support.polling import wait_until
 from tests.support.stack import Process, free_port

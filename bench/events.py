@@ -25,8 +25,8 @@ from common.adapters.redis.notifier import CHANNEL
 from common.domain.job import Job
 from common.domain.rendition import Result
 from common.ports import Stores
+from common.runtime.http_server import allow_open_files
 from common.runtime.loopback import DIRECT
-from common.runtime.serving import allow_open_files
 from gateway.limits import MAX_STREAMS
 from tests.support.builders import image
 from tests.support.databases import opened

@@ -22,7 +22,7 @@ from common.formats import Limits
 from worker.imaging import faces
 from worker.imaging.faces import Face
 from worker.imaging.rendering import render_file
-from worker.pool.child import keep_freed_memory
+from worker.pool.render_process import keep_freed_memory
 
 # A photo and its labelled faces.
 Photo = tuple[Path, list[Face]]

@@ -23,7 +23,7 @@ from bench import crowds, processes
 from bench.crowds import Crowd
 from bench.results import show, write_results
 from bench.running import Running, running
-from common.runtime.serving import allow_open_files
+from common.runtime.http_server import allow_open_files
 from tests.support.nginx import nginx_before
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import Process

@@ -29,8 +29,8 @@ from common.domain import processing
 from common.domain.rendition import Rendered
 from common.formats import Limits
 from worker.imaging.rendering import render, render_file
-from worker.pool.child import RenderFunction, keep_freed_memory
 from worker.pool.files import Files
+from worker.pool.render_process import RenderFunction, keep_freed_memory
 from worker.pool.renderer import RenderPool
 
 STEPS = processing.parse("resize:800|grayscale")

@@ -8,8 +8,8 @@ from common.adapters.accounts.minio import MinioAccounts
 from common.adapters.accounts.postgres import PostgresAccounts
 from common.adapters.accounts.rabbitmq import RabbitMqAccounts
 from common.adapters.accounts.redis import RedisAccounts
+from common.config.setting_files import check_authority, encoding_of, secret_files
 from common.config.settings import Settings
-from common.config.sources import check_authority, encoding_of, secret_files
 from common.errors import WrongConfiguration
 
 VARIABLES = {

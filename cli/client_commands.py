@@ -160,8 +160,8 @@ def import_(
     from cli.api_client import key_or_login
     from cli.importing.columns import ListOptions
     from cli.importing.command import run_import
-    from cli.importing.sources import open_source
-    from cli.importing.storing import ImportOptions
+    from cli.importing.inputs import open_source
+    from cli.importing.store_files import ImportOptions
     from cli.push.command import requested_renditions, requested_tags
     from common.config.settings import load
     from common.domain.labels import MAX_TAGS

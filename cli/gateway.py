@@ -20,9 +20,9 @@ from common.observability.loop_errors import log_loop_error
 from common.observability.telemetry import configure_logging, log
 from common.observability.tracing import exporting
 from common.runtime.freed_memory import releasing_freed_memory
+from common.runtime.http_server import allow_open_files, copies_of, listen, measured_lag, server_config
 from common.runtime.loopback import is_loopback
 from common.runtime.plugins import load_plugins, plugin_names
-from common.runtime.serving import allow_open_files, copies_of, listen, measured_lag, server_config
 from common.usecases.guard_database import MAKE_KEY, DatabaseGuard
 from common.wiring import open_ports
 

@@ -29,7 +29,7 @@ from cli.embedded.settings import only_user_of
 from cli.embedded.source_options import named_sources
 from cli.gateway import SWITCH_SECONDS
 from cli.running import run
-from common.adapters.sorted_files import has_files
+from common.adapters.files.listing import has_files
 from common.adapters.sql.sqlite_files import find_damage, has_log
 from common.config.links import DEVELOPMENT_LINK_KEY
 from common.config.settings import Settings, warn_of_overridden

@@ -24,7 +24,7 @@ from cli.push.report import Report
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.errors import WrongConfiguration
-from common.runtime.serving import listen
+from common.runtime.http_server import listen
 from common.wiring import migrate, open_dev_issuer
 from image_processor_client import Password
 

@@ -17,14 +17,14 @@ from common.config.settings import Settings
 from common.domain.cloudinary import API_PREFIX
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
-from common.runtime.imports import without_extras
+from common.runtime.lazy_imports import without_extras
 from common.usecases.check_dependencies import Dependencies
 from common.usecases.guard_database import DatabaseGuard
 from gateway.archives.routes import archives_router
 from gateway.await_database import AwaitDatabase
 from gateway.cloudinary.routes.api import cloudinary_router
 from gateway.events.routes.events import events_router
-from gateway.http.shortcut import Shortcut
+from gateway.http.router_bypass import Shortcut
 from gateway.images.routes.image import images_router
 from gateway.images.routes.listing import listing_router
 from gateway.images.routes.renditions import renditions_router

@@ -22,7 +22,7 @@ from common.config.settings import Settings
 from common.domain.ids import uuid7
 from common.errors import BadRequest, HeadersTooLarge, ImageProcessorError, Unavailable
 from common.observability.telemetry import HTTP_REQUESTS, log
-from common.runtime.serving import max_connections
+from common.runtime.http_server import max_connections
 from gateway.http.joined_writes import JoinedWrites
 from gateway.problems import HEADERS_TOO_LARGE, kind_of, problem_of
 
@@ -33,7 +33,7 @@ MAX_HEADERS = 250
 SHORT_CHUNK_BYTES = 64
 MAX_SHORT_CHUNKS = 4096
 HEAD_SECONDS = 15.0
-# A client has to read about 128 KiB of a response in this time. Half of that is in the OS's buffer (common/runtime/serving.py).
+# A client has to read about 128 KiB of a response in this time. Half of that is in the OS's buffer (common/runtime/http_server.py).
 UNREAD_SECONDS = 30.0
 # How long a client may go on sending a body that was refused.
 DRAIN_SECONDS = 60.0

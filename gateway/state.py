@@ -15,7 +15,7 @@ from common.domain.principal import Principal
 from common.observability.telemetry import count_source_from_zero
 from common.ports import Ports
 from common.runtime.face_models import are_installed
-from gateway.archives.issue_archive import Selections
+from gateway.archives.create_archive import Selections
 from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.cloudinary.transform_file import Transformer
 from gateway.cloudinary.upload_picture import CloudUploads

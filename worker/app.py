@@ -18,7 +18,7 @@ from common.observability.probes import PROBES
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS, Renderer
-from common.runtime.serving import listen, serve
+from common.runtime.http_server import listen, serve
 from common.usecases.check_dependencies import Dependencies
 from common.usecases.fetch_file import MarkFiles
 from common.usecases.finish_deletion import finish_due_deletions

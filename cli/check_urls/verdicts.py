@@ -9,9 +9,9 @@ from cli.check_urls.recognise import UNREAD, Url, foreign_prefix, routed_path, u
 from cli.check_urls.trials import STAND_IN, Trial, beginning_of
 from common.config.settings import Settings
 from common.dialects import Original
-from common.dialects.bounds import FURTHER_STEPS
 from common.dialects.imgix.names import OPT_IN
 from common.dialects.imgproxy import names as imgproxy_names
+from common.dialects.unsigned_sizes import FURTHER_STEPS
 from common.dialects.url_parser import CLOUDINARY, NO_CLOUD, ParsedRequest
 from common.domain.image import Upload
 from common.domain.source import NO_PICTURE, PREFIX

@@ -25,7 +25,7 @@ from cli.embedded.served_folder import LINK_KEY, RECORD, make_private
 from cli.embedded.settings import LOCK, UNFINISHED_BACKUP, service_using
 from cli.errors import RequestFailed
 from cli.text import counted
-from common.adapters.files import BACKUP_ID, holding_deleted, open_held
+from common.adapters.files.store import BACKUP_ID, holding_deleted, open_held
 from common.adapters.sql.snapshot import Snapshot, StoredObject, copy_database, open_snapshot
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.blob_store import CHUNK_BYTES, Bucket

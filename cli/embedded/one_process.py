@@ -10,7 +10,7 @@ from common.config.settings import Settings
 from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.runtime.serving import listen, serve
+from common.runtime.http_server import listen, serve
 from common.wiring import open_ports
 from gateway.app import create_app
 from gateway.server import LimitedProtocol

@@ -9,9 +9,9 @@ from pathlib import Path
 from urllib.parse import quote, unquote
 
 from cli.embedded.settings import embedded_settings
-from common.config.one_source import NAME, OneSource, read_source
-from common.config.own_files import own_folders
+from common.config.origin_access import own_folders
 from common.config.settings import Settings
+from common.config.source_fields import NAME, OneSource, read_source
 from common.domain.source import PREFIX, decoded_path
 from common.errors import ImageNotFound, WrongConfiguration
 
@@ -73,7 +73,7 @@ def how_to_see(settings: Settings) -> str:
 
 def _example(root: Path, hidden: Sequence[Path]) -> str | None:
     """Returns the encoded path of a picture that the source shows."""
-    from cli.push.finding import is_picture  # its package imports the client, which `serve` doesn't need
+    from cli.push.find_files import is_picture  # its package imports the client, which `serve` doesn't need
 
     for file in islice(_entries(root, {os.path.realpath(folder) for folder in hidden}), MAX_SEARCHED):
         with suppress(OSError, UnicodeError, ImageNotFound):
@@ -84,7 +84,7 @@ def _example(root: Path, hidden: Sequence[Path]) -> str | None:
 
 def _entries(root: Path, hidden: set[str]) -> Iterator[Path]:
     """Also yields folders, so that a limit on the entries limits the search."""
-    from cli.push.finding import is_left_out
+    from cli.push.find_files import is_left_out
 
     for parent, folders, files in os.walk(root):
         if os.path.realpath(parent) in hidden:

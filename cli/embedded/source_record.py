@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from cli.embedded.source_options import named_sources
-from common.config.one_source import OneSource, read_sources
 from common.config.settings import Settings, load_draft
+from common.config.source_fields import OneSource, read_sources
 from common.errors import WrongConfiguration
 from common.observability.telemetry import log
 

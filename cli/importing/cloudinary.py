@@ -13,7 +13,7 @@ from urllib.parse import unquote
 
 from cli.importing.cells import URL, composed, tags_in
 from cli.importing.entry import Entry
-from cli.importing.keys import Picture
+from cli.importing.image_keys import Picture
 from cli.importing.rows import fitted
 
 # Without these, nobody can tell whether an asset is a public picture.

@@ -6,10 +6,10 @@ from contextlib import nullcontext
 from pathlib import Path
 
 from cli.errors import RequestFailed, WrongUsage
-from cli.push.finding import find
+from cli.push.find_files import find
 from cli.push.notes import open_notes
-from cli.push.pushing import Pushing
 from cli.push.report import Report
+from cli.push.send_files import Pushing
 from cli.running import finishes
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 

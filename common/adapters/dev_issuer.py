@@ -20,7 +20,7 @@ from jose.backends.base import Key
 from jose.backends.cryptography_backend import CryptographyRSAKey
 from jose.exceptions import JOSEError, JWKError
 
-from common.adapters.keycloak.keys import MIN_RSA_BITS, read_jwks
+from common.adapters.keycloak.key_set import MIN_RSA_BITS, read_jwks
 from common.domain.principal import BACKEND, ROLES, SUBJECTS
 
 ALGORITHM = "RS256"

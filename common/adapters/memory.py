@@ -9,14 +9,14 @@ from dataclasses import dataclass
 from typing import overload
 from uuid import UUID
 
-from common.adapters.messages import PriorityBuffer
+from common.adapters.broker_messages import PriorityBuffer
 from common.domain.image import Image, Priority
 from common.domain.job import Job
 from common.domain.message import JobMessage, dead_letter_headers, encode
 from common.errors import Unavailable
 from common.ports.broker import Delivery
 from common.ports.render_calls import AnyReply, AnyRequest, MeasureReply, MeasureRequest, RenderHandler, RenderReply, RenderRequest
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 from common.runtime.waiters import Waiters
 
 # How long a call waits for the worker of its process to start.

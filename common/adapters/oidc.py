@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
-from common.adapters.keycloak.keys import Keys
+from common.adapters.keycloak.key_set import Keys
 from common.errors import Unavailable
 from common.ports.issuer import Endpoints
 from common.runtime.tls import trusting_also

@@ -5,7 +5,7 @@ from typing import Annotated, Literal, Self
 
 from pydantic import BaseModel, Field, SecretStr, ValidationInfo, field_validator, model_validator
 
-from common.config.spelling import with_scheme
+from common.config.value_parsing import with_scheme
 from common.errors import WrongConfiguration
 
 # Kafka's own files and its providers' consoles write the protocol before the host.

@@ -6,7 +6,7 @@ from urllib.parse import quote, unquote
 
 from pydantic import BaseModel, Field, ValidationInfo, field_validator, model_validator
 
-from common.config.spelling import understood
+from common.config.value_parsing import understood
 from common.domain.cloudinary import API_VERSION, UploadPreset
 from common.domain.source import decoded_path
 from common.errors import ImageNotFound

@@ -4,7 +4,7 @@ from typing import Annotated
 
 from pydantic import BaseModel, Field, SecretStr
 
-from common.config.spelling import with_scheme
+from common.config.value_parsing import with_scheme
 
 
 class DatabaseSettings(BaseModel, title="Database", defer_build=True):

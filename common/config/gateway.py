@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from pydantic import BaseModel, Field, field_validator
 
-from common.config.spelling import SECONDS, WebAddress
+from common.config.value_parsing import SECONDS, WebAddress
 
 _RATE = re.compile(r"([1-9][0-9]{0,8}) *(?:r?/|per) *([a-z]+)")
 _WINDOWS: dict[float, str] = {1: "second", 60: "minute", 3600: "hour"}

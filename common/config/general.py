@@ -6,7 +6,7 @@ from typing import Literal
 
 from pydantic import BaseModel, Field, field_validator
 
-from common.config.spelling import WebAddress
+from common.config.value_parsing import WebAddress
 from common.runtime.tls import trusting
 
 

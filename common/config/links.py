@@ -5,7 +5,7 @@ from functools import cached_property
 
 from pydantic import BaseModel, Field, SecretStr, field_validator
 
-from common.config.spelling import YEAR_SECONDS, SecretList
+from common.config.value_parsing import YEAR_SECONDS, SecretList
 
 # "development key!" in hex.
 DEVELOPMENT_LINK_KEY = "646576656c6f706d656e74206b657921"

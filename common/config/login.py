@@ -4,7 +4,7 @@ from typing import Self
 
 from pydantic import BaseModel, Field, field_validator, model_validator
 
-from common.config.spelling import WebAddress
+from common.config.value_parsing import WebAddress
 from common.errors import WrongConfiguration
 
 

@@ -25,10 +25,9 @@ from common.config.gateway import GatewaySettings
 from common.config.general import GeneralSettings
 from common.config.links import DEVELOPMENT_LINK_KEY, LinkSettings
 from common.config.login import LoginSettings
-from common.config.origins import SourceSettings
-from common.config.own_files import has_only_own_files
+from common.config.origin_access import has_only_own_files
 from common.config.pictures import PictureSettings
-from common.config.sources import (
+from common.config.setting_files import (
     check_authority,
     config_file,
     encoding_of,
@@ -37,8 +36,9 @@ from common.config.sources import (
     warn_of_misspellings,
     warn_once,
 )
-from common.config.spelling import SECONDS, understood
+from common.config.sources import SourceSettings
 from common.config.storage import StorageSettings
+from common.config.value_parsing import SECONDS, understood
 from common.config.worker import WorkerSettings
 from common.dialects.url_parser import UrlParser
 from common.domain.link import link_path

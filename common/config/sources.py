@@ -1,170 +1,277 @@
-"""Reads settings from other places than environment variables: from files with one secret each, and from `config.yaml`."""
+"""Settings for sources, which show pictures by their path, and for the URLs of imgproxy, thumbor and Cloudinary."""
 
-import codecs
-import logging
 import os
 import re
-from collections.abc import Mapping
-from difflib import get_close_matches
-from functools import cache
+from dataclasses import replace
+from functools import cached_property
+from itertools import permutations
 from pathlib import Path
-from typing import get_args
+from typing import Any, Self
+from urllib.parse import quote, unquote, urlsplit
 
-from pydantic import SecretStr
-from pydantic_settings import (
-    BaseSettings,
-    EnvSettingsSource,
-    InitSettingsSource,
-    PydanticBaseSettingsSource,
-)
+from pydantic import BaseModel, Field, SecretStr, field_validator, model_validator
 
-from common.errors import WrongConfiguration
+from common.config.cloudinary import credentials
+from common.config.setting_files import warn_once
+from common.config.source_fields import HostName, OneSource, read_sources
+from common.config.value_parsing import SecretList
+from common.dialects.imgix.query import Query
+from common.dialects.imgix.watermark import read_marks
+from common.dialects.imgproxy import Config as ImgproxyConfig
+from common.dialects.thumbor import Config as ThumborConfig
+from common.domain.cloudinary import Cloud
+from common.domain.source import Source
+from common.domain.source_addresses import locate, private_paths
+from common.errors import ImageNotFound, WrongConfiguration
 
-# One or several hosts, each with or without a port.
-_HOST = r"(?:\[[0-9A-Fa-f:.]+\]|[^:@,\[\]]*)(?::[0-9]{1,5})?"
-_AUTHORITY = re.compile(rf"(?:.*@)?{_HOST}(?:,{_HOST})*", re.DOTALL)
-# Variables of Compose, the commands and libraries, which share `.env` with the settings and look like some of them.
-_OF_OTHERS = re.compile(
-    r"(postgres|redis|rabbitmq|minio)_(admin|owner|monitoring)_.*|"  # image-processor accounts
-    r"(aws|compose|otel|kc|nginx)_.*|.*_(image|bind|cpus|password|user|db|client_secret)|(gateway|worker)(s|_memory)"
-    r"|(keycloak|minio|rabbitmq|redis|postgres|kafka)(_console)?_port|tls_(cert|certificate|key)_file"
-)
-# A team that moves in brings the variables of these programs along.
-_OF_PEERS = re.compile(r"(?:imgproxy|thumbor)_.+")
-# Kubernetes sets these for each Service.
-_OF_SERVICES = re.compile(r"[a-z_]+_(?:service_(?:host|port.*)|port(?:_[0-9]+_.*)?)")
-_RENAMED = {f"imgproxy_enable_{name}_detection": f"imgproxy_auto_{name}" for name in ("webp", "avif")}
-_AS_A_PRESET = "Put its option into the preset `default`, as in IMGPROXY_PRESETS=default="
-_INSTEAD = {
-    "imgproxy_auto_rotate": f"{_AS_A_PRESET}ar:0.",
-    "imgproxy_format_quality": f"{_AS_A_PRESET}fq:jpeg:70:webp:60.",
-    "imgproxy_max_result_dimension": f"{_AS_A_PRESET}mrd:2000.",
-    "imgproxy_return_attachment": f"{_AS_A_PRESET}att:1.",
-    "imgproxy_presets_path": "Put the file's lines into IMGPROXY_PRESETS, separated by commas.",
-    "imgproxy_watermark_data": "Save the picture in a source, and name it in IMGPROXY_WATERMARK_PATH or IMGPROXY_WATERMARK_URL.",
-} | {
-    f"imgproxy_fallback_image_{form}": "Save the picture in each source, and name it in the source's field `fallback`."
-    for form in ("data", "path", "url")
-}
-
-logger = logging.getLogger(__name__)
+_HEX_LIST = re.compile(r"(?:[0-9A-Fa-f]{2})+(?:,(?:[0-9A-Fa-f]{2})+)*")
 
 
-def check_authority(variable: str, url: str) -> None:
-    """Raises WrongConfiguration if the URL's host or port is malformed. Libraries would show the wrong part, which may belong to a
-    password."""
-    if not _AUTHORITY.fullmatch(re.split("[/?#]", url.partition("://")[2])[0]):
-        raise WrongConfiguration(variable, "has a malformed host or port; in a password write %2F for / and %23 for #")
+class SourceSettings(BaseModel, title="Sources", defer_build=True):
+    sources: dict[str, OneSource] = Field(
+        {}, description="places whose pictures are shown at /s/NAME/PATH: NAME=ORIGIN, or names with fields; also SOURCES_FILE"
+    )
+    imgproxy_host: HostName | None = Field(None, description="host at whose root imgproxy's URLs are served, beside /imgproxy/")
+    imgproxy_key: SecretList | None = Field(None, description="keys that sign imgproxy's URLs, in hex")
+    imgproxy_salt: SecretList | None = Field(None, description="a salt for each of these keys, in hex")
+    imgproxy_signature_size: int = Field(32, ge=1, le=32, description="how many bytes of the signature imgproxy's URLs have")
+    imgproxy_base_url: str | None = Field(None, description="what is put before the address in imgproxy's URLs")
+    imgproxy_presets: list[str] = Field([], description="imgproxy's presets, as in thumb=rs:fill:200:200/q:70,sharp=sh:0.7")
+    imgproxy_auto_webp: bool = Field(False, description="imgproxy's URLs without a format give WebP to browsers that accept it")
+    imgproxy_auto_avif: bool = Field(False, description="imgproxy's URLs without a format give AVIF to browsers that accept it")
+    imgproxy_auto_jxl: bool = Field(False, description="imgproxy's URLs without a format give JPEG XL to browsers that accept it")
+    imgproxy_quality: int = Field(80, ge=1, le=100, description="quality for imgproxy's URLs that name none")
+    imgproxy_max_animation_frames: int = Field(
+        1, ge=1, description="above 1, imgproxy's URLs keep all frames of an animation; with 1, only the first"
+    )
+    imgproxy_enforce_webp: bool = Field(
+        False, description="imgproxy's URLs give WebP to browsers that accept it, also for JPEG, PNG or GIF"
+    )
+    imgproxy_only_presets: bool = Field(False, description="imgproxy's URLs have presets in place of options, as in /thumb:sharp/")
+    imgproxy_ttl: int | None = Field(
+        None,
+        ge=0,
+        le=2**31,
+        description="seconds for which caches keep the pictures of imgproxy's URLs; default: the source's max_age",
+    )
+    imgproxy_path_prefix: str | None = Field(None, description="path that may come before the signature in imgproxy's URLs")
+    imgproxy_watermark_path: str | None = Field(
+        None, description="file that imgproxy's `wm` draws; it must be in a source's folder"
+    )
+    imgproxy_watermark_url: str | None = Field(None, description="or that picture's address, under a source's origin")
+    imgproxy_watermark_opacity: float = Field(1, gt=0, le=1, description="factor for the opacity of imgproxy's `wm`")
+    thumbor_host: HostName | None = Field(None, description="host at whose root thumbor's URLs are served, beside /thumbor/")
+    thumbor_security_key: SecretStr | None = Field(None, description="key that signs thumbor's URLs")
+    thumbor_auto_webp: bool = Field(False, description="thumbor's URLs without a format give WebP to browsers that accept it")
+    cloudinary_host: HostName | None = Field(
+        None, description="host at whose root Cloudinary's API and URLs are served, beside /cloudinary/"
+    )
 
+    @model_validator(mode="before")
+    @classmethod
+    def _read_sources(cls, values: dict[str, Any]) -> dict[str, Any]:
+        return values | {"sources": read_sources(values["sources"])} if "sources" in values else values
 
-def is_secret(annotation: object) -> bool:
-    return annotation is SecretStr or any(map(is_secret, get_args(annotation)))
+    @field_validator("imgproxy_key", "imgproxy_salt")
+    @classmethod
+    def _hex(cls, value: SecretStr | None) -> SecretStr | None:
+        if value and not _HEX_LIST.fullmatch(value.get_secret_value()):
+            raise ValueError("must be hex numbers with an even number of digits, separated by commas")
+        return value or None
 
+    @field_validator("imgproxy_path_prefix")
+    @classmethod
+    def _path(cls, value: str | None) -> str | None:
+        if value and not re.fullmatch(r"[A-Za-z0-9_.~%@+=,/-]+", value):
+            raise ValueError("must be a path as it stands in URLs, such as /images")
+        return value
 
-def secret_files(settings_cls: type[BaseSettings], variables: PydanticBaseSettingsSource) -> InitSettingsSource:
-    """Reads secrets from the files that `NAME_FILE` names, as containers mount them. Ignores a newline at the end."""
-    given: Mapping[str, str | None] = variables.env_vars if isinstance(variables, EnvSettingsSource) else {}
-    secrets = {}
-    for name, field in settings_cls.model_fields.items():
-        path = given.get(f"{name}_file")
-        if not path or not (is_secret(field.annotation) or name == "sources"):
-            continue
-        if name in given:
-            raise WrongConfiguration(f"{name.upper()}_FILE", f"set this or {name.upper()}, not both")
+    @field_validator("imgproxy_presets", mode="before")
+    @classmethod
+    def _imgproxy_presets_by_name(cls, value: object) -> object:
+        return [f"{name}={options}" for name, options in value.items()] if isinstance(value, dict) else value
+
+    @field_validator("imgproxy_presets")
+    @classmethod
+    def _imgproxy_presets(cls, value: list[str]) -> list[str]:
+        # imgproxy allows spaces around the equals sign, and a list has been split at them.
+        presets = re.sub(r"\s*=\s*", "=", "\n".join(value)).splitlines()
+        ImgproxyConfig(presets=tuple(presets))
+        return presets
+
+    @model_validator(mode="after")
+    def _a_salt_for_each_key(self) -> Self:
+        if len(keys := _from_hex(self.imgproxy_key)) != len(salts := _from_hex(self.imgproxy_salt)):
+            raise WrongConfiguration("IMGPROXY_SALT", f"give one for each of IMGPROXY_KEY: {len(keys)}, not {len(salts)}")
+        return self
+
+    @model_validator(mode="after")
+    def _keys_apart(self) -> Self:
+        """Two origins that fill the same keys would show each other's pictures."""
+        owned = [self._source(name) for name, given in self.sources.items() if given.owner and given.origin]
+        for outer, inner in permutations(owned, 2):
+            is_within = outer.owner == inner.owner and inner.key_prefix.startswith(outer.key_prefix)
+            if is_within and inner.origin != f"{outer.origin}{inner.key_prefix.removeprefix(outer.key_prefix)}":
+                raise WrongConfiguration("SOURCES", f"{inner.name}: key_prefix: overlaps with that of {outer.name}; choose another")
+        return self
+
+    @model_validator(mode="after")
+    def _aliases_apart(self) -> Self:
+        for (name, given), (other_name, other) in permutations(self.sources.items(), 2):
+            if {*given.aliases} & {*other.aliases, other.address}:
+                raise WrongConfiguration("SOURCES", f"{name}: aliases: one of them already means {other_name}; remove it")
+        return self
+
+    @model_validator(mode="after")
+    def _clouds_apart(self) -> Self:
+        clouds = {name: cloud.name.lower() for name in self.sources if (cloud := self._cloud(name))}
+        for name, other_name in permutations(clouds, 2):
+            if clouds[name] == clouds[other_name]:
+                raise WrongConfiguration("SOURCES", f"{name}: cloudinary_url: {other_name} has the same cloud; keep one")
+        for name in self.sources:
+            if (cloud := self._cloud(name)) and len(cloud.api_secret) < 16:
+                warn_once(
+                    f"SOURCES: {name}: cloudinary_url: its secret is so short that a stranger may guess it. Use your real one."
+                )
+        if self.cloudinary_host and not clouds:
+            warn_once("CLOUDINARY_HOST has no effect without a source that has cloudinary_url.")
+        return self
+
+    def warn_of_unusable_watermark(self) -> None:
+        """Logs why imgproxy's `wm` wouldn't work. A deployment that never uses it may have these variables, so they can't stop it.
+
+        The gateway calls this, because commands add sources after they have loaded their settings."""
+        path, address = self.imgproxy_watermark_path, self._watermark_address()
+        if path and self.imgproxy_watermark_url:
+            warn_once("IMGPROXY_WATERMARK_URL has no effect with IMGPROXY_WATERMARK_PATH.")
+        if not address and self.imgproxy_watermark_opacity != 1:
+            warn_once("IMGPROXY_WATERMARK_OPACITY has no effect without IMGPROXY_WATERMARK_PATH or IMGPROXY_WATERMARK_URL.")
+        if address and not self._is_in_a_source(address):
+            warn_once(
+                f"IMGPROXY_WATERMARK_{'PATH' if path else 'URL'} isn't under any source's origin, so URLs with `wm` are refused. "
+                "Put the picture into a source, or add a source for it."
+            )
+
+    def _is_in_a_source(self, address: str) -> bool:
+        # A path that is under no origin would count as a bare path.
+        if address.startswith("file://"):
+            folders = [given.address for given in self.sources.values() if given.address]
+            return unquote(address.removeprefix("file://")).startswith(tuple(folders))
         try:
-            secrets[name] = Path(path).expanduser().read_text(encoding=encoding_of(path)).rstrip("\r\n")
-        except (OSError, UnicodeDecodeError, RuntimeError) as error:
-            raise WrongConfiguration(f"{name.upper()}_FILE", f"cannot read {path}: {error}") from None
-    return InitSettingsSource(settings_cls, init_kwargs=secrets)
+            locate([*map(self._source, self.sources)], address, is_signed=True)
+        except ImageNotFound:
+            return False
+        return True
+
+    @cached_property
+    def named_sources(self) -> dict[str, Source]:
+        sources = [self._source(name) for name in self.sources]
+        real = [_without_links(each) for each in sources]
+        return {
+            each.name: replace(each, private_paths=tuple({*private_paths(each, sources), *private_paths(same, real)}))
+            for each, same in zip(sources, real, strict=True)
+        }
+
+    @cached_property
+    def imgproxy(self) -> ImgproxyConfig:
+        prefix = (self.imgproxy_path_prefix or "").strip("/")
+        return ImgproxyConfig(
+            keys=tuple(zip(_from_hex(self.imgproxy_key), _from_hex(self.imgproxy_salt), strict=True)),
+            signature_size=self.imgproxy_signature_size,
+            base_url=self.imgproxy_base_url or "",
+            presets=tuple(self.imgproxy_presets),
+            auto_webp=self.imgproxy_auto_webp,
+            auto_avif=self.imgproxy_auto_avif,
+            auto_jxl=self.imgproxy_auto_jxl,
+            quality=self.imgproxy_quality,
+            max_animation_frames=self.imgproxy_max_animation_frames,
+            only_presets=self.imgproxy_only_presets,
+            enforce_webp=self.imgproxy_enforce_webp,
+            ttl_seconds=self.imgproxy_ttl,
+            path_prefix=prefix and f"{prefix}/",
+            watermark_address=self._watermark_address(),
+            watermark_opacity=self.imgproxy_watermark_opacity,
+        )
+
+    @cached_property
+    def thumbor(self) -> ThumborConfig:
+        key = self.thumbor_security_key
+        return ThumborConfig(key=key.get_secret_value().encode() if key else None, auto_webp=self.thumbor_auto_webp)
+
+    def _source(self, name: str) -> Source:
+        given, (owner, key_prefix) = self.sources[name], self._keys_of(name)
+        return Source(
+            name=name,
+            owner=owner,
+            key_prefix=key_prefix,
+            origin=given.address,
+            public=given.public,
+            pdf=given.pdf,
+            host=given.host,
+            max_age_seconds=given.max_age,
+            fallback=given.fallback,
+            widths=given.widths,
+            new_per_minute=given.new_per_minute,
+            aliases=given.aliases,
+            missing=frozenset(given.missing),
+            max_bytes=given.max_bytes,
+            unsigned=frozenset(given.unsigned),
+            has_default_mark=bool(read_marks(Query(given.defaults or ""))),
+            defaults=given.defaults,
+            imgix_token=given.imgix_token.get_secret_value() if given.imgix_token else None,
+            cloud=self._cloud(name),
+        )
+
+    def _keys_of(self, name: str) -> tuple[str, str]:
+        """Returns a source's owner and key prefix."""
+        given = self.sources[name]
+        owner = self._subject_of(given.owner) if given.owner else f"source:{name}"
+        return owner, f"{name}/" if given.key_prefix is None else given.key_prefix
+
+    def _cloud(self, name: str) -> Cloud | None:
+        if (url := self.sources[name].cloudinary_url) is None:
+            return None
+        (api_key, api_secret, cloud_name), (owner, prefix) = credentials(url.get_secret_value()), self._keys_of(name)
+        others = [each for its_owner, each in map(self._keys_of, self.sources) if its_owner == owner and each != prefix]
+        return Cloud(
+            name=cloud_name,
+            api_key=api_key,
+            api_secret=api_secret,
+            presets={preset: fields.named(preset) for preset, fields in self.sources[name].upload_presets.items()},
+            foreign_paths=tuple(each.removeprefix(prefix) for each in others if each.startswith(prefix)),
+        )
+
+    def _watermark_address(self) -> str:
+        """The path wins, as in imgproxy."""
+        if path := self.imgproxy_watermark_path:
+            return f"file://{quote(os.path.abspath(Path(path).expanduser()))}"  # noqa: PTH100 - `resolve` follows links
+        return quote(self.imgproxy_watermark_url or "", safe="/:?@[]!$&'()*+,;=%")
+
+    def _subject_of(self, owner: str) -> str:
+        return owner
+
+    def _check_hosts(self, own_url: str) -> None:
+        """Raises WrongConfiguration unless each host has one use. `own_url`: the gateway's address."""
+        own = urlsplit(own_url).hostname
+        uses = dict.fromkeys(("localhost", "127.0.0.1") if own in ("localhost", "127.0.0.1") else (own,), "the API (PUBLIC_URL)")
+        for variable, field, user, host in (
+            ("IMGPROXY_HOST", "", "imgproxy's URLs", self.imgproxy_host),
+            ("THUMBOR_HOST", "", "thumbor's URLs", self.thumbor_host),
+            ("CLOUDINARY_HOST", "", "Cloudinary's API and URLs", self.cloudinary_host),
+            *(("SOURCES", f"{name}: host: ", f"the source {name}", given.host) for name, given in self.sources.items()),
+        ):
+            if host and uses.setdefault(host, user) != user:
+                raise WrongConfiguration(variable, f"{field}{host} already serves {uses[host]}; choose another host")
+        for name, given in self.sources.items():
+            origin = urlsplit(given.address or "")
+            if origin.scheme in ("http", "https") and origin.netloc in uses.keys() - {own, "localhost", "127.0.0.1"}:
+                problem = f"{origin.netloc} is a host of this service, which would ask itself; name the server that has the files"
+                raise WrongConfiguration("SOURCES", f"{name}: origin: {problem}")
 
 
-def encoding_of(path: str | Path | None) -> str:
-    """Returns the encoding of a text file. Programs on Windows write UTF-16, a byte order mark, or their own code page."""
-    if path is None:
-        return "utf-8"
-    file = Path(path).expanduser()
-    try:
-        content = file.read_bytes() if file.is_file() else b""
-    except OSError as error:
-        advice = "Let this user read it, or run the command in another folder"
-        raise WrongConfiguration(str(file), f"cannot read {file.absolute()}: {error.strerror}. {advice}") from None
-    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return "utf-16"
-    try:
-        content.decode()
-    except UnicodeDecodeError:
-        return "cp1252"
-    return "utf-8-sig"
+def _without_links(source: Source) -> Source:
+    return replace(source, origin=os.path.realpath(source.origin or "").rstrip("/") + "/") if source.is_folder else source
 
 
-def warn_of_misspellings(
-    settings_cls: type[BaseSettings], environment: PydanticBaseSettingsSource, dotenv: PydanticBaseSettingsSource
-) -> None:
-    """Warns of variables that resemble a setting. Most of the environment belongs to others, so it needs a closer likeness."""
-    known = frozenset(settings_cls.model_fields)
-    # The production stack sets this. There, the environment is little more than `.env`.
-    overridden = os.environ.get("STACK_OVERRIDES")
-    for name in (overridden or "").split():
-        warn_once(f"{name} in .env or the shell has no effect, because docker-compose.prod.yml sets it. Remove it.")
-    for source, where, likeness in ((environment, "the environment", 0.9 if overridden is None else 0.75), (dotenv, ".env", 0.75)):
-        for name in source.env_vars if isinstance(source, EnvSettingsSource) else ():
-            if {name, name.removesuffix("_file")} & known or _OF_OTHERS.fullmatch(name):
-                continue
-            if _OF_PEERS.fullmatch(name):
-                _warn_of_peers_setting(name, known, where)
-            elif name == "cloudinary_url":
-                warn_once(f"CLOUDINARY_URL in {where} is only for your application. A source takes it as its field cloudinary_url.")
-            else:
-                _name_nearest(name, known, where, likeness)
-
-
-def _warn_of_peers_setting(name: str, known: frozenset[str], where: str) -> None:
-    if not _OF_SERVICES.fullmatch(name):
-        nearest = get_close_matches(_RENAMED.get(name, name), known, 1, 0.92)
-        advice = _INSTEAD.get(name) or (f"Did you mean {nearest[0].upper()}?" if nearest else "See docs/guides/move.md.")
-        warn_once(f"{name.upper()} in {where} is not a setting of this service and has no effect. {advice}")
-
-
-@cache
-def _name_nearest(name: str, known: frozenset[str], where: str, likeness: float) -> None:
-    for nearest in get_close_matches(name, known, 1, likeness):
-        warn_once(f"{name.upper()} in {where} is not a setting and has no effect. Did you mean {nearest.upper()}?")
-
-
-@cache
-def warn_once(message: str) -> None:
-    """A command may load its settings several times."""
-    logger.warning(message)
-
-
-def config_file(settings_cls: type[BaseSettings], dotenv: PydanticBaseSettingsSource) -> InitSettingsSource:
-    """Reads `config.yaml` or else `config.yml` if it exists, or the file that `CONFIG_FILE` names, which has to exist."""
-    named = os.environ.get("CONFIG_FILE") or (dotenv.env_vars.get("config_file") if isinstance(dotenv, EnvSettingsSource) else None)
-    candidates = [Path(named).expanduser()] if named else [Path("config.yaml"), Path("config.yml")]
-    found = [path for path in candidates if os.path.isfile(path)]  # noqa: PTH113 - Path.is_file raises in a closed folder
-    if named and not found:
-        raise WrongConfiguration("CONFIG_FILE", f"there is no file {named}")
-    if len(found) > 1:
-        warn_once("config.yml is not read, because there is a config.yaml. Keep one of them.")
-    values: dict[str, object] = {}
-    for key, value in (_read_yaml(found[0]) if found else {}).items():
-        name = str(key).lower().replace("-", "_")
-        if name not in settings_cls.model_fields and _OF_PEERS.fullmatch(name):
-            _warn_of_peers_setting(name, frozenset(settings_cls.model_fields), str(found[0]))
-            continue
-        if name not in settings_cls.model_fields:
-            nearest = get_close_matches(name, settings_cls.model_fields, 1)
-            advice = f"did you mean {nearest[0]}?" if nearest else "see config.example.yaml"
-            raise WrongConfiguration(str(key), f"there is no such setting (in {found[0]}); {advice}")
-        if name in values:
-            raise WrongConfiguration(str(key), f"is set twice in {found[0]}; keep one")
-        # An empty value means the default.
-        if value not in (None, ""):
-            values[name] = value
-    return InitSettingsSource(settings_cls, init_kwargs=values)
-
-
-def _read_yaml(path: Path) -> dict[object, object]:
-    from common.config.yaml_file import read_yaml
-
-    return read_yaml(path, encoding_of(path))
+def _from_hex(value: SecretStr | None) -> list[bytes]:
+    return [bytes.fromhex(item) for item in value.get_secret_value().split(",")] if value else []

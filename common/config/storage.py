@@ -8,7 +8,7 @@ from typing import Literal
 
 from pydantic import BaseModel, Field, SecretStr, field_validator
 
-from common.config.spelling import YEAR_SECONDS
+from common.config.value_parsing import YEAR_SECONDS
 from common.domain.retention import TRASH_DAYS, Retention
 
 DEVELOPMENT_KEY = "minioadmin"

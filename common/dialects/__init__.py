@@ -10,10 +10,10 @@ from datetime import datetime
 from typing import Self
 
 from common.dialects.description import Description
-from common.dialects.marks import Mark
-from common.domain.arguments import Point
+from common.dialects.watermarks import Mark
 from common.domain.image import Upload
 from common.domain.processing import Processing
+from common.domain.step_arguments import Point
 from common.formats import Format, Size
 
 

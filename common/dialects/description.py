@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from common.domain.arguments import Point
+from common.domain.step_arguments import Point
 from common.formats import Format, Size
 
 Json = dict[str, object]

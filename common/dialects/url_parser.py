@@ -8,20 +8,20 @@ from itertools import zip_longest
 from urllib.parse import unquote
 
 from common.dialects import Original, UrlOptions, cloudinary, imgix, imgproxy, thumbor
-from common.dialects.as_stored import as_stored, turned_back
-from common.dialects.bounds import bounded, check_unsigned, within_sizes
 from common.dialects.canonical import canonical
-from common.dialects.imgix.mark import read_marks
 from common.dialects.imgix.query import Query
 from common.dialects.imgix.url import WRONG_SIGNATURE, Signing, proxied_address, read_signing
+from common.dialects.imgix.watermark import read_marks
 from common.dialects.imgproxy.info import INFO
-from common.dialects.marks import locate_mark, with_marks
-from common.dialects.vectors import CLEANED, drawn, only_scales
-from common.domain.addresses import locate, query_of
+from common.dialects.imgproxy.stored_orientation import as_stored, turned_back
+from common.dialects.svg_output import CLEANED, drawn, only_scales
+from common.dialects.unsigned_sizes import bounded, check_unsigned, within_sizes
+from common.dialects.watermarks import locate_mark, with_marks
 from common.domain.cloudinary import PREFIX as CLOUD_PREFIX
 from common.domain.image import Upload
 from common.domain.processing import Processing
 from common.domain.source import NO_PICTURE, PREFIX, Source, SourcePath, path_in
+from common.domain.source_addresses import locate, query_of
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter
 from common.formats import Format
 

@@ -12,8 +12,8 @@ from importlib.metadata import distributions
 from operator import itemgetter
 from uuid import UUID
 
+from common.domain.encoder_effort import LEVELS, level_of
 from common.domain.largest_sizes import largest_sizes, shared_mark_boxes
-from common.domain.levels import LEVELS, level_of
 from common.domain.processing import Effort, Processing
 from common.domain.quality import FULL_COLOUR_QUALITY, max_retries
 from common.domain.steps import Cost, Resize, Step, Watermark

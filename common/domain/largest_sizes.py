@@ -4,8 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 from uuid import UUID
 
-from common.domain.arguments import MAX_SIDE
 from common.domain.processing import Processing
+from common.domain.step_arguments import MAX_SIDE
 from common.domain.steps import Pad, Resize, Step, Trim, Watermark
 from common.formats import Size
 

@@ -12,9 +12,9 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from uuid import UUID
 
-from common.domain.arguments import words_of
 from common.domain.processing import MAX_STEPS, Processing, parse
 from common.domain.quoting import code_quoted
+from common.domain.step_arguments import words_of
 from common.errors import InvalidProcessing
 
 PREFIX = "/i/"

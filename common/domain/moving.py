@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 from uuid import UUID
 
-from common.domain import keys
+from common.domain import image_keys
 from common.domain.image import Image, Upload
 from common.domain.rendition import ImageStatus
 from common.errors import InvalidParameter, KeyTaken
@@ -55,7 +55,7 @@ def check_arrival(image: Image, holder: Image, *, is_move: bool, has_owners_work
     The holder must be a source's copy without the owner's work, and the image's file must be readable. As with uploads, a failed
     image doesn't displace a copy, unless it is getting its own key back. `is_readable`: the caller knows that the file is
     readable."""
-    if not keys.displaces(image, holder):
+    if not image_keys.displaces(image, holder):
         why = "Move or delete that image"
     elif has_owners_work:
         why = "It is a source's copy with labels, a focus, renditions or links of yours. Delete it"

@@ -14,7 +14,7 @@ from common.domain.image import Priority
 from common.domain.job import Job
 from common.domain.rendition import FailureCode, ImageStatus
 from common.observability import tracing
-from common.runtime.imports import without_extras
+from common.runtime.lazy_imports import without_extras
 
 with without_extras("structlog"):
     import structlog

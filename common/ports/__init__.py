@@ -15,15 +15,15 @@ from common.ports.broker import DeadLetters, JobQueue, JobSource, QueueGauge
 from common.ports.catalog import Catalog
 from common.ports.dispatch_store import DispatchStore
 from common.ports.event_log import EventLog
-from common.ports.handover import Handover
+from common.ports.image_key_store import KeyStore
 from common.ports.image_store import ImageStore
 from common.ports.issuer import IssuerDiscovery, TokenVerifier
 from common.ports.job_store import JobStore
-from common.ports.key_store import KeyStore
 from common.ports.origin import Origin
 from common.ports.render_calls import RenderCalls
 from common.ports.rendition_store import RenditionStore
-from common.ports.statuses import StatusCache, StatusNotifier
+from common.ports.selection_store import Handover
+from common.ports.status_cache import StatusCache, StatusNotifier
 from common.ports.ticket_store import TicketStore
 from common.ports.upkeep import Upkeep
 from common.ports.variant_store import VariantStore

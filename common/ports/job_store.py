@@ -27,7 +27,7 @@ class JobStore(Protocol):
     """Each method is one transaction, except `claim_next`.
 
     A job *waits* from `add`, `add_rendition` or `mark_queued` until it is claimed, unless it is quarantined. It then has a
-    *turn*: the larger of the lowest waiting turn and its account's last one, plus its cost (see common/domain/turns.py). Of a
+    *turn*: the larger of the lowest waiting turn and its account's last one, plus its cost (see common/domain/scheduling.py). Of a
     new image's jobs, only the first waits; `claim_others` claims the rest."""
 
     async def claim(self, job_id: UUID, lease: timedelta) -> Job | None:
@@ -57,7 +57,7 @@ class JobStore(Protocol):
     async def complete(self, job_id: UUID, fence: int, result: Result) -> EndedJob | None:
         """Stores the result, and sets the status to `completed`. The job is never due again.
 
-        If that completes a replacement, the key passes to it, unless the holder was accepted later (see common/domain/keys.py).
+        If that completes a replacement, the key passes to it, unless the holder was accepted later (see common/domain/image_keys.py).
         The loser gets a new version, and the key as its `former_key`. A copy that loses is marked as deleted instead, due
         now, unless it `stays_without_key`. The job is returned as it is after that.
 

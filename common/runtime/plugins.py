@@ -6,9 +6,9 @@ from importlib.metadata import EntryPoint, entry_points
 from typing import cast
 
 import image_processor_plugin as interface
-from common.domain.arguments import ALIASES
 from common.domain.link import EXPIRES
 from common.domain.processing import OUTPUT, parse
+from common.domain.step_arguments import ALIASES
 from common.domain.steps import STEPS
 from common.domain.steps.plugin import PluginStep, step_class
 from common.errors import InvalidProcessing, WrongConfiguration
@@ -62,7 +62,7 @@ def _unpickle(canonical: str) -> PluginStep:
 
 
 def _add(step: type[PluginStep]) -> None:
-    from common.dialects.bounds import FURTHER_STEPS  # here, because a fork server needs no dialects otherwise
+    from common.dialects.unsigned_sizes import FURTHER_STEPS  # here, because a fork server needs no dialects otherwise
 
     if step.name in {*STEPS, *_RESERVED, *FURTHER_STEPS}:
         raise ValueError(f"the name {step.name} is taken by {getattr(STEPS.get(step.name), 'package', 'the service')}")

@@ -14,7 +14,7 @@ from common.ports.blob_store import BlobStore
 from common.ports.broker import Broker, DeadLetters, QueueGauge
 from common.ports.issuer import TokenVerifier
 from common.ports.work_limits import RateLimiter
-from common.runtime.imports import import_minio_without_admin, without_extras
+from common.runtime.lazy_imports import import_minio_without_admin, without_extras
 from common.runtime.tls import trusting
 from common.wiring.database import database_url, migrate, migrate_with_copy, sql_stores
 from common.wiring.login import discover_issuer, open_dev_issuer, open_login, with_api_keys
@@ -58,8 +58,8 @@ async def open_ports(
 
 def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStack, shares_keys: bool = False) -> Ports:
     from common.adapters.disk_reserve import ReservingBlobStore
-    from common.adapters.handover import MemoryHandover
     from common.adapters.memory import MemoryQueue, MemoryRenderCalls, MemoryStatusCache, MemoryStatusNotifier
+    from common.adapters.selections import MemoryHandover
     from common.adapters.shared_bucket import SharedBlobStore
     from common.adapters.sql.database import Database
     from common.adapters.sql.issuer_keys import SqlIssuerKeyStore
@@ -108,11 +108,11 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
 def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, for_worker: bool) -> Ports:
     with without_extras("redis"):
         from common.adapters.redis import RedisClient, RedisHandover, RedisStatusCache, RedisStatusNotifier
-    from common.adapters.calls.remote import RemoteRenderCalls
-    from common.adapters.redis.calls import RedisCallQueue
-    from common.adapters.sql.calls import SqlCallQueue
+    from common.adapters.redis.render_queue import RedisCallQueue
+    from common.adapters.render_calls.gateway_side import RemoteRenderCalls
     from common.adapters.sql.database import Database
     from common.adapters.sql.issuer_keys import SqlIssuerKeyStore
+    from common.adapters.sql.render_queue import SqlCallQueue
 
     limit, ca_file = settings.service_timeout_seconds, settings.tls_ca_file
     database = Database(database_url(settings), settings.postgres_pool_size, limit, ca_file)
@@ -183,13 +183,13 @@ def open_broker(settings: Settings) -> Broker:
 
 
 def _limiter_in_redis(redis: RedisClient, count: int, window_seconds: int) -> RateLimiter:
-    from common.adapters.redis.limiter import RedisRateLimiter
+    from common.adapters.redis.rate_limiter import RedisRateLimiter
 
     return RedisRateLimiter(redis, count, window_seconds)
 
 
 def _limiter_in_memory(count: int, window_seconds: int) -> RateLimiter:
-    from common.adapters.rates import WindowRateLimiter
+    from common.adapters.rate_limiter import WindowRateLimiter
 
     return WindowRateLimiter(count, window_seconds)
 
@@ -203,7 +203,7 @@ async def open_blobs(settings: Settings) -> AsyncIterator[BlobStore]:
 
 def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
     if settings.storage_type == "local":
-        from common.adapters.files import FileBlobStore
+        from common.adapters.files.store import FileBlobStore
 
         return FileBlobStore(settings.storage_path)
     import_minio_without_admin()

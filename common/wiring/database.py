@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from common.config.settings import Settings
 from common.ports import Stores
-from common.runtime.imports import without_extras
+from common.runtime.lazy_imports import without_extras
 
 if TYPE_CHECKING:
     from common.adapters.sql.database import Database
@@ -15,9 +15,21 @@ if TYPE_CHECKING:
 
 def sql_stores(database: Database) -> Stores:
     """Composes the stores on one database. The caller closes the database."""
-    from common.adapters.sql import api_keys, dispatch, events, images, jobs, keys, listing, renditions, tickets, upkeep, webhooks
-    from common.adapters.sql.owners import OwnerLimiter
-    from common.adapters.sql.published import PublishedBatch
+    from common.adapters.sql import (
+        api_keys,
+        catalog,
+        dispatch,
+        events,
+        image_keys,
+        images,
+        jobs,
+        renditions,
+        tickets,
+        upkeep,
+        webhooks,
+    )
+    from common.adapters.sql.mark_queued import PublishedBatch
+    from common.adapters.sql.owner_limits import OwnerLimiter
     from common.adapters.sql.variants import SqlVariantStore
 
     limiter, published = OwnerLimiter(database), PublishedBatch(database)
@@ -25,8 +37,8 @@ def sql_stores(database: Database) -> Stores:
         images=images.SqlImageStore(database, limiter, published),
         renditions=renditions.SqlRenditionStore(database, limiter),
         variants=SqlVariantStore(database),
-        keys=keys.SqlKeyStore(database),
-        catalog=listing.SqlCatalog(database, published),
+        keys=image_keys.SqlKeyStore(database),
+        catalog=catalog.SqlCatalog(database, published),
         jobs=jobs.SqlJobStore(database),
         dispatch=dispatch.SqlDispatchStore(database, published),
         tickets=tickets.SqlTicketStore(database),

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from common.config.settings import Settings
 from common.ports.issuer import Endpoints, IssuerDiscovery, IssuerKeyStore, TokenVerifier
-from common.runtime.imports import without_extras
+from common.runtime.lazy_imports import without_extras
 
 if TYPE_CHECKING:
     from common.adapters.api_keys import ApiKeyVerifier

@@ -7,12 +7,12 @@ from contextlib import AsyncExitStack
 from functools import partial
 from typing import TypeVar
 
-from common.config.own_files import own_folders, own_prefixes, private_folders, store_of
+from common.config.origin_access import own_folders, own_prefixes, private_folders, store_of
 from common.config.settings import Settings
 from common.domain.cloudinary import budget_name
 from common.ports.origin import Origin
 from common.ports.work_limits import RateLimiter
-from common.runtime.imports import import_minio_without_admin, without_extras
+from common.runtime.lazy_imports import import_minio_without_admin, without_extras
 
 T = TypeVar("T")
 

@@ -17,13 +17,13 @@ from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
 from common.errors import InvalidParameter
 from common.ports.catalog import ListFilter
+from gateway.archives.create_archive import Selection
 from gateway.archives.find_images import MAX_IMAGES, Archive, find_archive, listed_ids
-from gateway.archives.issue_archive import Selection
 from gateway.archives.name_files import folder_of
 from gateway.archives.read_original import read_original
 from gateway.auth import CallerOrReader, bearer_of
-from gateway.http.bodies import describes_json, json_body
 from gateway.http.filenames import content_disposition
+from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.streaming import Streamed
 from gateway.http.zip_stream import ZipEntry, zip_chunks, zip_size
 from gateway.problems import DOCUMENTED

@@ -23,18 +23,18 @@ from common.ports.client import Client
 from common.ports.renderer import Measured
 from common.ports.spool import ReceivedFile
 from common.ports.work_limits import WorkLimits
-from gateway.cloudinary.admit_sender import Strangers
+from gateway.cloudinary.anonymous_limits import Strangers
 from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.manage_pictures import CloudPictures
-from gateway.cloudinary.read_upload import SIGNED_NAMES, UploadRequest, check_supported, read_upload, unsigned_preset
 from gateway.cloudinary.signatures import is_signed
 from gateway.cloudinary.transform_file import EagerVariant, Transformer
+from gateway.cloudinary.upload_options import SIGNED_NAMES, UploadRequest, check_supported, read_upload, unsigned_preset
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image
 from gateway.images.wait_until_final import wait_until_final
 from gateway.rate_limit import check_rate
 from gateway.sources.pdf_policy import NO_PDF
-from gateway.tickets.admit_holder import count_for_owner
+from gateway.tickets.check_ticket import count_for_owner
 from gateway.uploads.accept_upload import UploadPolicy, check_upload, count_accepted
 from gateway.uploads.import_image import downloaded
 from gateway.uploads.measure_pdf import measure_pdf

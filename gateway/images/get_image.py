@@ -10,7 +10,7 @@ from common.domain.principal import Principal
 from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import CACHE_READS, log
 from common.ports import Ports
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 

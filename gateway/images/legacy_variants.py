@@ -1,6 +1,6 @@
 """Releases up to 0.20 stored a source's pictures as renditions, without waiting for the disk. These *earlier sizes* still serve.
 
-They aren't the owner's until a link or a name takes one over. common/adapters/sql/earlier_sizes.py counts and evicts them.
+They aren't the owner's until a link or a name takes one over. common/adapters/sql/eviction.py counts and evicts them.
 """
 
 from contextlib import suppress

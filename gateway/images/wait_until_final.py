@@ -11,7 +11,7 @@ from common.domain.rendition import Rendition
 from common.errors import Unavailable
 from common.observability.telemetry import WAITS
 from common.ports import Ports
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 
 # A notification may get lost, so a waiting reader also polls at this interval.
 POLL_SECONDS = 2.0

@@ -4,14 +4,14 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 
 from common.dialects import Original
-from common.dialects.vectors import CLEANED, only_scales
+from common.dialects.svg_output import CLEANED, only_scales
+from common.domain.accept_header import best_match, media_ranges, ranked_types
 from common.domain.image import Upload
-from common.domain.media_types import best_match, media_ranges, ranked_types
 from common.domain.processing import Processing
 from common.domain.quality import same_look
 from common.errors import InvalidProcessing
 from common.formats import Format
-from common.formats.photos import HEAD_BYTES, is_opaque_and_lossy
+from common.formats.photo_detection import HEAD_BYTES, is_opaque_and_lossy
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy, expected_bytes
 from gateway.images.copy_files import read_start

@@ -23,7 +23,7 @@ from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaE
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.client import Client
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer

@@ -8,7 +8,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from common.domain.link import PREFIX
 from common.errors import ImageNotFound
 from gateway.auth import Caller
-from gateway.http.bodies import describes_json, json_body
+from gateway.http.json_bodies import describes_json, json_body
 from gateway.images.fetch_content import content_of
 from gateway.links.check_link import check_link
 from gateway.links.verify_link import verify_link

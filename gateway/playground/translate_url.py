@@ -8,9 +8,9 @@ from uuid import UUID
 
 from common.dialects import Original
 from common.dialects.canonical import canonical
-from common.dialects.imgix.writing import Parameters, format_word, proposed_parameters
+from common.dialects.imgix.from_processing import Parameters, format_word, proposed_parameters
+from common.dialects.svg_output import CLEANED, drawn
 from common.dialects.url_parser import IMGPROXY, PREFIXES, UrlParser
-from common.dialects.vectors import CLEANED, drawn
 from common.domain import link
 from common.domain.image import Upload
 from common.domain.principal import Principal, Role
@@ -23,11 +23,11 @@ from common.ports.work_limits import WorkLimits
 from gateway.images.add_rendition import RenditionPolicy, check_with_marks
 from gateway.images.get_image import get_image
 from gateway.links.verify_link import verify_link
-from gateway.sources.budget import Requester
 from gateway.sources.choose_processing import ProcessingChooser
 from gateway.sources.fetch_copy import is_shown
 from gateway.sources.pdf_policy import check_shown
 from gateway.sources.resolve_path import PathResolver
+from gateway.sources.unsigned_budget import Requester
 
 NOT_YOURS = (
     "You have no image at this URL. Log in as the source's owner or as an admin. "

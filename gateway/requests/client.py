@@ -5,7 +5,7 @@ from ipaddress import IPv4Network, IPv6Network
 
 from starlette.requests import ClientDisconnect, Request
 
-from gateway.http.addresses import client_address
+from gateway.http.forwarded import client_address
 from gateway.http.streaming import disconnected
 
 

@@ -11,7 +11,7 @@ from common.domain.image import DEFAULT_NAME, Priority
 from common.domain.labels import checked_key, checked_metadata, checked_tags
 from common.domain.principal import Principal
 from common.domain.upload_options import UploadOptions, checked_priority
-from gateway.http.bodies import json_body
+from gateway.http.json_bodies import json_body
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES
 from gateway.requests.renditions import DESCRIBED
 from gateway.requests.uploads import FIELDS, checked_renditions

@@ -12,7 +12,7 @@ from common.domain.image import RawObject, Upload
 from common.domain.processing import Processing
 from common.errors import BlobNotFound, FileLost, RenderInterrupted
 from common.formats import Format
-from common.formats.inspection import inspect
+from common.formats.check_upload import inspect
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
@@ -21,8 +21,8 @@ from common.usecases.fetch_file import fetch_file, temporary_paths
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.copy_files import located_original
 from gateway.links.auto_format import MODERN, Choice, choices, is_photo
-from gateway.sources.budget import Requester
 from gateway.sources.measure_pdf_page import PageSizes
+from gateway.sources.unsigned_budget import Requester
 
 MAX_FACTS = 20_000
 # In HEIC and AVIF, a rotation is part of the picture, and imgproxy always applies it.

@@ -14,8 +14,8 @@ from common.domain.processing import parse
 from common.domain.variant import Variant
 from common.formats import Size
 from common.ports.client import Client
-from gateway.sources.budget import Requester
 from gateway.sources.find_variant import VariantRequest, Variants
+from gateway.sources.unsigned_budget import Requester
 
 # The image's own placeholder may be that of a crop or a marked picture, so a description has a small variant made for it.
 _WHOLE = parse("resize:100x100:down|frame:1|format:png")

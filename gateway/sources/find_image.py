@@ -18,16 +18,16 @@ from common.errors import ImageNotFound, OriginFailed, RateLimited, TooLarge, Un
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.client import Client
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
 from gateway.images.copy_files import is_stored, withdraw_copy
-from gateway.sources.budget import Requester, spending_on_fetch, wait_on_own_budget
 from gateway.sources.fetch_copy import REFUSALS, CopyFetcher, is_shown, keeps_changing
 from gateway.sources.recent_failures import FAILURE_SECONDS, MAX_PATHS, RecentFailures
 from gateway.sources.resolve_path import PathResolver
+from gateway.sources.unsigned_budget import Requester, spending_on_fetch, wait_on_own_budget
 from gateway.uploads.accept_upload import UploadPolicy
 
 # How long requests wait for a revalidation. Then they get the copy, and the revalidation goes on.

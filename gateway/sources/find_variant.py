@@ -15,7 +15,7 @@ from common.domain.cost import render_seconds
 from common.domain.image import Upload
 from common.domain.processing import Processing
 from common.domain.rendition import Failure, FailureCode
-from common.domain.turns import FETCHED_BYTES_PER_SECOND
+from common.domain.scheduling import FETCHED_BYTES_PER_SECOND
 from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant, VariantId
 from common.errors import BlobNotFound, RateLimited, Unavailable
 from common.formats import Format
@@ -24,7 +24,7 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.client import Client
 from common.ports.render_calls import RenderedPicture
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
@@ -32,9 +32,9 @@ from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import Render, WorkerCall, render_on_worker
 from gateway.images.legacy_variants import as_variant
-from gateway.sources.budget import Requester, spend_on_variant, wait_on_own_budget
 from gateway.sources.eviction import SourceRoom
 from gateway.sources.recent_failures import RenderFailures
+from gateway.sources.unsigned_budget import Requester, spend_on_variant, wait_on_own_budget
 
 CACHE_BYTES, OVERHEAD_BYTES = 32 * 1024 * 1024, 4096
 # While this many pictures wait to be stored, further ones aren't stored.

@@ -20,8 +20,8 @@ from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS
 from gateway.images.call_worker import WorkerCall, measure_on_worker
 from gateway.images.fetch_content import processing_failed
-from gateway.sources.budget import Requester, spend_on_variant
 from gateway.sources.recent_failures import RenderFailures
+from gateway.sources.unsigned_budget import Requester, spend_on_variant
 
 MAX_PAGES = 20_000
 

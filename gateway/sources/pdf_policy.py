@@ -18,8 +18,8 @@ from common.ports.renderer import Measured
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.usecases.fetch_file import find_mark
-from gateway.sources.budget import Requester, spend_on_variant
 from gateway.sources.recent_failures import MAX_PATHS
+from gateway.sources.unsigned_budget import Requester, spend_on_variant
 from gateway.uploads.measure_pdf import measure_pdf
 
 NO_PDF = "This is a PDF, and the source shows only pictures. Its operator can set `pdf: true` for it."

@@ -12,12 +12,12 @@ from typing import NamedTuple
 from urllib.parse import quote
 from uuid import UUID
 
-from common.domain.addresses import is_chosen_by_query
 from common.domain.cache_tags import key_digest, key_stem, tags_to_purge
 from common.domain.image import Upload
 from common.domain.principal import Principal
 from common.domain.sentinels import HIDDEN_VALIDATOR, as_purged
 from common.domain.source import DIGEST_MARK, Source, SourcePath, decoded_path
+from common.domain.source_addresses import is_chosen_by_query
 from common.errors import ImageNotFound, InvalidParameter, OriginFailed, OriginRefused
 from common.observability.telemetry import log
 from common.ports import Ports

@@ -15,7 +15,7 @@ from common.ports import Ports
 from common.ports.variant_store import PURGES_KEPT
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
-from gateway.sources.budget import Requester
+from gateway.sources.unsigned_budget import Requester
 
 # How long the gateway remembers that the origin has no picture at a path, unless `max_age` is less.
 MISSING_SECONDS = 60

@@ -12,7 +12,7 @@ from common.domain.principal import VISITORS
 from common.domain.source import NO_PICTURE, SourcePath, decoded_path
 from common.errors import ImageNotFound, OriginFailed
 from common.ports import Ports
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer

@@ -39,7 +39,6 @@ from common.runtime.cache import Cache
 from common.usecases.fetch_file import find_mark
 from gateway.images.fetch_content import Content, processing_failed
 from gateway.links.verify_link import seconds_left
-from gateway.sources.budget import Requester
 from gateway.sources.choose_processing import ProcessingChooser
 from gateway.sources.describe_picture import describe_picture
 from gateway.sources.fetch_copy import keeps_changing
@@ -47,6 +46,7 @@ from gateway.sources.find_image import PAUSE_SECONDS, PathImages
 from gateway.sources.find_variant import VariantFailed, VariantRequest, Variants
 from gateway.sources.pdf_policy import MarkCheck, check_shown
 from gateway.sources.recent_failures import MAX_PATHS, MISSING_SECONDS, was_purged
+from gateway.sources.unsigned_budget import Requester
 from gateway.uploads.accept_upload import UploadPolicy
 
 # The picture and a watermark may each have lost its file.

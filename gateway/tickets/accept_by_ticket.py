@@ -18,7 +18,7 @@ from common.ports.renderer import Measured
 from common.ports.spool import ReceivedFile
 from common.ports.work_limits import WorkLimits
 from gateway.rate_limit import check_rate
-from gateway.tickets.admit_holder import (
+from gateway.tickets.check_ticket import (
     check_owners_rate,
     count_for_owner,
     holders_of,

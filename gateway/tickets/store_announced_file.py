@@ -9,7 +9,7 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import WorkLimits
 from gateway.rate_limit import check_rate
-from gateway.tickets.admit_holder import holders_of, own_account, upload_slot, valid_ticket
+from gateway.tickets.check_ticket import holders_of, own_account, upload_slot, valid_ticket
 from gateway.uploads.accept_upload import receive_file
 
 OpenBody = Callable[[], AbstractAsyncContextManager[AsyncIterable[bytes]]]

@@ -16,8 +16,8 @@ from common.domain.sentinels import replace_request
 from common.domain.upload_options import UploadOptions
 from common.errors import UnsupportedMedia, too_large
 from common.formats import Format
+from common.formats.check_upload import inspect, inspect_quickly
 from common.formats.header import Header
-from common.formats.inspection import inspect, inspect_quickly
 from common.formats.unsupported import allowing
 from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, log
 from common.observability.tracing import traceparent

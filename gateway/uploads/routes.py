@@ -9,7 +9,7 @@ from common.domain.image import Priority
 from common.formats import Format
 from common.resources import IMAGES, ImageResource
 from gateway.auth import Caller
-from gateway.http.bodies import is_json
+from gateway.http.json_bodies import is_json
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import REPLACE, ImportRequest, read_json
 from gateway.requests.renditions import DESCRIBED

@@ -11,7 +11,7 @@ from common.domain.event import ALL_TYPES, DEFAULT_TYPES, EventType
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.resources import WEBHOOKS
 from gateway.auth import Caller
-from gateway.http.bodies import describes_json, json_body
+from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import require_json
 from gateway.problems import DOCUMENTED
 from gateway.requests.cursors import cursor_of, position_in

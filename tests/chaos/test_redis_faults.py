@@ -11,7 +11,7 @@ from functools import partial
 import httpx
 import redis
 
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 from tests.support.chaos.origin import READABLE, content_of, identify
 from tests.support.chaos.samples import GOOD, make_samples
 from tests.support.chaos.system import System

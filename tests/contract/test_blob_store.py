@@ -11,7 +11,7 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from common.adapters.files import FileBlobStore
+from common.adapters.files.store import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
 from common.errors import BlobNotFound, Unavailable

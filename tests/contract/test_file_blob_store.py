@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from common.adapters.files import FileBlobStore
+from common.adapters.files.store import FileBlobStore
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 
@@ -295,8 +295,8 @@ async def test_an_unsynced_put_works_without_hard_links(root, monkeypatch):
 
 @pytest.mark.parametrize("count", [6, 7, 8, 70])
 async def test_keys_of_several_runs_are_merged_in_order(root, monkeypatch, count):
-    monkeypatch.setattr("common.adapters.sorted_files.SORTED_AT_ONCE", 7)
-    monkeypatch.setattr("common.adapters.sorted_files.READ_BYTES", 5)
+    monkeypatch.setattr("common.adapters.files.listing.SORTED_AT_ONCE", 7)
+    monkeypatch.setattr("common.adapters.files.listing.READ_BYTES", 5)
     store, choose = FileBlobStore(root), random.Random(count).choice
     keys = [f"{choose(['', 'a/', 'a-', 'é/'])}{number}" for number in range(count)]
     for key in keys:

@@ -51,7 +51,7 @@ def folder(tmp_path: Path) -> Path:
 @pytest.fixture
 def no_pauses(monkeypatch):
     monkeypatch.setattr("urllib3.Retry.sleep", lambda *_: None)
-    monkeypatch.setattr("common.adapters.minio.failures.pause_seconds", lambda _: 0)
+    monkeypatch.setattr("common.adapters.minio.retries.pause_seconds", lambda _: 0)
 
 
 def asked(script: ScriptedHttp) -> list[str]:

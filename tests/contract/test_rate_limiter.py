@@ -9,7 +9,7 @@ import pytest
 from redis.asyncio import Redis
 
 from common.adapters.redis import RedisClient, RedisStatusCache
-from common.adapters.redis.limiter import RedisRateLimiter
+from common.adapters.redis.rate_limiter import RedisRateLimiter
 from common.errors import RateLimited, Unavailable
 from common.ports.work_limits import RateLimiter
 from tests.support.clock import seconds_waited_for

@@ -10,7 +10,7 @@ from redis.asyncio import Redis
 
 from common.adapters.redis import RedisClient, RedisStatusCache
 from common.errors import Unavailable, WrongConfiguration
-from common.ports.statuses import StatusCache
+from common.ports.status_cache import StatusCache
 from tests.support.builders import image
 from tests.support.clock import seconds_waited_for
 from tests.support.polling import eventually, wait_until

@@ -14,15 +14,15 @@ from redis import Redis
 from structlog.contextvars import bound_contextvars, get_contextvars
 from structlog.testing import capture_logs
 
-from common.adapters.calls import remote
-from common.adapters.calls.queue import MAX_FILE_BYTES, ROOM_BYTES
-from common.adapters.calls.remote import RemoteRenderCalls
-from common.adapters.files import FileBlobStore
+from common.adapters.files.store import FileBlobStore
 from common.adapters.memory import MemoryRenderCalls
 from common.adapters.redis import RedisClient
-from common.adapters.redis.calls import RedisCallQueue
-from common.adapters.sql.calls import SqlCallQueue
+from common.adapters.redis.render_queue import RedisCallQueue
+from common.adapters.render_calls import gateway_side
+from common.adapters.render_calls.gateway_side import RemoteRenderCalls
+from common.adapters.render_calls.queue import MAX_FILE_BYTES, ROOM_BYTES
 from common.adapters.sql.database import Database
+from common.adapters.sql.render_queue import SqlCallQueue
 from common.domain.image import RawObject
 from common.domain.job import Account
 from common.domain.rendition import Failure, FailureCode, Measured, Rendered
@@ -183,7 +183,7 @@ async def test_a_worker_that_stops_finishes_its_requests(stack):
 
 @everywhere
 async def test_requests_that_queue_in_a_gateway_count_as_waiting(stack, monkeypatch):
-    monkeypatch.setattr(remote, "REPORT_SECONDS", 0.01)
+    monkeypatch.setattr(gateway_side, "REPORT_SECONDS", 0.01)
     gateway, worker = stack.open_calls(), stack.start_worker()
     gateway.report_queued(52)
     await stack.until_waiting(52)
@@ -302,7 +302,7 @@ async def test_replies_that_nobody_collects_have_a_limit(valkey, stack):
 )
 @pytest.mark.slow
 async def test_a_call_outlives_redis_and_later_ones_return_to_it(stack, monkeypatch, fault, repair):
-    monkeypatch.setattr(remote, "PROBE_SECONDS", 0.1)
+    monkeypatch.setattr(gateway_side, "PROBE_SECONDS", 0.1)
     worker = stack.start_worker()
     call = asyncio.create_task(stack.picture_of(request_for("slow")))
     await worker.until_called()

@@ -14,7 +14,7 @@ from common.adapters.memory import MemoryStatusCache
 from common.adapters.redis import RedisClient, RedisStatusCache
 from common.domain.image import Image, OriginCopy
 from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
-from common.ports.statuses import CACHED_SECONDS, StatusCache
+from common.ports.status_cache import CACHED_SECONDS, StatusCache
 from tests.support.builders import image
 
 

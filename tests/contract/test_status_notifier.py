@@ -10,7 +10,7 @@ import pytest
 from common.adapters.memory import MemoryStatusNotifier
 from common.adapters.redis import RedisClient, RedisStatusNotifier
 from common.domain.ids import uuid7
-from common.ports.statuses import StatusNotifier
+from common.ports.status_cache import StatusNotifier
 from tests.support.polling import eventually
 
 # Long enough for a notification that must not arrive to have arrived.

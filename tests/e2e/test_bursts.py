@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import pytest
 from PIL import Image
 
-from common.runtime.serving import allow_open_files
+from common.runtime.http_server import allow_open_files
 from tests.support.gateway_server import END, FORM, PART
 from tests.support.pictures import photo_jpeg
 

@@ -160,7 +160,7 @@ def test_with_steps_a_damaged_picture_is_reported(collection):
 
 
 def test_no_bad_row_stops_the_rest(collection, shop, monkeypatch):
-    monkeypatch.setattr("cli.importing.sources.PAUSES_SECONDS", (0, 0))
+    monkeypatch.setattr("cli.importing.inputs.PAUSES_SECONDS", (0, 0))
     lines = ["URL;Key;Tags;Alt", "http://127.0.0.1:port/a;port", f"{shop.url}/a;tag;{'x' * 65}", f"{shop.url}/a;{'k' * 600}"]
     lines += [f"{shop.url}/{name};{name};Red, sale;Öl" for name in ("gone", "page", "large", "cut", "moved", "busy")]
     collection.write({"list.csv": "\r\n".join(lines).encode("utf-16")})

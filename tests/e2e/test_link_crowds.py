@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from common.config.settings import Settings
-from common.runtime.serving import allow_open_files
+from common.runtime.http_server import allow_open_files
 from tests.e2e.conftest import migrate, own_services
 from tests.support.chaos.system import children_of
 from tests.support.databases import poll

@@ -21,7 +21,7 @@ from common.domain import processing
 from common.domain.rendition import FailureCode, Rendered
 from common.errors import PictureRefused, RenderInterrupted, TooLarge, UnsupportedMedia
 from common.formats import Limits
-from common.formats.inspection import inspect
+from common.formats.check_upload import inspect
 from tests.support.mutations import mutated
 from tests.support.seeds import seeds
 from worker.pool.renderer import RenderPool

@@ -25,7 +25,7 @@ from aiohttp import TCPConnector
 from redis.asyncio import Redis
 
 from common.adapters.rabbitmq import RabbitMqQueue
-from common.adapters.sql import published
+from common.adapters.sql import mark_queued
 from common.adapters.sql.migrate import upgrade
 from common.config.settings import Settings, load
 from common.domain.job import RetryPolicy
@@ -122,7 +122,7 @@ async def system(
     postgres_url: str, redis_url: str, rabbitmq_url: str, minio_endpoint: str, tmp_path, monkeypatch
 ) -> AsyncIterator[System]:
     """Behind the wires, on names of its own. What it stores is gone afterwards."""
-    monkeypatch.setattr("common.adapters.sql.calls.IDLE_POLL_SECONDS", 3600)
+    monkeypatch.setattr("common.adapters.sql.render_queue.IDLE_POLL_SECONDS", 3600)
     own_number = own_database(redis_url)
     async with AsyncExitStack() as stack:
         database = await stack.enter_async_context(postgres_database(postgres_url))
@@ -190,7 +190,7 @@ async def test_the_straight_path_is_four_statements_three_requests_one_message_a
     system: System, monkeypatch
 ) -> None:
     # given that everybody is connected, and that no upload follows another within a moment
-    monkeypatch.setattr(published, "BATCH_SECONDS", 0)
+    monkeypatch.setattr(mark_queued, "BATCH_SECONDS", 0)
     await system.upload()
     await system.until_acked(1)
     for _ in range(3):
@@ -209,7 +209,7 @@ async def test_the_straight_path_is_four_statements_three_requests_one_message_a
 
 
 async def test_the_uploads_of_a_burst_need_no_statement_of_their_own_to_become_queued(system, monkeypatch):
-    monkeypatch.setattr(published, "BATCH_SECONDS", 3600)
+    monkeypatch.setattr(mark_queued, "BATCH_SECONDS", 3600)
     await system.upload()
     await system.until_acked(1)
     system.forget_calls()
@@ -242,7 +242,7 @@ async def test_a_first_request_by_path_stores_one_object_and_needs_no_job(system
 async def test_a_final_status_is_read_from_the_cache_alone(system: System, monkeypatch) -> None:
     # given an entry that lasts, however much later the other image is completed
     monkeypatch.setattr("common.adapters.redis.cache.CACHED_SECONDS", 600)
-    monkeypatch.setattr(published, "BATCH_SECONDS", 0)
+    monkeypatch.setattr(mark_queued, "BATCH_SECONDS", 0)
     earlier, image_id = await system.upload(), await system.upload()
     await system.until_acked(2)
     await system.status(earlier)

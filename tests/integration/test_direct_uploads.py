@@ -11,7 +11,7 @@ import httpx
 import pytest
 from aiohttp import ClientSession
 
-from common.adapters.files import FileBlobStore
+from common.adapters.files.store import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.ports.blob_store import Bucket
 from gateway.tickets.complete_direct_upload import LONG_HEAD_BYTES

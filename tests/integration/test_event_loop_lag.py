@@ -3,7 +3,7 @@
 import asyncio
 import time
 
-from common.runtime.serving import LAG_INTERVAL_SECONDS, listen, serve
+from common.runtime.http_server import LAG_INTERVAL_SECONDS, listen, serve
 from tests.support.polling import eventually
 from tests.unit.test_measured_times import sampled
 

@@ -19,7 +19,7 @@ from fastapi import Response
 from uvicorn.server import ServerState
 
 from common.ports.blob_store import IN_MEMORY_BYTES, Blob
-from common.runtime.serving import listen, server_config
+from common.runtime.http_server import listen, server_config
 from gateway import server as protocol
 from gateway.http import multipart
 from gateway.server import MAX_HEAD_BYTES, MAX_HEADERS
@@ -332,7 +332,7 @@ def test_the_systems_buffer_of_a_connection_does_not_grow_with_a_fast_upload() -
 
 
 async def test_an_empty_line_does_not_keep_a_connection_open(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.runtime.serving.IDLE_SECONDS", 0.5)
+    monkeypatch.setattr("common.runtime.http_server.IDLE_SECONDS", 0.5)
     async with serving() as server, client(server) as http:
         http.head("GET", "/health")
         await http.response()

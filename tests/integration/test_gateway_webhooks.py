@@ -10,7 +10,7 @@ from uuid import uuid4
 import pytest
 
 from common.adapters.sql.migrate import upgrade
-from common.adapters.web import HttpWebClient
+from common.adapters.web.client import HttpWebClient
 from tests.support.databases import opened
 from tests.support.gateway import ADMIN, ALICE, BOB, World, running, slug
 from tests.support.image_stores import completed

@@ -9,7 +9,7 @@ import pytest
 
 from cli.importing.columns import ListOptions
 from cli.importing.entry import BadFile, Entry
-from cli.importing.sources import open_source
+from cli.importing.inputs import open_source
 from tests.support.sockets import Server, http_response
 
 LIMIT = 300_000

@@ -9,8 +9,8 @@ import httpcore
 import pytest
 import trustme
 
-from common.adapters import web
-from common.adapters.web_download import HttpDownloader
+from common.adapters.web import client
+from common.adapters.web.downloads import HttpDownloader
 from tests.integration.test_web_client import certified
 from tests.support.gateway import ALICE, ORIGINAL, PICTURE, running, slug
 from tests.support.sockets import Server, http_response, request_line
@@ -24,8 +24,8 @@ FAILED = (422, "import-failed")
 
 @pytest.fixture(autouse=True)
 def one_loopback_address_counts_as_public(monkeypatch):
-    is_public = web.is_public
-    monkeypatch.setattr(web, "is_public", lambda address: address == PUBLIC or is_public(address))
+    is_public = client.is_public
+    monkeypatch.setattr(client, "is_public", lambda address: address == PUBLIC or is_public(address))
 
 
 class Internet(httpcore.AnyIOBackend):

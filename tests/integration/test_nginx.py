@@ -17,7 +17,7 @@ import httpx
 import pytest
 import trustme
 
-from common.config.spelling import SECONDS
+from common.config.value_parsing import SECONDS
 from common.formats import Format
 from gateway.links.auto_format import picture_formats
 from tests.support.nginx import NGINX, START, nginx_before

@@ -8,7 +8,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.adapters.sql.migrate import upgrade
-from common.adapters.sql.postgres import socket_of
+from common.adapters.sql.postgres_connections import socket_of
 from common.errors import Unavailable, WrongConfiguration
 from tests.contract.test_new_copies import copy_at
 from tests.support.builders import image as new_image

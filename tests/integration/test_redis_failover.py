@@ -7,7 +7,7 @@ from uuid import uuid4
 import pytest
 
 from common.adapters.redis import RedisClient, RedisStatusCache, RedisStatusNotifier
-from common.adapters.redis.limiter import RedisRateLimiter
+from common.adapters.redis.rate_limiter import RedisRateLimiter
 from common.errors import Unavailable
 from tests.support.brokers import RedisQueues, running_valkey
 from tests.support.deliveries import consuming, until, until_one_gets_through

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from common.runtime.serving import listen, serve
+from common.runtime.http_server import listen, serve
 from gateway.server import LimitedProtocol
 from tests.support.gateway import World
 

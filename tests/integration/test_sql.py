@@ -390,7 +390,7 @@ async def test_an_image_that_is_deleted_while_it_is_listed_is_left_out_and_the_l
             )
             return await whole(connection, uploads)
 
-        monkeypatch.setattr("common.adapters.sql.listing.whole_images", after_the_deletion)
+        monkeypatch.setattr("common.adapters.sql.catalog.whole_images", after_the_deletion)
         listing = partial(list_images, Mock(**store.ports), Principal(subject=older.owner), ListFilter(), limit=1)
 
         first = await listing(after=None)

@@ -12,7 +12,7 @@ from uuid import uuid4
 
 import pytest
 
-from common.adapters.files import FileBlobStore
+from common.adapters.files.store import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
 from common.domain.ids import uuid7

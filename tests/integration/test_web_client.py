@@ -12,7 +12,7 @@ import pytest
 import trustme
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from common.adapters.web import HttpWebClient
+from common.adapters.web.client import HttpWebClient
 from common.errors import NoResponse
 from tests.support.sockets import ScriptedHttp, Server, free_port, http_response, silence
 
@@ -154,8 +154,8 @@ async def test_a_slow_handshake_delays_only_its_owner(authority: tuple[trustme.C
         shake(tls)
 
     monkeypatch.setattr(ssl.SSLObject, "do_handshake", slow_at_first)
-    monkeypatch.setattr("common.adapters.web_share.QUICK_TLS_SECONDS", 0.04)
-    monkeypatch.setattr("common.adapters.web_share.PAUSE_FACTOR", 10_000)
+    monkeypatch.setattr("common.adapters.web.owner_limits.QUICK_TLS_SECONDS", 0.04)
+    monkeypatch.setattr("common.adapters.web.owner_limits.PAUSE_FACTOR", 10_000)
     ca, ca_file = authority
     async with Server(ScriptedHttp(http_response("200 OK"), http_response("200 OK")), tls=certified(ca, "localhost")) as server:
         web, url = HttpWebClient(["localhost"], 3, ca_file), f"https://localhost:{server.address.partition(':')[2]}/"

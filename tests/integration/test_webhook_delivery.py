@@ -14,7 +14,7 @@ from sqlalchemy import delete
 
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.rows import CHORES
-from common.adapters.web import HttpWebClient
+from common.adapters.web.client import HttpWebClient
 from common.config.settings import Settings
 from common.domain.cache_tags import key_tag
 from common.domain.event import Event, EventType

@@ -90,7 +90,7 @@ def test_a_command_imports_only_what_it_uses(command, unused, tmp_path):
 
 LATER_USE = """
 import sys
-from common.runtime.imports import EXTRAS, import_minio_without_admin, without_extras
+from common.runtime.lazy_imports import EXTRAS, import_minio_without_admin, without_extras
 
 for library in ("httpx", "structlog"):
     with without_extras(library):

@@ -3,7 +3,7 @@
 from uuid import UUID
 
 from common.domain.image import Image
-from common.ports.statuses import StatusCache
+from common.ports.status_cache import StatusCache
 
 
 async def known(cache: StatusCache, image_id: UUID) -> Image | None:

@@ -9,7 +9,7 @@ from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from common.adapters.files import FileBlobStore
+from common.adapters.files.store import FileBlobStore
 from common.adapters.sql.migrate import upgrade
 from common.domain.variant import VariantId
 from common.ports.variant_store import VariantUse

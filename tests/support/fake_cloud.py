@@ -11,7 +11,7 @@ from pathlib import Path
 
 from PIL import Image
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.job import RetryPolicy
 from common.domain.message import decode
 from common.usecases.fetch_file import MarkFiles

@@ -8,7 +8,8 @@ from itertools import count
 from typing import Any
 from uuid import UUID
 
-from common.domain import keys, moving
+from common.domain import image_keys as keys
+from common.domain import moving
 from common.domain.change import Change
 from common.domain.ids import uuid7
 from common.domain.image import ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
@@ -17,10 +18,10 @@ from common.domain.labels import compared_name, compared_tag
 from common.domain.placeholder import shows_whole_picture
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Result
+from common.domain.scheduling import turn_costs
 from common.domain.searching import searched_form, searched_words
 from common.domain.sentinels import HIDDEN_VALIDATOR
 from common.domain.ticket import LATE_UPLOADS, TicketUsage
-from common.domain.turns import turn_costs
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used
 from common.errors import IdempotencyMismatch, QuotaExceeded, RenditionOfUpload, TooManyRenditions
 from common.ports.catalog import PAGE_ROWS, ListFilter

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 from uuid import UUID
 
-from common.runtime.serving import listen, serve
+from common.runtime.http_server import listen, serve
 from gateway.server import LimitedProtocol
 from tests.support.gateway import PICTURE, World
 

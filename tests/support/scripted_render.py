@@ -10,8 +10,8 @@ import numpy
 
 from common.domain.rendition import Rendered
 from common.formats import Limits
-from worker.pool.child import memory_bytes
 from worker.pool.files import Files
+from worker.pool.render_process import memory_bytes
 
 RENDERED = Rendered(content_type="image/png", size_bytes=1, sha256="0" * 64, width=1, height=1)
 

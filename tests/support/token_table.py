@@ -11,7 +11,7 @@ from typing import Any
 from jose.backends.base import Key
 
 from common.adapters.keycloak import KeycloakTokenVerifier
-from common.adapters.keycloak.keys import Keys, read_jwks
+from common.adapters.keycloak.key_set import Keys, read_jwks
 from tests.support.minting import (
     CLIENT,
     DER,

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 from typing import Any
 
-from common.adapters.web import HttpWebClient
+from common.adapters.web.client import HttpWebClient
 from common.domain.event import EventType
 from common.domain.ids import uuid7
 from common.domain.webhook import Webhook

@@ -9,7 +9,7 @@ import pytest
 
 from common.domain.quality import same_look
 from common.formats import Format
-from common.formats.photos import is_opaque_and_lossy
+from common.formats.photo_detection import is_opaque_and_lossy
 from tests.support.gateway import running
 from tests.support.pictures import linear_profile, photo
 from tests.unit.test_gateway_links import CHROME, SMALL, made, signed

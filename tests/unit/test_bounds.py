@@ -6,8 +6,8 @@ from random import Random
 import pytest
 
 from common.dialects import Original, UrlOptions, imgix
-from common.dialects.bounds import bounded, check_unsigned
 from common.dialects.canonical import canonical
+from common.dialects.unsigned_sizes import bounded, check_unsigned
 from common.domain.processing import parse
 from common.domain.steps import Resize
 from common.errors import InvalidLink

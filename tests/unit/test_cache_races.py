@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 
 from common.adapters.memory import MemoryStatusCache
-from common.ports.statuses import StatusCache
+from common.ports.status_cache import StatusCache
 from tests.support.builders import image
 
 Step = Callable[[], Awaitable[None]]

@@ -8,12 +8,12 @@ from uuid import UUID
 
 import pytest
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.config.settings import Settings
 from common.dialects import Original
 from common.dialects.cloudinary import delivery_path
 from common.dialects.cloudinary.url import signature_segment
-from common.dialects.locating import file_at
+from common.dialects.file_at_url import file_at
 from common.domain.cloudinary import Cloud
 from common.domain.processing import parse
 from common.domain.steps import Text

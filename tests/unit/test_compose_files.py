@@ -5,7 +5,7 @@ import re
 import pytest
 import yaml
 
-from common.adapters.calls.queue import ROOM_BYTES
+from common.adapters.render_calls.queue import ROOM_BYTES
 from tests.support.manifests import ROOT, composed
 
 PRODUCTION = dict(composed("docker-compose.prod.yml"))

@@ -29,11 +29,11 @@ from common.ports.blob_store import IN_MEMORY_BYTES, BlobStore, Bucket
 from common.ports.broker import DeadLetters, JobQueue, QueueGauge
 from common.ports.catalog import Catalog
 from common.ports.dispatch_store import DispatchStore
+from common.ports.image_key_store import KeyStore
 from common.ports.image_store import ImageStore
 from common.ports.job_store import JobStore
-from common.ports.key_store import KeyStore
 from common.ports.rendition_store import RenditionStore
-from common.ports.statuses import StatusCache, StatusNotifier
+from common.ports.status_cache import StatusCache, StatusNotifier
 from common.ports.upkeep import Upkeep
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.add_rendition import RenditionPolicy, add_rendition

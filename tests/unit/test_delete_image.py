@@ -21,7 +21,7 @@ from common.domain.rendition import ImageStatus
 from common.errors import ImageNotFound, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 from common.usecases.finish_deletion import BATCH, FEW_ATTEMPTS, GRACE, finish_due_deletions
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image

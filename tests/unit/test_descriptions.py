@@ -9,7 +9,7 @@ import pytest
 from PIL import Image
 from structlog.testing import capture_logs
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from tests.support.gateway import ALICE, slug
 from tests.support.pictures import exif_block
 from tests.unit.test_gateway_pdf import office

@@ -8,7 +8,7 @@ import pytest
 
 from cli.embedded.settings import folder_settings
 from common.adapters.disk_reserve import RESERVE_BYTES, RESULTS_BYTES, ReservingBlobStore
-from common.adapters.files import FileBlobStore
+from common.adapters.files.store import FileBlobStore
 from common.errors import Full
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports

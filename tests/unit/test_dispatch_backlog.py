@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from common.adapters.messages import PriorityBuffer
+from common.adapters.broker_messages import PriorityBuffer
 from common.domain.image import Image, Priority
 from common.domain.message import decode
 from common.domain.rendition import ImageStatus

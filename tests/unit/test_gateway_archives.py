@@ -111,7 +111,7 @@ async def test_the_count_is_limited(world, monkeypatch):
 
 
 async def test_one_account_cannot_fill_the_handover(world, monkeypatch):
-    monkeypatch.setattr("gateway.archives.issue_archive.ACCOUNT_BYTES", 64 * 1024)
+    monkeypatch.setattr("gateway.archives.create_archive.ACCOUNT_BYTES", 64 * 1024)
     await world.uploaded()
     assert [(await ask(world, who)).status_code for who in (ALICE, ALICE, ALICE, ADMIN)] == [201, 201, 429, 201]
 
@@ -197,7 +197,7 @@ async def served(world, url, on_body):
 
 @pytest.mark.parametrize("fault", ["lost", "changed", "unavailable", "left", "trashed", "revoked"])
 async def test_a_download_that_breaks_off_is_no_zip_and_frees_its_slots(world, fault, monkeypatch):
-    monkeypatch.setattr("gateway.archives.issue_archive.RECHECK_SECONDS", 0)
+    monkeypatch.setattr("gateway.archives.create_archive.RECHECK_SECONDS", 0)
     ids = [await world.uploaded() for _ in range(3)]
     last = Bucket.RAW, str(ids[-1])
 

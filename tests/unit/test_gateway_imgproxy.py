@@ -7,7 +7,7 @@ from io import BytesIO
 import pytest
 from PIL import Image, ImageOps
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import photo_jpeg
 from tests.support.rendering import image

@@ -9,8 +9,8 @@ import pytest
 from prometheus_client import REGISTRY
 
 from common.formats import Limits
+from common.formats.check_upload import inspect
 from common.formats.header import Header
-from common.formats.inspection import inspect
 from gateway.images.routes import image
 from gateway.limits import Limit
 from gateway.responses.downloads import AHEAD_AT_ONCE, AHEAD_BYTES
@@ -79,7 +79,7 @@ async def test_upload_seconds_ends_a_body():
     ],
 )
 async def test_a_busy_account_waits_and_another_does_not(monkeypatch, world, name, call, status):
-    monkeypatch.setattr("common.formats.inspection.QUICK_STEPS", 0)  # so that uploads need a thread
+    monkeypatch.setattr("common.formats.check_upload.QUICK_STEPS", 0)  # so that uploads need a thread
 
     async def ask(caller, image_id):
         method, path = call.format(image_id).split()
@@ -119,7 +119,7 @@ async def test_pictures_that_take_long_to_inspect_hold_up_their_own_sender_alone
             going_on.wait(10)
         return inspect(content, limits)
 
-    monkeypatch.setattr("common.formats.inspection.QUICK_STEPS", 0)
+    monkeypatch.setattr("common.formats.check_upload.QUICK_STEPS", 0)
     monkeypatch.setattr("gateway.uploads.accept_upload.inspect", slow)
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(3))
 

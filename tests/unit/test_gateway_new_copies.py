@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 from PIL import Image
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
 from common.ports.blob_store import Bucket

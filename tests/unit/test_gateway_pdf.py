@@ -6,7 +6,7 @@ from hashlib import sha256
 
 import pytest
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.job import Account
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused, Unavailable

@@ -14,7 +14,7 @@ from PIL import Image
 from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.job import RetryPolicy
 from common.domain.link import signature_of

@@ -10,7 +10,7 @@ from prometheus_client import generate_latest
 from pydantic import create_model
 from structlog.testing import capture_logs
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.resources import ImageResource, ImageResult, RenditionResource
 from gateway.tickets.routes.tickets import _public
 from tests.support.gateway import ALICE, PICTURE, running, slug, unavailable

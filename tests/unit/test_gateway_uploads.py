@@ -403,7 +403,7 @@ async def test_nothing_of_a_refused_upload_is_kept_while_its_response_is_sent(
 
         await world.app(scope, receive, counting)
 
-    monkeypatch.setattr("common.formats.inspection.QUICK_STEPS", 0)
+    monkeypatch.setattr("common.formats.check_upload.QUICK_STEPS", 0)
     monkeypatch.setattr("gateway.uploads.accept_upload.inspect", refuse)
     async with httpx.AsyncClient(transport=httpx.ASGITransport(watched), base_url="http://localhost") as http:
         response = await http.post("/upload", headers=ALICE, files={"image": ("a.tif", PICTURE)})

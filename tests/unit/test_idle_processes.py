@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from worker.pool.idle import BUSY_REST_SECONDS, HALF_LIFE_RENDERS, REST_SECONDS, IdleProcesses
+from worker.pool.idle_processes import BUSY_REST_SECONDS, HALF_LIFE_RENDERS, REST_SECONDS, IdleProcesses
 from worker.pool.memory import PrivateMemory
 
 
@@ -48,7 +48,7 @@ async def test_a_busy_owners_second_process_counts_half() -> None:
 @pytest.mark.parametrize(("seconds", "resting"), [(REST_SECONDS, "bcd"), (BUSY_REST_SECONDS, "abcd")])
 async def test_busy_owners_processes_rest_later(monkeypatch: pytest.MonkeyPatch, seconds: float, resting: str) -> None:
     clock = SimpleNamespace(monotonic=lambda: 0)
-    monkeypatch.setattr("worker.pool.idle.time", clock)
+    monkeypatch.setattr("worker.pool.idle_processes.time", clock)
     idle = IdleProcesses(slots=1, max_bytes=4, max_seconds=300)
     processes = _render(idle, "aabcd")
 

@@ -7,8 +7,8 @@ from random import Random
 import pytest
 
 from common.dialects import Original, imgix
-from common.dialects.bounds import bounded
 from common.dialects.canonical import canonical
+from common.dialects.unsigned_sizes import bounded
 from common.domain.processing import parse
 from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Format

@@ -7,7 +7,7 @@ import pytest
 
 from cli.errors import WrongUsage
 from cli.importing.columns import ListOptions
-from cli.importing.lists import read_list
+from cli.importing.url_lists import read_list
 
 CDN, UPLOADS = "https://cdn.example/s/files/1", "https://shop.example/wp-content/uploads"
 SHOPIFY = (

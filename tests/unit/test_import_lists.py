@@ -12,8 +12,8 @@ from cli.errors import WrongUsage
 from cli.importing.cells import column_name
 from cli.importing.columns import ListOptions
 from cli.importing.entry import Entry
-from cli.importing.lists import read_list
 from cli.importing.report import Outcome, Report
+from cli.importing.url_lists import read_list
 
 A, B = "https://shop.example/w_1,h_2/%C3%96l.jpg", "https://shop.example/b.png?v=1;2"
 
@@ -149,7 +149,7 @@ def test_the_work_grows_with_the_columns_not_with_their_square(read, monkeypatch
             sys.setprofile(None)
         return made["call"]
 
-    monkeypatch.setattr("cli.importing.lists.column_name", lambda cell: Name(column_name(cell)))
+    monkeypatch.setattr("cli.importing.url_lists.column_name", lambda cell: Name(column_name(cell)))
     assert calls(400) < 5 * calls(100)
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from common.domain.image import Priority
 from common.domain.message import JobMessage
-from common.domain.turns import estimated_seconds
+from common.domain.scheduling import estimated_seconds
 from tests.support.builders import image
 from tests.support.fake_stores import FakeStores
 from tests.support.image_stores import HOUR

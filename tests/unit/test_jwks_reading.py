@@ -2,7 +2,7 @@
 
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
-from common.adapters.keycloak.keys import read_jwks
+from common.adapters.keycloak.key_set import read_jwks
 from tests.support.minting import RSA_KEY, b64, jwks, number, rsa_jwk
 
 

@@ -11,7 +11,7 @@ from jose.backends.base import Key
 from jose.utils import base64url_encode
 
 from common.adapters.keycloak import KeycloakTokenVerifier, tokens
-from common.adapters.keycloak.keys import read_jwks
+from common.adapters.keycloak.key_set import read_jwks
 from common.domain.principal import Principal
 from common.errors import Unauthorized
 from tests.support.minting import CLIENT, ISSUER, NOW, OTHER_RSA_KEY, RSA_KEY, SUBJECT, ec_jwk, jwks, rsa_jwk, signed, with_claims

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from cli.importing.cells import LONGEST_COMPOSED
 from cli.importing.columns import ListOptions
-from cli.importing.lists import read_list
+from cli.importing.url_lists import read_list
 from common.domain.labels import checked_tags, merged
 from tests.support.gateway import ALICE, running, slug
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from common.formats import Limits
-from common.formats.inspection import WINDOW_BYTES, FileWindow, inspect
+from common.formats.check_upload import WINDOW_BYTES, FileWindow, inspect
 from common.formats.png import SIGNATURE, chunk_of
 from tests.support.gateway import PICTURE, running, slug
 from tests.unit.test_gateway_replacing import announce, directly

@@ -9,8 +9,8 @@ from common.adapters.keycloak import KeycloakTokenVerifier
 from common.domain.principal import VISITORS
 from common.errors import Unauthorized
 from gateway.sources import fetch_copy
-from gateway.sources.budget import Requester, visitors_of
-from gateway.tickets.admit_holder import holders_of, own_account
+from gateway.sources.unsigned_budget import Requester, visitors_of
+from gateway.tickets.check_ticket import holders_of, own_account
 from tests.support.token_table import CLIENT, ISSUER, KEYS, NOW, FixedKeys, with_claims
 
 

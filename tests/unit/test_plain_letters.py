@@ -3,7 +3,7 @@
 import re
 import unicodedata
 
-from common.adapters.sql.matching import not_plain, plain_letters
+from common.adapters.sql.search import not_plain, plain_letters
 from common.domain.searching import searched_form
 
 

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given, seed
 from hypothesis import strategies as st
 
-from common.domain.arguments import MAX_SIDE, POSITIONS
 from common.domain.link import parse_linked, without_end
 from common.domain.processing import DEFAULT, MAX_BYTES, MAX_TEXT, OUTPUT, Processing, parse, resolve
+from common.domain.step_arguments import MAX_SIDE, POSITIONS
 from common.domain.steps import (
     STEPS,
     Blur,

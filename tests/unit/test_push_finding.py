@@ -6,7 +6,7 @@ from pathlib import Path
 from unittest.mock import AsyncMock
 
 from cli.push import push
-from cli.push.finding import find, is_picture
+from cli.push.find_files import find, is_picture
 from cli.push.report import Report
 
 JPEG = b"\xff\xd8\xff\xe0"

@@ -11,7 +11,7 @@ from PIL import Image
 from cli.check_urls.access_log import requests_in
 from cli.check_urls.recognise import recognised
 from cli.check_urls.verdicts import Judge
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.usecases.fetch_file import MarkFiles
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import running

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from pydantic import SecretStr
 
+from common.config.setting_files import warn_once
 from common.config.settings import Settings, load
-from common.config.sources import warn_once
-from common.config.spelling import understood
+from common.config.value_parsing import understood
 from common.errors import WrongConfiguration
 from tests.unit.test_settings import ROOT, empty_folder  # noqa: F401 - a fixture
 
@@ -45,7 +45,7 @@ NOTATIONS = [
 @pytest.fixture
 def warned(monkeypatch):
     lines = []
-    monkeypatch.setattr("common.config.sources.logger.warning", lines.append)
+    monkeypatch.setattr("common.config.setting_files.logger.warning", lines.append)
     warn_once.cache_clear()
     return lines
 

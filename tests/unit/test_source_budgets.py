@@ -6,9 +6,9 @@ from unittest.mock import patch
 
 import pytest
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.config.gateway import GatewaySettings
-from gateway.http.addresses import client_address
+from gateway.http.forwarded import client_address
 from tests.support.pictures import photo_jpeg
 from tests.unit.test_gateway_sources import CAT, flush, shop, shown, signed
 

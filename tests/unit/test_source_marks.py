@@ -7,10 +7,10 @@ from uuid import UUID
 
 import pytest
 
-from common.config.origins import SourceSettings
+from common.config.sources import SourceSettings
 from common.dialects import Original, imgix, imgproxy, thumbor
-from common.dialects.marks import with_marks
 from common.dialects.url_parser import UrlParser
+from common.dialects.watermarks import with_marks
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
 from common.domain.source import Source
@@ -277,7 +277,7 @@ async def test_damaged_mark_is_dropped_and_the_picture_stays(monkeypatch):
 )
 async def test_setting_that_cant_be_honoured_gets_a_warning(settings, warning, monkeypatch):
     warnings = []
-    monkeypatch.setattr("common.config.origins.warn_once", warnings.append)
+    monkeypatch.setattr("common.config.sources.warn_once", warnings.append)
     # A command loads the settings once before it adds the sources of its options.
     SourceSettings(**settings)
     async with shop(settings, origin="http://localhost/open/"):

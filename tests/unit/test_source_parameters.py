@@ -6,10 +6,10 @@ from urllib.parse import quote
 
 import pytest
 
-from common.config.one_source import read_source
+from common.config.source_fields import read_source
 from common.dialects import Original, imgproxy, thumbor
-from common.dialects.bounds import FURTHER_STEPS
 from common.dialects.imgix.query import Query
+from common.dialects.unsigned_sizes import FURTHER_STEPS
 from common.dialects.url_parser import UrlParser
 from common.domain.processing import parse
 from common.domain.source import Source

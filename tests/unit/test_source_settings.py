@@ -8,9 +8,9 @@ import pytest
 from jose import jwt
 
 from common.adapters.dev_issuer import DevIssuer
-from common.config.one_source import OneSource
-from common.config.own_files import own_prefixes, store_of
+from common.config.origin_access import own_prefixes, store_of
 from common.config.settings import load
+from common.config.source_fields import OneSource
 from common.dialects import Original
 from common.dialects.imgproxy import parse
 from common.errors import WrongConfiguration

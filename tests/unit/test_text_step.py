@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from common.config.spelling import _pairs
+from common.config.value_parsing import _pairs
 from common.dialects import Original, imgix
 from common.domain.link import canonical_linked, link_path, with_bars
 from common.domain.processing import MAX_WITH_TEXTS, parse

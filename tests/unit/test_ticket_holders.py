@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.gateway import ALICE, PICTURE, running, slug
 from tests.unit.test_gateway_tickets import TICKETS, send, ticket

@@ -14,7 +14,7 @@ import httpx
 import pytest
 from prometheus_client import REGISTRY
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.image import Priority
 from common.domain.job import Account
 from common.domain.link import link_path

@@ -14,8 +14,8 @@ from unittest.mock import AsyncMock, Mock
 import httpcore
 import pytest
 
-from common.adapters.web import HttpWebClient, Lookup, is_public, look_up
-from common.adapters.web_share import LOOKUPS_AT_ONCE, Share
+from common.adapters.web.client import HttpWebClient, Lookup, is_public, look_up
+from common.adapters.web.owner_limits import LOOKUPS_AT_ONCE, Share
 from common.errors import AddressRefused, NoResponse
 
 PUBLIC, PRIVATE = "93.184.216.34", "10.0.0.7"
@@ -48,8 +48,8 @@ class Network(httpcore.AsyncMockBackend):
 def no_tls() -> Iterator[None]:
     """The network here has none, and reading the CAs takes longer than any of these tests."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("common.adapters.web.trusting_also", Mock(return_value=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)))
-        patch.setattr("common.adapters.web.start_tls", AsyncMock(side_effect=lambda below, *_: below))
+        patch.setattr("common.adapters.web.client.trusting_also", Mock(return_value=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)))
+        patch.setattr("common.adapters.web.client.start_tls", AsyncMock(side_effect=lambda below, *_: below))
         yield
 
 

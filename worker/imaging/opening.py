@@ -12,7 +12,7 @@ from worker.imaging.decoding import checked_header, frames_of
 from worker.imaging.decoding.picture import Frame, VectorFrame
 from worker.imaging.pdf.pages import draw_page, measure_page
 from worker.imaging.svg.drawing import Drawing
-from worker.imaging.view import draw_vector
+from worker.imaging.vector_steps import draw_vector
 
 
 def open_picture(data: bytes, processing: Processing, limits: Limits, *, is_quick: bool = False) -> tuple[Header, Iterator[Frame]]:

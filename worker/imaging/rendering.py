@@ -1,4 +1,4 @@
-"""Renders a picture: one file in, one file out. Runs in a child process, under its limits (see worker/pool/child.py).
+"""Renders a picture: one file in, one file out. Runs in a child process, under its limits (see worker/pool/render_process.py).
 
 The output has the format and exactly the size that the processing computes, and no metadata but a credit. An animation's frames
 pass through one by one, so memory depends on their size, and hardly on their number.
@@ -18,18 +18,18 @@ from common.domain.rendition import FailureCode, Rendered
 from common.errors import PictureRefused, readable_size
 from common.formats import Format, Limits, Size
 from common.formats.header import Header
+from worker.imaging.content_crops import with_cuts
 from worker.imaging.credit.fields import Credit
 from worker.imaging.credit.reading import read_credit
 from worker.imaging.credit.writing import avif_metadata, with_credit
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import colour_below, encode
-from worker.imaging.marks import with_marks
 from worker.imaging.placeholder import placeholder_of
-from worker.imaging.shared import decode_or_share
+from worker.imaging.shared_decode import decode_or_share
 from worker.imaging.svg.cleaning import cleaned
 from worker.imaging.text.drawing import with_texts_kept
-from worker.imaging.trimming import with_cuts
+from worker.imaging.watermark_files import with_marks
 from worker.pool.files import Files, open_files
 
 _FOR_PLACEHOLDER = processing.parse("resize:100x100")

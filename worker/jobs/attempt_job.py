@@ -10,8 +10,8 @@ from uuid import UUID
 from common.domain.job import Job
 from common.domain.processing import Processing
 from common.domain.rendition import Result
+from common.domain.scheduling import TURN_SECONDS
 from common.domain.sentinels import empty_result_key, placeholder_mark
-from common.domain.turns import TURN_SECONDS
 from common.observability.telemetry import (
     PROCESSED,
     log,

@@ -16,7 +16,7 @@ from common.domain import processing
 from common.domain.job import Job, RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.rendition import AskedBy, Failure, FailureCode
-from common.domain.turns import TURN_SECONDS
+from common.domain.scheduling import TURN_SECONDS
 from common.errors import BlobNotFound, Full, InvalidProcessing, PictureRefused, RenderInterrupted, Unavailable
 from common.observability.telemetry import (
     IN_PROGRESS,

@@ -30,18 +30,18 @@ from common.formats import SNIFFED_BYTES, Format, Size, sniff
 from common.observability.telemetry import CHILDREN_LOST, CHILDREN_USED, POOL_RESTARTS, log
 from common.ports.renderer import FACE_MODELS, INSTALL_MODELS, Spool
 from common.runtime.face_models import are_installed
-from worker.pool.child import DiskFull, Outcome, PluginFault, RenderFunction
 from worker.pool.files import Files
-from worker.pool.idle import IdleProcesses, default_idle_bytes
-from worker.pool.processes import ForkServer, RenderProcess
+from worker.pool.idle_processes import IdleProcesses, default_idle_bytes
+from worker.pool.process_handles import ForkServer, RenderProcess
+from worker.pool.render_process import DiskFull, Outcome, PluginFault, RenderFunction
 from worker.pool.responses import crashed, take_result
-from worker.pool.sharing import shared_processing
+from worker.pool.shared_decode import shared_processing
 from worker.pool.spooling import open_source, open_target, read_only, unnamed_file
 
 # What the children run. The worker only names these functions, because importing them would load the decoders.
 RENDER = "worker.imaging.rendering:render"
 RENDER_WITH_CREDIT = "worker.imaging.rendering:render_with_credit"
-SHARE = "worker.imaging.shared:share"
+SHARE = "worker.imaging.shared_decode:share"
 MEASURE = "worker.imaging.pdf.pages:measure"
 # A render may meet a dead idle process, and then a dead fork server, before it gets a new one.
 _MAX_PROCESSES_PER_RENDER = 3

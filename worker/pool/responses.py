@@ -16,7 +16,7 @@ from common.errors import RenderInterrupted
 from common.formats import Format
 from common.ports.blob_store import IN_MEMORY_BYTES
 from common.ports.renderer import Spool
-from worker.pool.child import Outcome
+from worker.pool.render_process import Outcome
 
 _RESPONSE = TypeAdapter[Outcome | bool | int](Outcome | bool | int)
 _SHORT_BASE64 = r"([A-Za-z0-9+/]{4}){0,15}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"

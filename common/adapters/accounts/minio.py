@@ -12,7 +12,7 @@ from minio.minioadmin import MinioAdmin
 from urllib3 import PoolManager
 
 from common.adapters.accounts import Accounts, Login, rights, to_make
-from common.adapters.minio.failures import FAILURES
+from common.adapters.minio.retries import FAILURES
 from common.errors import Unavailable, WrongConfiguration
 from common.runtime.tls import trusting
 

@@ -17,9 +17,9 @@ from contextlib import suppress
 from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, ConsumerRecord, TopicPartition
 from aiokafka.errors import CommitFailedError
 
+from common.adapters.broker_messages import DEAD, REQUEST_ID, PriorityBuffer, text_of
 from common.adapters.kafka.cluster import CLOSE_SECONDS, Cluster, translated
 from common.adapters.kafka.connection import Connection
-from common.adapters.messages import DEAD, REQUEST_ID, PriorityBuffer, text_of
 from common.domain.image import Priority
 from common.domain.message import TRACEPARENT
 from common.errors import Unavailable

@@ -4,8 +4,8 @@ from aiokafka import TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 from aiokafka.errors import TopicAlreadyExistsError, for_code
 
+from common.adapters.broker_messages import DEAD
 from common.adapters.kafka.cluster import Cluster
-from common.adapters.messages import DEAD
 from common.domain.image import Priority
 from common.errors import WrongConfiguration
 

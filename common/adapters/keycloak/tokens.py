@@ -19,7 +19,7 @@ from typing import Any
 from jose.backends.base import Key
 from jose.utils import base64url_decode
 
-from common.adapters.keycloak.keys import EC_ALGORITHMS, RSA_ALGORITHMS, KeySource
+from common.adapters.keycloak.key_set import EC_ALGORITHMS, RSA_ALGORITHMS, KeySource
 from common.domain.principal import Principal, is_account, is_subject
 from common.errors import Unauthorized
 

@@ -19,7 +19,7 @@ from aiohttp.http import StreamWriter
 from minio.credentials.credentials import Credentials
 from yarl import URL
 
-from common.adapters.minio import failures
+from common.adapters.minio import retries as failures
 from common.adapters.minio.signing import signed_headers
 from common.ports.blob_store import CHUNK_BYTES
 

@@ -35,7 +35,7 @@ from urllib3.exceptions import HTTPError
 from common.adapters.minio.client import S3Client
 from common.adapters.minio.cors import allow_uploads
 from common.adapters.minio.credentials import AwsCredentials
-from common.adapters.minio.failures import FAILURES, NO_BUCKET, RETRIES, ErrorResponse, translated
+from common.adapters.minio.retries import FAILURES, NO_BUCKET, RETRIES, ErrorResponse, translated
 from common.adapters.minio.signing import presigned_get, presigned_put, signed_headers
 from common.adapters.minio.transfers import Transfers
 from common.adapters.threads import THREADS, run_to_end, wait_to_end

@@ -13,7 +13,7 @@ from urllib.parse import SplitResult
 from aiohttp import ClientPayloadError, ClientResponse
 
 from common.adapters.minio.client import Body, S3Client
-from common.adapters.minio.failures import NO_BUCKET, NO_OBJECT, ErrorResponse
+from common.adapters.minio.retries import NO_BUCKET, NO_OBJECT, ErrorResponse
 from common.adapters.minio.signing import CHECKSUM, digest_of
 from common.adapters.threads import run_to_end
 from common.ports.blob_store import IN_MEMORY_BYTES, Head

@@ -17,7 +17,7 @@ from io import FileIO
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from common.adapters.files import BACKUP_ID
+from common.adapters.files.store import BACKUP_ID
 from common.adapters.origins import time_limit
 from common.domain.source import NO_PICTURE
 from common.errors import ImageNotFound, OriginFailed

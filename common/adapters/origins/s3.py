@@ -14,7 +14,7 @@ from minio.helpers import BaseURL
 
 from common.adapters.minio.client import S3Client
 from common.adapters.minio.credentials import AwsCredentials
-from common.adapters.minio.failures import FAILURES, NO_OBJECT, ErrorResponse, reason_of
+from common.adapters.minio.retries import FAILURES, NO_OBJECT, ErrorResponse, reason_of
 from common.adapters.origins import ask_for_missing_file, refusal, time_limit
 from common.adapters.origins.compression import decompressed, is_compressed
 from common.adapters.origins.proxy import proxy_for

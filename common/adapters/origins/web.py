@@ -23,7 +23,7 @@ from yarl import URL
 from common.adapters.origins import ask_for_missing_file, refusal, time_limit
 from common.adapters.origins.compression import decompressed, is_compressed
 from common.adapters.origins.proxy import proxy_for
-from common.adapters.web_download import HEADERS, MAX_REDIRECTS, REDIRECTS, HttpDownloader, Response, target_of
+from common.adapters.web.downloads import HEADERS, MAX_REDIRECTS, REDIRECTS, HttpDownloader, Response, target_of
 from common.domain.source import NO_PICTURE
 from common.errors import AddressRefused, ImageNotFound, ImportFailed, OriginFailed
 from common.formats import sniff

@@ -13,7 +13,7 @@ from uuid import uuid4
 
 from aiormq.abc import DeliveredMessage
 
-from common.adapters.messages import PriorityBuffer
+from common.adapters.broker_messages import PriorityBuffer
 from common.adapters.rabbitmq.connection import Broker, Link, open_link, translated
 from common.adapters.rabbitmq.topology import queue_name
 from common.domain.image import Priority

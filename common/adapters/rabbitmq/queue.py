@@ -16,7 +16,7 @@ from pathlib import Path
 from aio_pika import DeliveryMode, Message
 from aio_pika.exceptions import DeliveryError, PublishError
 
-from common.adapters.messages import counted
+from common.adapters.broker_messages import counted
 from common.adapters.rabbitmq.connection import Link, broker_at, open_link, translated
 from common.adapters.rabbitmq.consumer import Consumer
 from common.adapters.rabbitmq.topology import DEAD_LETTERS, DEAD_QUEUE, JOBS, queue_name

@@ -10,7 +10,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from common.adapters.redis.client import RedisClient
 from common.domain.image import Image
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 
 IMAGE = TypeAdapter(Image)
 # Key: the entry. Arguments: the version, the image, how many milliseconds to keep it.

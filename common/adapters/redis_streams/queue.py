@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import AsyncGenerator
 from pathlib import Path
 
-from common.adapters.messages import counted, headers_of
+from common.adapters.broker_messages import counted, headers_of
 from common.adapters.redis_streams.streams import BODY, RedisDelivery, Streams
 from common.domain.image import Priority
 from common.domain.message import JobMessage, encode

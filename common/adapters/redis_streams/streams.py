@@ -10,7 +10,7 @@ from pathlib import Path
 
 from redis.exceptions import OutOfMemoryError
 
-from common.adapters.messages import DEAD, REQUEST_ID, text_of
+from common.adapters.broker_messages import DEAD, REQUEST_ID, text_of
 from common.adapters.redis import RedisClient
 from common.domain.image import Priority
 from common.domain.message import TRACEPARENT

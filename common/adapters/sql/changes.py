@@ -12,9 +12,9 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.conversions import label_columns, to_job, to_upload
 from common.adapters.sql.database import Database
 from common.adapters.sql.events import write_invalidation
+from common.adapters.sql.image_keys import LOCKING_KEYS, leave_without_key, lock_holder, this_moment, waiting_upload
 from common.adapters.sql.image_rows import lock_further_rows, locked_image, whole_images
-from common.adapters.sql.keys import LOCKING_KEYS, leave_without_key, lock_holder, this_moment, waiting_upload
-from common.adapters.sql.owners_work import has_owners_work
+from common.adapters.sql.pins import has_owners_work
 from common.adapters.sql.rows import IMAGES, IN_TRASH, KEYS, UtcDateTime
 from common.domain import moving
 from common.domain.change import Change

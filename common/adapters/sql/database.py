@@ -21,10 +21,10 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from common.adapters.sql.conversions import to_job
 from common.adapters.sql.engine import connected, open_engine, translated
-from common.adapters.sql.postgres_calls import PostgresCalls
+from common.adapters.sql.postgres_executor import PostgresCalls
 from common.adapters.sql.prepared import Parameters, PreparedStatement, Script, Statement
 from common.adapters.sql.rows import IMAGES, Row, UtcDateTime
-from common.adapters.sql.sqlite_calls import SqliteCalls
+from common.adapters.sql.sqlite_executor import SqliteCalls
 from common.domain.job import Job
 
 T = TypeVar("T")

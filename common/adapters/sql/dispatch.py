@@ -7,13 +7,10 @@ from uuid import UUID
 
 from sqlalchemy import Boolean, ColumnElement, Integer, Select, Text, bindparam, func, or_, select, update
 
-from common.adapters.sql import turns
+from common.adapters.sql import scheduler
 from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
-from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.published import PublishedBatch
-from common.adapters.sql.rows import IMAGES
-from common.adapters.sql.transitions import (
+from common.adapters.sql.job_states import (
     FENCE,
     JOB_ID,
     crash_columns,
@@ -23,6 +20,9 @@ from common.adapters.sql.transitions import (
     queued_where,
     turn_or,
 )
+from common.adapters.sql.mark_queued import PublishedBatch
+from common.adapters.sql.prepared import PreparedStatement
+from common.adapters.sql.rows import IMAGES
 from common.domain.job import Job
 from common.domain.rendition import AskedBy, ImageStatus
 
@@ -56,7 +56,7 @@ class SqlDispatchStore:
 
     async def make_waiting_due(self, waited: timedelta, due_in: timedelta, limit: int) -> None:
         is_late = (_C.queued_at < self._db.after(-waited)) & (_C.due_at > self._db.after(due_in))
-        first = turns.waiting(_C.id).order_by(_C.turn, _C.id).limit(limit)
+        first = scheduler.waiting(_C.id).order_by(_C.turn, _C.id).limit(limit)
         # A CTE, as in _taking_due.
         late = select(_C.id).where(_C.id.in_(first), is_late).with_for_update(skip_locked=True).cte("late")
         await self._db.execute(update(IMAGES).where(_C.id.in_(select(late.c.id))).values(due_at=self._db.after(due_in)))
@@ -67,11 +67,13 @@ class SqlDispatchStore:
 
     @cached_property
     def _marking_queued(self) -> PreparedStatement:
-        account = select(turns.ACCOUNT).select_from(IMAGES).where(_C.id == JOB_ID).correlate(None).scalar_subquery()
+        account = select(scheduler.ACCOUNT).select_from(IMAGES).where(_C.id == JOB_ID).correlate(None).scalar_subquery()
         return self._db.prepared(
             fenced(JOB_ID, FENCE)
             .where(or_(_C.status == ImageStatus.UPLOADED, _C.status == ImageStatus.QUEUED))
-            .values(**queued_columns(self._db), turn=turn_or(turns.new_turn(account, _C.cost, is_postgres=self._db.is_postgres)))
+            .values(
+                **queued_columns(self._db), turn=turn_or(scheduler.new_turn(account, _C.cost, is_postgres=self._db.is_postgres))
+            )
             .returning(IMAGES),
         )
 

@@ -20,9 +20,9 @@ import asyncpg
 from sqlalchemy import URL, event, exc
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_engine
 
-from common.adapters.sql.postgres import Connector
+from common.adapters.sql.postgres_connections import Connector
+from common.adapters.sql.postgres_url import read_url
 from common.adapters.sql.sqlite_files import check_version
-from common.adapters.sql.url import read_url
 from common.domain.labels import compared_name
 from common.domain.searching import searched_form
 from common.errors import Unavailable, WrongConfiguration

@@ -10,6 +10,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.changes import change_image
 from common.adapters.sql.conversions import completed_stand_in, new_row, to_job
 from common.adapters.sql.database import Database
+from common.adapters.sql.image_keys import leave_without_key, lock_holder, this_moment, waiting_upload
 from common.adapters.sql.image_rows import (
     ROWS_OF_IMAGE,
     first_row,
@@ -18,15 +19,14 @@ from common.adapters.sql.image_rows import (
     new_rows,
     whole_images,
 )
-from common.adapters.sql.keys import leave_without_key, lock_holder, this_moment, waiting_upload
+from common.adapters.sql.mark_queued import PublishedBatch
 from common.adapters.sql.migrate import current_revision, head_revision
 from common.adapters.sql.new_copies import CopyBatch
-from common.adapters.sql.owners import OwnerLimiter, check_quota
+from common.adapters.sql.owner_limits import OwnerLimiter, check_quota
 from common.adapters.sql.placeholders import PlaceholderLender
-from common.adapters.sql.published import PublishedBatch
 from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS
 from common.adapters.sql.tickets import use_ticket
-from common.domain import keys
+from common.domain import image_keys
 from common.domain.change import Change
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import Job, image_of, jobs_of
@@ -67,18 +67,18 @@ class SqlImageStore:
             return AddedImage(image, [])
         async with slot, self._db.transaction() as connection:
             holder = await lock_holder(self._db, connection, image.owner, image.key)
-            if keys.defers_to_waiting(image, holder):
+            if image_keys.defers_to_waiting(image, holder):
                 holder = await waiting_upload(connection, image.owner, image.key) or holder
-            stored = keys.admitted(image, holder)
+            stored = image_keys.admitted(image, holder)
             used = await self._first_with(connection, key, stored) if key else None
             if used is None:
-                keys.check_key(image, holder)
+                image_keys.check_key(image, holder)
             if ticket_id is not None:
                 await use_ticket(connection, ticket_id, (used or stored).id, image.filename)
             if used is not None:
                 return AddedImage(used, [])
             if stored is holder:
-                if keys.confirms(image, holder):
+                if image_keys.confirms(image, holder):
                     await connection.execute(update(IMAGES).where(_C.id == holder.id).values(accepted_at=this_moment(self._db)))
                 return AddedImage(holder, [])
             await check_quota(connection, image.owner, image.size_bytes + _expected_bytes(image), max_stored_bytes)

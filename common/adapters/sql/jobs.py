@@ -12,14 +12,11 @@ from uuid import UUID
 
 from sqlalchemy import ColumnElement, Update, case, func, select, true, tuple_, update
 
-from common.adapters.sql import turns
+from common.adapters.sql import scheduler
 from common.adapters.sql.conversions import OF_RESULT, to_job
 from common.adapters.sql.database import Database
-from common.adapters.sql.keys import IS_PLAIN, end_replacement_job
-from common.adapters.sql.placeholders import PLACEHOLDER_STATE, PlaceholderLender
-from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST
-from common.adapters.sql.transitions import (
+from common.adapters.sql.image_keys import IS_PLAIN, end_replacement_job
+from common.adapters.sql.job_states import (
     JOB_ID,
     claimed_columns,
     completing,
@@ -33,6 +30,9 @@ from common.adapters.sql.transitions import (
     queued_where,
     retrying,
 )
+from common.adapters.sql.placeholders import PLACEHOLDER_STATE, PlaceholderLender
+from common.adapters.sql.prepared import PreparedStatement
+from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST
 from common.domain.job import Account, Job
 from common.domain.rendition import FINAL, Failure, ImageStatus, Result
 from common.errors import Unavailable
@@ -57,7 +57,7 @@ class SqlJobStore:
     async def claim_next(
         self, lease: timedelta, account: Account | None = None, *, newest_link: bool = False, otherwise: UUID | None = None
     ) -> Job | None:
-        of_account = {"of_account": turns.account_name(account)} if account else {}
+        of_account = {"of_account": scheduler.account_name(account)} if account else {}
         claim = {"of_image": otherwise, "due_in": self._db.due_in(lease)}
         row = await self._db.one_row(self._claiming_next[bool(account), newest_link], claim | of_account)
         if row is None:
@@ -140,20 +140,20 @@ class SqlJobStore:
         """By whether an account is given, and by `newest_link`."""
         statements = {}
         for of_account, newest_link in product((False, True), repeat=2):
-            job_id = func.coalesce(turns.next_job_id(of_account=of_account, newest_link=newest_link), JOB_ID)
+            job_id = func.coalesce(scheduler.next_job_id(of_account=of_account, newest_link=newest_link), JOB_ID)
             claiming = self._claiming_job(job_id).returning(
-                IMAGES, turns.ACCOUNT.label("account"), turns.lowest_turn().label("lowest_turn")
+                IMAGES, scheduler.ACCOUNT.label("account"), scheduler.lowest_turn().label("lowest_turn")
             )
             statements[of_account, newest_link] = self._db.prepared(claiming)
         return statements
 
     @cached_property
     def _next_accounts(self) -> PreparedStatement:
-        return self._db.prepared(turns.next_accounts())
+        return self._db.prepared(scheduler.next_accounts())
 
     @cached_property
     def _trading_turns(self) -> PreparedStatement:
-        return self._db.prepared(turns.trading_turns())
+        return self._db.prepared(scheduler.trading_turns())
 
     @cached_property
     def _completing_plain(self) -> PreparedStatement:

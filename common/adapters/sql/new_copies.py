@@ -11,11 +11,11 @@ from sqlalchemy import update
 
 from common.adapters.sql.conversions import completed_stand_in
 from common.adapters.sql.database import Database
+from common.adapters.sql.image_keys import LOCKING_KEYS, this_moment
 from common.adapters.sql.image_rows import inserting, new_rows
-from common.adapters.sql.keys import LOCKING_KEYS, this_moment
+from common.adapters.sql.job_states import JOB_ID
 from common.adapters.sql.prepared import PreparedStatement, Steps
 from common.adapters.sql.rows import IMAGES
-from common.adapters.sql.transitions import JOB_ID
 from common.domain.image import Image
 from common.domain.job import jobs_of
 from common.domain.rendition import ImageStatus

@@ -10,12 +10,12 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.conversions import OLD_SUFFIX, names_column, to_job
 from common.adapters.sql.database import Database
-from common.adapters.sql.earlier_sizes import IS_EARLIER_SIZE, is_earlier_size, taking_over
+from common.adapters.sql.eviction import IS_EARLIER_SIZE, is_earlier_size, taking_over
 from common.adapters.sql.image_rows import first_row, inserting, locked_image, new_rows
-from common.adapters.sql.owners import OwnerLimiter, check_quota
+from common.adapters.sql.job_states import JOB_ID, retrying
+from common.adapters.sql.owner_limits import OwnerLimiter, check_quota
 from common.adapters.sql.rows import IMAGES, LINKED_COPIES, Row
-from common.adapters.sql.transitions import JOB_ID, retrying
-from common.adapters.sql.turns import account_name, new_turn
+from common.adapters.sql.scheduler import account_name, new_turn
 from common.domain import sentinels
 from common.domain.image import Image
 from common.domain.job import Account, Job

@@ -10,7 +10,7 @@ from uuid import UUID
 from sqlalchemy import select
 from sqlalchemy.dialects import sqlite
 
-from common.adapters.sql.owners_work import HAS_OWNERS_WORK
+from common.adapters.sql.pins import HAS_OWNERS_WORK
 from common.adapters.sql.rows import IMAGES, LINKED_COPIES, VARIANTS
 from common.domain.ticket import INCOMING
 from common.domain.variant import VariantId

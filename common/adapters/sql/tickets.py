@@ -12,7 +12,7 @@ from sqlalchemy import ColumnElement, bindparam, delete, func, insert, select, u
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.database import Database
-from common.adapters.sql.owners import check_quota, lock_quota
+from common.adapters.sql.owner_limits import check_quota, lock_quota
 from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.rows import TICKETS, Row
 from common.domain.ticket import LATE_UPLOADS, Ticket, TicketUsage

@@ -10,7 +10,7 @@ from sqlalchemy import ColumnElement, delete, func, or_, select, tuple_, type_co
 from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import mark_rows_deleted
-from common.adapters.sql.owners_work import HAS_OWNERS_WORK
+from common.adapters.sql.pins import HAS_OWNERS_WORK
 from common.adapters.sql.rows import (
     CHORES,
     DELIVERIES,

@@ -8,9 +8,9 @@ from uuid import UUID
 
 from sqlalchemy import Integer, Text, bindparam, delete, func, select, type_coerce
 
-from common.adapters.sql import earlier_sizes
+from common.adapters.sql import eviction
 from common.adapters.sql.database import Database
-from common.adapters.sql.earlier_sizes import IS_EARLIER_SIZE, TODAY, least_used_rows, raised
+from common.adapters.sql.eviction import IS_EARLIER_SIZE, TODAY, least_used_rows, raised
 from common.adapters.sql.prepared import Steps
 from common.adapters.sql.rows import IMAGES, PURGES, VARIANTS
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used
@@ -39,7 +39,7 @@ class SqlVariantStore:
         self._of_full_images = database.prepared(select(VARIANTS).where(_C.image_id.in_(full)))
         self._of_image = database.prepared(select(_C.name).where(_C.image_id == _IMAGE_ID))
         self._removing = database.prepared(delete(VARIANTS).where(_C.image_id == _IMAGE_ID, _C.name == bindparam("of_name")))
-        self._marking_used = database.prepared(earlier_sizes.marking_used())
+        self._marking_used = database.prepared(eviction.marking_used())
         times = select(PURGES.c.purged_at, type_coerce(database.current_time(), PURGES.c.purged_at.type).label("now"))
         self._last_purge = database.prepared(times.where(PURGES.c.key_digest == bindparam("of_digest", type_=Text)))
 
@@ -67,19 +67,19 @@ class SqlVariantStore:
 
     async def charged_bytes(self, source: str) -> int:
         own = select(func.coalesce(func.sum(_C.size_bytes), 0)).where(_C.source == source)
-        both = select(own.scalar_subquery() + earlier_sizes.adding_up(source).scalar_subquery())
+        both = select(own.scalar_subquery() + eviction.adding_up(source).scalar_subquery())
         return int((await self._db.scan(both)).scalar_one())
 
     async def free_bytes(self, source: str, wanted_bytes: int, limit: int) -> Freed:
         earlier = _enough((await self._db.scan(least_used_rows(source, limit, of_copies=False))).all(), wanted_bytes)
-        if earlier and (gone := await earlier_sizes.evict_sizes(self._db, [row.id for row in earlier], skip_locked=True)):
+        if earlier and (gone := await eviction.evict_sizes(self._db, [row.id for row in earlier], skip_locked=True)):
             return Freed(sum(row.size_bytes for row in earlier if row.id in gone), [], len(gone), [])
         own = select(VARIANTS).where(_C.source == source).order_by(_C.use_score, _C.size_bytes.desc()).limit(limit)
         rows = [*await self._db.scan(own), *await self._db.scan(least_used_rows(source, limit, of_copies=True))]
         chosen = _enough(sorted(rows, key=lambda row: (row.use_score, -row.size_bytes))[:limit], wanted_bytes)
         variants = [VariantId(row.image_id, row.name) for row in chosen if hasattr(row, "name")]
         await self.remove(variants)
-        copies = [jobs for row in chosen if hasattr(row, "id") and (jobs := await earlier_sizes.drop_copy(self._db, row.id))]
+        copies = [jobs for row in chosen if hasattr(row, "id") and (jobs := await eviction.drop_copy(self._db, row.id))]
         return Freed(sum(row.size_bytes for row in chosen), variants, 0, copies)
 
     async def of_image(self, image_id: UUID) -> list[VariantId]:
@@ -93,7 +93,7 @@ class SqlVariantStore:
             await self._db.run(script, durable=False)
 
     async def evict_earlier_size(self, job_id: UUID) -> None:
-        await earlier_sizes.evict_sizes(self._db, [job_id], skip_locked=False)
+        await eviction.evict_sizes(self._db, [job_id], skip_locked=False)
 
     async def evict_earlier_sizes_of(self, image_id: UUID) -> None:
         sizes = select(IMAGES.c.id).where(IMAGES.c.upload_id == image_id, IS_EARLIER_SIZE)

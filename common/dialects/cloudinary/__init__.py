@@ -13,7 +13,7 @@ from common.dialects.cloudinary.sizing import Sizing, read_sizing
 from common.dialects.cloudinary.url import Url, delivery_path, is_signed, split
 from common.dialects.imgix import merged
 from common.dialects.imgix.query import on_white
-from common.dialects.marks import Mark
+from common.dialects.watermarks import Mark
 from common.domain import processing as grammar
 from common.domain.processing import MAX_PAGE, MAX_STEPS, Processing
 from common.domain.source import Source

@@ -10,7 +10,7 @@ from fractions import Fraction
 from common.dialects.colour_names import NAMED_COLOURS
 from common.dialects.imgix.query import number_in
 from common.dialects.imgix.steps import Length
-from common.domain.arguments import MAX_SIDE
+from common.domain.step_arguments import MAX_SIDE
 from common.errors import InvalidParameter
 
 _PARAMETER = re.compile(

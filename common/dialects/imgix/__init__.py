@@ -13,14 +13,14 @@ from functools import partial
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix.description import AS_JSON
 from common.dialects.imgix.edges import read_edges
-from common.dialects.imgix.mark import read_marks
 from common.dialects.imgix.names import is_ignored, is_refused
 from common.dialects.imgix.query import Query, number_in
 from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Length, Span, steps_for, thousandths
 from common.dialects.imgix.text import read_text_steps
-from common.domain.arguments import CENTER, POSITIONS, Point
+from common.dialects.imgix.watermark import read_marks
 from common.domain.link import parse_linked
 from common.domain.processing import MAX_PAGE, MAX_STEPS, Effort, Processing, resolve
+from common.domain.step_arguments import CENTER, POSITIONS, Point
 from common.domain.steps import Blur, Brightness, Contrast, Flip, Grayscale, Mirror, Pixelate, Saturation, Sharpen, Step, Trim
 from common.domain.steps.plugin import PluginStep
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions

@@ -7,7 +7,7 @@ from fractions import Fraction
 
 from common.dialects.imgix.query import Query, number_in
 from common.dialects.imgix.steps import Edges, thousandths
-from common.domain.arguments import MAX_SIDE
+from common.domain.step_arguments import MAX_SIDE
 from common.domain.steps import Trim
 
 

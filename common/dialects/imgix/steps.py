@@ -8,7 +8,7 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import NamedTuple
 
-from common.domain.arguments import CENTER, MAX_SIDE, Point, plain
+from common.domain.step_arguments import CENTER, MAX_SIDE, Point, plain
 from common.domain.steps import Corners, Crop, Fit, Margin, Pad, Resize, Rotate, Step, Trim
 from common.formats import Size
 

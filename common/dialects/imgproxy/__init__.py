@@ -17,9 +17,9 @@ from common.dialects import UrlOptions
 from common.dialects.imgproxy.arguments import from_base64
 from common.dialects.imgproxy.forms import options_and_address
 from common.dialects.imgproxy.info import read_info
-from common.dialects.imgproxy.mark import marks_of
-from common.dialects.imgproxy.reading import Presets, read_options, read_presets
-from common.dialects.imgproxy.translation import ignored_with_trim, impossible_with_trim, processing_of
+from common.dialects.imgproxy.option_parser import Presets, read_options, read_presets
+from common.dialects.imgproxy.steps import ignored_with_trim, impossible_with_trim, processing_of
+from common.dialects.imgproxy.watermark import marks_of
 from common.domain.processing import Processing
 from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Format

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from common.dialects.colour_names import NAMED_COLOURS
-from common.dialects.marks import Mark
-from common.dialects.thumbor.mark import read_mark
+from common.dialects.thumbor.watermark import read_mark
+from common.dialects.watermarks import Mark
 from common.errors import InvalidParameter
 
 MAX_FILTERS = 30

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Self
 
-from common.domain.arguments import (
+from common.domain.step_arguments import (
     CENTER,
     MAX_SIDE,
     Point,

@@ -7,7 +7,7 @@ from enum import StrEnum
 from fractions import Fraction
 from typing import Self
 
-from common.domain.arguments import (
+from common.domain.step_arguments import (
     CENTER,
     MAX_SIDE,
     Point,

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import ClassVar, NamedTuple, Self
 
-from common.domain.arguments import (
+from common.domain.step_arguments import (
     plain,
     read_decimal,
 )

@@ -5,7 +5,7 @@ from decimal import Decimal
 from typing import Self
 from uuid import UUID
 
-from common.domain.arguments import (
+from common.domain.step_arguments import (
     POSITIONS,
     Point,
     plain,

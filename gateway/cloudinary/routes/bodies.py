@@ -19,8 +19,8 @@ from common.errors import BadMultipart, BadRequest, InvalidParameter, TooLarge, 
 from common.ports.spool import ReceivedFile
 from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.routes import data_uri
-from gateway.http.bodies import is_json
 from gateway.http.filenames import header_text, sent_filename
+from gateway.http.json_bodies import is_json
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES, MAX_PARTS, boundary_of, with_min_rate
 from gateway.http.spool import Spool
 from gateway.requests.uploads import upload_deadline

@@ -7,10 +7,10 @@ from typing import Any
 from fastapi import Request, Response
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidatorFunctionWrapHandler, field_validator
 
-from common.domain.arguments import plain
 from common.domain.change import Change
 from common.domain.filenames import safe_name
 from common.domain.labels import checked_key, checked_tags
+from common.domain.step_arguments import plain
 from common.errors import InvalidParameter
 from common.resources import Focus
 from gateway.auth import Caller

@@ -10,7 +10,7 @@ from common.domain.image import Image
 from common.formats import Format
 from common.resources import ImageResource, StatusResource
 from gateway.auth import Caller, CallerOrReader
-from gateway.http.bodies import describes_json
+from gateway.http.json_bodies import describes_json
 from gateway.http.negotiation import require_json, wants_content
 from gateway.images.delete_image import delete_image, delete_trashed_image
 from gateway.images.fetch_content import content_of, find_content, find_original, first_of

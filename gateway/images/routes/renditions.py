@@ -13,7 +13,7 @@ from common.domain.upload_options import NAME, check_name, checked_priority
 from common.errors import ImageNotFound
 from common.resources import RenditionResource
 from gateway.auth import Caller, CallerOrReader
-from gateway.http.bodies import describes_json, json_body
+from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import prefers_json
 from gateway.images.add_rendition import add_named_rendition
 from gateway.images.delete_rendition import delete_rendition

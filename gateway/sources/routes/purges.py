@@ -3,11 +3,11 @@
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
-from common.dialects.locating import file_at
+from common.dialects.file_at_url import file_at
 from common.domain.labels import LONGEST_KEY
 from common.errors import ImageNotFound, InvalidParameter
 from gateway.auth import Caller
-from gateway.http.bodies import describes_json, json_body
+from gateway.http.json_bodies import describes_json, json_body
 from gateway.problems import DOCUMENTED
 from gateway.responses.reading import json_response
 from gateway.sources.purge_path import NO_SOURCE, purge_path, targets_of_file, targets_of_key

@@ -12,7 +12,7 @@ from pydantic import BaseModel, Field
 from common.domain.filenames import safe_name
 from common.resources import ImageResource
 from gateway.auth import Caller
-from gateway.http.bodies import describes_json
+from gateway.http.json_bodies import describes_json
 from gateway.http.multipart import with_min_rate
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import ImageRequest, read_json

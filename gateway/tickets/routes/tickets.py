@@ -17,7 +17,7 @@ from common.domain.ticket import MAX_UPLOADS, TICKET_PREFIX, Ticket
 from common.errors import ImageNotFound, Unavailable
 from common.resources import ImageResource, ImageResult, RenditionResource
 from gateway.auth import Caller
-from gateway.http.bodies import describes_json
+from gateway.http.json_bodies import describes_json
 from gateway.http.multipart import Form, FormFields
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import OptionsRequest, read_json
@@ -27,7 +27,7 @@ from gateway.responses.reading import add_read, image_resource
 from gateway.responses.waiting import awaited
 from gateway.state import MAX_HELD_RENDITIONS, Gateway, InGateway
 from gateway.tickets.accept_by_ticket import accept_by_ticket
-from gateway.tickets.admit_holder import admit_reader, as_sent, get_ticket_image, holders_of, own_account
+from gateway.tickets.check_ticket import admit_reader, as_sent, get_ticket_image, holders_of, own_account
 from gateway.tickets.create_ticket import create_ticket
 
 TICKET = f"{TICKET_PREFIX}{{secret}}"

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
-from common.ports.statuses import CACHED_SECONDS
+from common.ports.status_cache import CACHED_SECONDS
 from tests.support.chaos.samples import Sample
 
 FINAL = ("completed", "failed")

@@ -10,11 +10,11 @@ import httpx
 import pytest
 from structlog.testing import capture_logs
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.cloudinary import API_PREFIX, Cloud, is_free
 from common.domain.processing import parse
-from gateway.cloudinary.admit_sender import MIN_COUNTED_BYTES
-from gateway.tickets.admit_holder import holders_of
+from gateway.cloudinary.anonymous_limits import MIN_COUNTED_BYTES
+from gateway.tickets.check_ticket import holders_of
 from tests.support.fake_cloud import API, BLUE, KEY, LOGIN, RED, SECRET, cloud, refusal, signed
 from tests.support.gateway import running
 from tests.support.pictures import coloured_pdf, photo_jpeg

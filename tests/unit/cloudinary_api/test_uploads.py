@@ -11,7 +11,7 @@ import pytest
 from PIL import Image
 from prometheus_client import REGISTRY
 
-from common.adapters.rates import WindowRateLimiter
+from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.processing import parse
 from common.domain.variant import SMALL_BYTES
 from common.ports.blob_store import Bucket

@@ -9,7 +9,7 @@ import pytest
 from PIL import Image
 
 from common.formats import Limits
-from common.formats.inspection import inspect
+from common.formats.check_upload import inspect
 from tests.support.rendering import BLUE, GREEN, RED, WHITE, is_near, is_refused, render
 
 FOLDER = Path(__file__).parents[2] / "data" / "animations"

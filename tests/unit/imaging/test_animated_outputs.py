@@ -15,10 +15,10 @@ from common.formats import Format
 from common.formats.header import Disposal, StoredFrame
 from tests.support.pictures import photo
 from tests.support.rendering import BLUE, RED, is_near, refusal, render
-from worker.imaging.decoding.canvas import composed
+from worker.imaging.decoding.frame_compositing import composed
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import encode
-from worker.imaging.encoding.changes import shown_ms
+from worker.imaging.encoding.frame_differences import shown_ms
 
 KEPT = (Format.GIF, Format.PNG, Format.WEBP)
 

@@ -12,7 +12,7 @@ from PIL import Image, ImageChops, ImageStat
 
 from common.domain.job import VALIDATION
 from common.formats import Limits
-from common.formats.inspection import inspect
+from common.formats.check_upload import inspect
 from tests.support.hostile_files import riff_chunk, tiff, webp, webp_canvas, webp_frame, webp_picture
 from tests.support.pictures import chunk, photo, stored
 from tests.support.rendering import image, refusal, render

@@ -8,8 +8,8 @@ import pytest
 from PIL import Image, ImageSequence
 
 from common.dialects import Original
-from common.dialects.bounds import bounded
 from common.dialects.canonical import canonical
+from common.dialects.unsigned_sizes import bounded
 from common.domain.cost import render_seconds
 from common.domain.processing import parse
 from common.errors import InvalidProcessing
@@ -17,7 +17,7 @@ from common.formats import Format, Limits
 from tests.support.pictures import exif_block, jpeg, photo, png, with_exif
 from tests.support.rendering import image, is_near, render
 from worker.imaging import faces
-from worker.imaging.shared import share
+from worker.imaging.shared_decode import share
 from worker.pool.files import open_files, shared_beside
 
 AVATAR = "resize:100x100:fill:face"

@@ -12,7 +12,7 @@ from PIL import Image
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Limits
-from common.formats.inspection import inspect
+from common.formats.check_upload import inspect
 from tests.support.hostile_files import ico, icon_bitmap
 from tests.support.mutations import mutated
 from tests.support.pictures import huge_header_png, png

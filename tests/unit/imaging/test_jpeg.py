@@ -17,7 +17,7 @@ from common.formats.jpeg import JpegHeader, read_jpeg
 from tests.support.pictures import exif_block, jpeg, jpeg_segment, photo, photo_jpeg, stored, with_exif, with_segments
 from tests.support.rendering import QUARTERS, RED, corners, image, is_near, refusal
 from worker.imaging.decoding import damage_is_refused, decode
-from worker.imaging.decoding.colour_space import adobe_rgb
+from worker.imaging.decoding.icc_profiles import adobe_rgb
 from worker.imaging.decoding.jpeg_scans import Scans, coefficient_bytes
 from worker.imaging.steps.drawing import carried_out
 

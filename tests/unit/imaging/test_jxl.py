@@ -14,9 +14,9 @@ from common.domain.processing import Processing
 from common.domain.rendition import FailureCode
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
+from common.formats.header_readers import read_header
 from common.formats.jxl import CONTAINER
-from common.formats.photos import is_opaque_and_lossy
-from common.formats.reading import read_header
+from common.formats.photo_detection import is_opaque_and_lossy
 from tests.support.pictures import photo, png
 from tests.support.rendering import corners, image, is_near, quarters, refusal, render
 from worker.imaging.credit.fields import credit_of

@@ -10,7 +10,7 @@ from common.formats import Limits
 from tests.support.pictures import jpeg, photo
 from tests.support.rendering import render
 from worker.imaging.decoding import colour
-from worker.imaging.decoding.colour_space import adobe_rgb, numbered
+from worker.imaging.decoding.icc_profiles import adobe_rgb, numbered
 from worker.imaging.opening import open_picture
 from worker.imaging.steps import lanczos
 

@@ -13,7 +13,7 @@ from common.formats import Limits
 from tests.support.pictures import exif_block, jpeg, photo, png, with_exif
 from tests.support.rendering import image, render
 from worker.imaging import rendering
-from worker.imaging.shared import share
+from worker.imaging.shared_decode import share
 from worker.imaging.subject import focus
 from worker.pool.files import open_files, shared_beside
 

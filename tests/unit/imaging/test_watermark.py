@@ -10,7 +10,7 @@ from PIL import Image, ImageSequence
 from common.domain.processing import parse
 from common.errors import InvalidProcessing, PictureRefused
 from tests.support.rendering import BLUE, GREEN, LIMITS, RED, WHITE, corners, is_near, quarters
-from worker.imaging import marks
+from worker.imaging import watermark_files
 from worker.imaging.rendering import render_file
 
 ID = "01936c2e-0000-7000-8000-00000000000a"
@@ -139,9 +139,9 @@ def test_every_frame_gets_the_first_frame_of_the_mark_once(marked, monkeypatch, 
         frame.paste(WHITE, (20 * number, 0, 20 * number + 10, 10))
     animation = saved(frames[0], kind, save_all=True, append_images=frames[1:], duration=50)
     moving = saved(Image.new("RGB", (20, 10), RED), "GIF", save_all=True, append_images=[Image.new("RGB", (20, 10), BLUE)])
-    decoded, decode = [], marks.open_picture
-    monkeypatch.setattr(marks, "_SMALL", 0)
-    monkeypatch.setattr(marks, "open_picture", lambda *arguments: decoded.append(1) or decode(*arguments))
+    decoded, decode = [], watermark_files.open_picture
+    monkeypatch.setattr(watermark_files, "_SMALL", 0)
+    monkeypatch.setattr(watermark_files, "open_picture", lambda *arguments: decoded.append(1) or decode(*arguments))
 
     result = marked(f"{STEP}:::0.5", animation, moving)
 
@@ -151,9 +151,9 @@ def test_every_frame_gets_the_first_frame_of_the_mark_once(marked, monkeypatch, 
 
 @pytest.mark.parametrize("between", ["flip|flip", "trim|resize:400"])
 def test_a_mark_is_decoded_once_for_all_steps_and_no_larger_than_they_need(marked, monkeypatch, between):
-    decoded, decode = [], marks.open_picture
-    monkeypatch.setattr(marks, "_SMALL", 0)
-    monkeypatch.setattr(marks, "open_picture", lambda *arguments: decoded.append(arguments[1]) or decode(*arguments))
+    decoded, decode = [], watermark_files.open_picture
+    monkeypatch.setattr(watermark_files, "_SMALL", 0)
+    monkeypatch.setattr(watermark_files, "open_picture", lambda *arguments: decoded.append(arguments[1]) or decode(*arguments))
     steps = [f"{STEP}:top:0.0{number}:0.{number}" for number in range(1, 7)]
 
     result = marked("|".join([*steps, between, f"{STEP}:center:0.5"]), BLACK, saved(quarters(1000, 100))).convert("RGB")

@@ -4,8 +4,8 @@ from pathlib import Path
 import pytest
 
 from common.formats import Limits
+from common.formats.check_upload import inspect
 from common.formats.header import Header
-from common.formats.inspection import inspect
 
 LIMITS = Limits()
 Inspect = Callable[..., Header]

@@ -6,8 +6,8 @@ from pathlib import Path
 from common.domain import processing
 from common.errors import PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Limits
+from common.formats.check_upload import inspect
 from common.formats.header import Header
-from common.formats.inspection import inspect
 from tests.support.mutations import mutated
 from tests.support.seeds import seeds
 from worker.imaging.decoding import damage_is_refused

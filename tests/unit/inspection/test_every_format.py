@@ -16,8 +16,8 @@ from PIL import Image
 
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits
+from common.formats.check_upload import inspect
 from common.formats.header import Header
-from common.formats.inspection import inspect
 from tests.support.hostile_files import (
     UPLOAD,
     avif_of_many_transparencies,

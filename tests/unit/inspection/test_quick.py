@@ -3,7 +3,7 @@
 import pytest
 
 from common.formats import Limits
-from common.formats.inspection import QUICK_JPEG_BYTES, QUICK_STEPS, inspect, inspect_quickly
+from common.formats.check_upload import QUICK_JPEG_BYTES, QUICK_STEPS, inspect, inspect_quickly
 from common.formats.png import chunk_of
 from tests.support.gateway import PICTURE
 from tests.support.hostile_files import apng, gif

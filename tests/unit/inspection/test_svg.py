@@ -8,7 +8,7 @@ import pytest
 
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
-from common.formats.inspection import inspect, inspect_quickly
+from common.formats.check_upload import inspect, inspect_quickly
 from tests.support.mutations import mutated
 
 FILES = sorted((Path(__file__).parents[2] / "data" / "svg").glob("*.svg"))

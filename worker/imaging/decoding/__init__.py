@@ -14,8 +14,8 @@ from common.domain.rendition import FailureCode
 from common.errors import InvalidProcessing, PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.header import Header
+from common.formats.header_readers import read_header
 from common.formats.jpeg import JpegHeader
-from common.formats.reading import read_header
 from worker.imaging.decoding.bmp import decode_bmp
 from worker.imaging.decoding.damage import Damaged
 from worker.imaging.decoding.gif import decode_gif

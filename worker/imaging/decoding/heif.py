@@ -19,9 +19,9 @@ from common.domain.processing import Processing
 from common.formats import Size
 from common.formats.heif import HeifHeader, Layer, Tile
 from worker.imaging.decoding.colour import profile_in, to_srgb
-from worker.imaging.decoding.colour_space import numbered
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
-from worker.imaging.decoding.heif_causes import causes_are_named
+from worker.imaging.decoding.heif_errors import causes_are_named
+from worker.imaging.decoding.icc_profiles import numbered
 from worker.imaging.decoding.picture import Frame, check_memory, still, turned_upright
 
 # For the decoders' own planes, with 16 bits a sample and three samples a pixel, and for a second picture during conversion.

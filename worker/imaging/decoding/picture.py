@@ -7,8 +7,8 @@ from typing import Any
 
 from PIL import Image, _imaging
 
-from common.domain.arguments import Point
 from common.domain.processing import Processing
+from common.domain.step_arguments import Point
 from common.formats import Size
 from worker.imaging.steps.drawing import carried_out
 from worker.imaging.steps.resampling import unfilled

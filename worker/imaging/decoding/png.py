@@ -20,10 +20,10 @@ from common.domain.processing import Processing
 from common.formats import Size, png
 from common.formats.header import StoredFrame
 from common.formats.png import PngHeader, chunk_of
-from worker.imaging.decoding.canvas import composed
 from worker.imaging.decoding.colour import profile_in, to_srgb
-from worker.imaging.decoding.colour_space import profile_of_png
 from worker.imaging.decoding.damage import Damaged, errors_as_damage, inflated_bytes
+from worker.imaging.decoding.frame_compositing import composed
+from worker.imaging.decoding.icc_profiles import profile_of_png
 from worker.imaging.decoding.picture import Frame, check_memory, still, turned_upright
 
 # Pillow's raw modes of gray PNGs with 2 and 4 bits, and the distance between their levels in 8 bits.

@@ -23,7 +23,7 @@ from worker.imaging.encoding.ico import write_ico
 from worker.imaging.encoding.jxl import write_jxl
 from worker.imaging.encoding.lossy import write_avif, write_jpeg, write_webp
 from worker.imaging.encoding.png import write_apng, write_png
-from worker.imaging.encoding.surface import flattened, with_colours_spread, without_hidden_colours
+from worker.imaging.encoding.preparation import flattened, with_colours_spread, without_hidden_colours
 from worker.imaging.encoding.tiff import write_tiff
 from worker.imaging.encoding.webp import write_animated_webp
 

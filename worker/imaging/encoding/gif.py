@@ -17,9 +17,9 @@ from common.domain.processing import Effort
 from common.formats import Size
 from common.formats.header import Box
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding.changes import ONE_PIXEL, above, changed_box, distance, shown_ms
+from worker.imaging.encoding.frame_differences import ONE_PIXEL, above, changed_box, distance, shown_ms
 from worker.imaging.encoding.palette import MAX_COLOURS, Palette, approximated, chosen_palette, colours_in, looked_up, table_of
-from worker.imaging.encoding.surface import has_alpha
+from worker.imaging.encoding.preparation import has_alpha
 
 _LEVELS: Palette = [(level,) * 3 for level in range(256)]
 _HIDDEN_UP_TO = 127

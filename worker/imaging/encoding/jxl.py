@@ -4,7 +4,7 @@ import io
 
 from PIL import Image
 
-from common.domain.levels import level_of
+from common.domain.encoder_effort import level_of
 from common.domain.processing import Effort
 from common.formats import Format
 from worker.imaging.decoding.jxl import codec

@@ -8,12 +8,12 @@ from typing import Any
 import pillow_avif  # type: ignore[import-untyped] # noqa: F401 - writes AVIF, which only some builds of Pillow do themselves
 from PIL import Image, ImageFile
 
-from common.domain.levels import level_of
+from common.domain.encoder_effort import level_of
 from common.domain.processing import Effort
 from common.domain.quality import FULL_COLOUR_QUALITY
 from common.formats import Format
 from worker.imaging.decoding.picture import check_memory
-from worker.imaging.encoding.surface import has_alpha
+from worker.imaging.encoding.preparation import has_alpha
 
 # For each channel of a JPEG (luma, blue, red): the quantization step of a block's mean, that of its lowest frequencies, and
 # how fast the steps grow with the frequency.

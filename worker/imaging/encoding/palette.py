@@ -11,7 +11,7 @@ from PIL import Image, ImageChops
 
 from common.domain.processing import Effort
 from common.formats.header import Box
-from worker.imaging.encoding.changes import above
+from worker.imaging.encoding.frame_differences import above
 
 Palette = list[tuple[int, ...]]
 

@@ -18,9 +18,9 @@ from common.formats import Size, png
 from common.formats.header import Box
 from common.formats.png import SIGNATURE, chunk_of
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding.changes import ONE_PIXEL, above, changed_box, distance, share, with_holes
+from worker.imaging.encoding.frame_differences import ONE_PIXEL, above, changed_box, distance, share, with_holes
 from worker.imaging.encoding.palette import MAX_COLOURS, colours_in, looked_up, strips, table_of
-from worker.imaging.encoding.surface import has_alpha
+from worker.imaging.encoding.preparation import has_alpha
 
 _COLOUR_TYPES = {"L": png.GRAY, "LA": png.GRAY_ALPHA, "RGB": png.COLOUR, "RGBA": png.COLOUR_ALPHA}
 _LEVELS, _ZLIB_LEVELS = {Effort.NORMAL: 4, Effort.HIGH: 10}, {Effort.NORMAL: 3, Effort.HIGH: 7}

@@ -15,8 +15,8 @@ from PIL import Image, ImageChops
 from common.domain.processing import Effort
 from common.formats.header import Box
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding.changes import ONE_PIXEL, above, changed_box, distance, share, shown_ms, with_holes
-from worker.imaging.encoding.surface import has_alpha, with_colours_spread
+from worker.imaging.encoding.frame_differences import ONE_PIXEL, above, changed_box, distance, share, shown_ms, with_holes
+from worker.imaging.encoding.preparation import has_alpha, with_colours_spread
 
 # With 6, a frame with holes takes ten times as long.
 _METHODS = {Effort.NORMAL: 2, Effort.HIGH: 5}

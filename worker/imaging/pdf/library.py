@@ -15,7 +15,7 @@ from typing import Any
 
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
-from worker.imaging.pdf.substitutes import FontRequest
+from worker.imaging.pdf.substitute_fonts import FontRequest
 from worker.imaging.text import fonts
 
 _WHOLE_FILE = 0

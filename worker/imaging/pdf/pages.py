@@ -20,10 +20,10 @@ from common.formats import Limits, Size
 from common.formats.header import Box
 from worker.imaging.decoding.picture import check_memory
 from worker.imaging.pdf.annotations import cover_redactions, show_unknown_fields
-from worker.imaging.pdf.letters import LetterSurvey
 from worker.imaging.pdf.library import choosing_fonts, pdfium, raise_font_error
-from worker.imaging.pdf.substitutes import file_for
-from worker.imaging.view import View
+from worker.imaging.pdf.missing_glyphs import LetterSurvey
+from worker.imaging.pdf.substitute_fonts import file_for
+from worker.imaging.vector_steps import View
 from worker.pool.files import Files
 
 # A PDF has 72 points an inch, and its size is given at 96 dpi.

@@ -1,5 +1,5 @@
 """Carries out the steps of a processing on pixels. Each name in common.domain.steps.STEPS has a function of that name here,
-except `trim`, which becomes a crop first (see worker/imaging/trimming.py).
+except `trim`, which becomes a crop first (see worker/imaging/content_crops.py).
 
 A function takes the picture (mode L, LA, RGB or RGBA), its step, and the size that the result must have. It returns a new picture,
 or the same one if there is nothing to do. The new picture may have another of these modes, but alpha stays. A function that mixes

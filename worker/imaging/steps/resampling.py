@@ -11,7 +11,7 @@ from typing import Any
 
 from PIL import Image
 
-from common.domain.arguments import CENTER, Point
+from common.domain.step_arguments import CENTER, Point
 from common.formats import Size
 from worker.imaging.steps.lanczos import Box, lanczos, pic_scale_size, roughly_shrunk
 

@@ -10,7 +10,7 @@ from math import sqrt
 
 from PIL import Image
 
-from common.domain.arguments import CENTER, Point
+from common.domain.step_arguments import CENTER, Point
 from common.formats import Size
 from worker.imaging.subject.network import CELL, PIXELS, Array, likelihoods
 

@@ -5,11 +5,11 @@ from collections.abc import Mapping
 from xml.etree.ElementTree import Element, SubElement  # nosec B405  # only expat parses
 
 from common.errors import TooLarge
-from worker.imaging.svg.conditions import Viewport
 from worker.imaging.svg.css import Unsupported, Work, font_longhands, refusal
+from worker.imaging.svg.css_conditions import Viewport
+from worker.imaging.svg.css_rules import Declared, Rules
+from worker.imaging.svg.css_values import COLOURS, RESETS, for_resvg, with_variables
 from worker.imaging.svg.document import HTML
-from worker.imaging.svg.rules import Declared, Rules
-from worker.imaging.svg.values import COLOURS, RESETS, for_resvg, with_variables
 
 Style = dict[str, str]
 """An element's own properties, without those that it inherits."""

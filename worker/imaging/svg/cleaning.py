@@ -11,8 +11,8 @@ from xml.etree.ElementTree import Element  # nosec B405  # only expat parses
 from common.formats import Limits
 from worker.imaging.svg.allowed import ANIMATIONS, ATTRIBUTES, ELEMENTS, EMPTY_HTML, HTML_WITHOUT_TEXT
 from worker.imaging.svg.document import HTML, NAMESPACES, keep_children, read_document
+from worker.imaging.svg.embedded_metadata import without_metadata
 from worker.imaging.svg.references import NOWHERE
-from worker.imaging.svg.stripping import without_metadata
 
 _IN_TEXT = {"&": "&amp;", "<": "&lt;", ">": "&gt;", "\r": "&#13;"}
 _IN_VALUE = _IN_TEXT | {'"': "&quot;", "\n": "&#10;", "\t": "&#9;"}

@@ -9,7 +9,7 @@ from functools import cache
 from xml.etree.ElementTree import Element  # nosec B405  # only expat parses
 
 from common.formats.header import Box
-from worker.imaging.svg.cycles import by_id
+from worker.imaging.svg.reference_cycles import by_id
 
 _SAFE_DEPTH = 2
 _NEUTRAL = {"opacity": "1", "clip-path": "none", "mask": "none", "filter": "none"}

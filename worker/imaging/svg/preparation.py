@@ -6,17 +6,17 @@ from xml.etree.ElementTree import Element  # nosec B405  # only expat parses
 from common.domain.processing import parse
 from common.formats import Format, Limits
 from common.formats.header import Header
+from common.formats.header_readers import read_header
 from common.formats.jpeg import JpegHeader
 from common.formats.png import PngHeader
-from common.formats.reading import read_header
 from common.formats.webp import WebpHeader
 from worker.imaging.decoding import decode
 from worker.imaging.encoding import encode
 from worker.imaging.svg.cascade import apply_styles
-from worker.imaging.svg.conditions import Viewport
 from worker.imaging.svg.css import Work
-from worker.imaging.svg.labels import replace_foreign_objects
-from worker.imaging.svg.lines import length
+from worker.imaging.svg.css_conditions import Viewport
+from worker.imaging.svg.foreign_objects import replace_foreign_objects
+from worker.imaging.svg.label_lines import length
 from worker.imaging.text.fonts import FAMILY
 
 _UNCHANGED = parse("format:tiff")

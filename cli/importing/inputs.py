@@ -1,0 +1,226 @@
+"""Where an import gets its files: a folder, a bucket, or the addresses in a list."""
+
+import asyncio
+import filecmp
+import mimetypes
+import os
+import unicodedata
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import aclosing, asynccontextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+
+import httpx
+
+from cli.errors import RequestFailed, WrongUsage
+from cli.importing.columns import ListOptions
+from cli.importing.entry import BadFile, Entry, NoPicture, Source
+from cli.importing.responses import check_size, content, get
+from cli.importing.url_lists import read_list
+from cli.push.find_files import find, format_of, is_left_out, is_taken
+from common.config.settings import Settings
+from common.errors import BlobNotFound, Unavailable, WrongConfiguration
+from common.formats import Format, sniff
+from common.ports.blob_store import Blob, BlobStore, Bucket
+from common.runtime.loopback import DIRECT
+from common.runtime.tls import trusting_also
+
+SILENCE_SECONDS = 30
+DOWNLOAD_SECONDS = 300
+# Before the second and the third attempt, unless the server asks for another pause.
+PAUSES_SECONDS = (0.5, 2.0)
+LONGEST_PAUSE_SECONDS = 60
+BUSY = (408, 429, 500, 502, 503, 504)
+
+
+@asynccontextmanager
+async def open_source(
+    settings: Settings, given: str, exclude: Sequence[str], options: ListOptions, *, pdf: bool = False
+) -> AsyncIterator[Source]:
+    """Opens the folder, bucket or list to import from. Raises WrongUsage.
+
+    `pdf`: include the PDFs of a folder or a bucket."""
+    if (options.url_columns or options.key_column or options.cloudinary) and (
+        given.lower().startswith("s3://") or _is_folder(given)
+    ):
+        raise WrongUsage("--cloudinary, --url-column and --key-column are for a list, not for a folder or a bucket")
+    # It bounds downloads. A folder needs no limit here, because the service refuses a large file before it is sent.
+    max_bytes = max(settings.max_file_bytes, settings.max_upload_bytes)
+    if given.lower().startswith("s3://"):
+        async with _open_bucket(given, exclude, max_bytes, pdf=pdf) as bucket:
+            yield bucket
+    elif _is_folder(given):
+        yield Folder(Path(given), exclude, pdf)
+    else:
+        async with httpx.AsyncClient(
+            timeout=SILENCE_SECONDS,
+            mounts=DIRECT,
+            verify=trusting_also(settings.tls_ca_file),
+            headers={"User-Agent": "image-processor", "Accept-Encoding": "identity"},
+        ) as http:
+            yield UrlList(Path(given), options, http, exclude, max_bytes)
+
+
+def _is_folder(given: str) -> bool:
+    """Returns False for a file that may be a list. Raises WrongUsage for anything else."""
+    path = Path(given)
+    try:
+        if given and path.is_dir():
+            return True
+        if path.is_file() and format_of(path) is None:
+            return False
+    except OSError as error:
+        raise WrongUsage(f"cannot read {given}: {error.strerror}") from None
+    raise WrongUsage(f"{given!r} is not a folder, a file with a list of URLs, or s3://BUCKET/PREFIX")
+
+
+@dataclass(frozen=True, slots=True)
+class Folder:
+    path: Path
+    exclude: Sequence[str]
+    pdf: bool = False
+
+    async def entries(self) -> AsyncGenerator[Entry]:
+        for found in find([self.path], None, self.exclude):
+            # The same key on every system. Names that aren't text stay different from each other.
+            key = unicodedata.normalize("NFC", os.fsencode(found.relative_path.as_posix()).decode("utf-8", "backslashreplace"))
+            yield Entry(key, str(found.path), error=str(found.error.strerror) if found.error else "")
+
+    async def fetch(self, entry: Entry, scratch: Path) -> Path:
+        return await asyncio.to_thread(self._checked, Path(entry.address), self.path / entry.key)
+
+    async def may_differ(self, entry: Entry, size_bytes: int) -> bool:
+        return True
+
+    def _checked(self, path: Path, namesake: Path) -> Path:
+        kind = format_of(path)
+        if not is_taken(kind, pdf=self.pdf) and not (path.is_file() and _is_named_like_a_picture(path.name)):
+            raise NoPicture(is_pdf=kind is Format.PDF)
+        # Otherwise the two would replace each other in every run.
+        with suppress(OSError):
+            if namesake != path and not namesake.samefile(path) and not filecmp.cmp(path, namesake, shallow=False):
+                raise BadFile("Another file has the same name, in another Unicode spelling. Rename one of them.")
+        return path
+
+
+@dataclass(frozen=True, slots=True)
+class S3Folder:
+    blobs: BlobStore
+    bucket: str
+    folder: str
+    exclude: Sequence[str]
+    max_bytes: int
+    pdf: bool = False
+
+    async def entries(self) -> AsyncGenerator[Entry]:
+        try:
+            async with aclosing(self.blobs.keys(Bucket.RAW, self.folder)) as keys:
+                async for key in keys:
+                    relative_path = PurePosixPath(key.removeprefix(self.folder).lstrip("/"))
+                    if not key.endswith("/") and not is_left_out(relative_path, self.exclude):
+                        yield Entry(key, key, relative_path.name)
+        except Unavailable as error:
+            # The adapter's advice names the settings of the service's own store.
+            reason = error.reason.replace("MINIO_REGION", "AWS_REGION")
+            reason = reason.replace("MINIO_ACCESS_KEY", "AWS_ACCESS_KEY_ID").replace("MINIO_SECRET_KEY", "AWS_SECRET_ACCESS_KEY")
+            raise RequestFailed(f"cannot list s3://{self.bucket}/{self.folder}: {reason}") from None
+
+    async def fetch(self, entry: Entry, scratch: Path) -> Path:
+        async with self._open(entry) as blob:
+            head = await anext(blob.chunks, b"")
+            kind = sniff(head)
+            if not is_taken(kind, pdf=self.pdf) and not _is_named_like_a_picture(entry.filename):
+                raise NoPicture(is_pdf=kind is Format.PDF)
+            check_size(blob.size_bytes, self.max_bytes)
+            return await _write(blob.chunks, scratch, self.max_bytes, head)
+
+    async def may_differ(self, entry: Entry, size_bytes: int) -> bool:
+        async with self._open(entry) as blob:
+            return blob.size_bytes != size_bytes
+
+    @asynccontextmanager
+    async def _open(self, entry: Entry) -> AsyncIterator[Blob]:
+        try:
+            async with self.blobs.open(Bucket.RAW, entry.address) as blob:
+                yield blob
+        except Unavailable as error:
+            raise BadFile(error.reason) from None
+        except (BlobNotFound, ValueError) as error:
+            raise BadFile(str(error)) from None
+
+
+@asynccontextmanager
+async def _open_bucket(given: str, exclude: Sequence[str], max_bytes: int, *, pdf: bool) -> AsyncIterator[S3Folder]:
+    """Goes by the variables of AWS's own tools, because the service's settings describe another store."""
+    from common.adapters.minio import MinioBlobStore
+
+    name, _, folder = given[len("s3://") :].partition("/")
+    if not name:
+        raise WrongUsage("name the bucket, as in s3://BUCKET/PREFIX")
+    region = os.getenv("AWS_REGION") or os.getenv("AWS_DEFAULT_REGION") or "us-east-1"
+    endpoint = os.getenv("AWS_ENDPOINT_URL_S3") or os.getenv("AWS_ENDPOINT_URL") or f"https://s3.{region}.amazonaws.com"
+    ca_file = Path(bundle) if (bundle := os.getenv("AWS_CA_BUNDLE")) else None
+    try:
+        blobs = MinioBlobStore(
+            endpoint, None, None, region, 2 * SILENCE_SECONDS, ca_file=ca_file, locations={Bucket.RAW: (name, "")}
+        )
+    except WrongConfiguration as error:
+        raise WrongUsage(error.detail.replace("MINIO_ENDPOINT", "AWS_ENDPOINT_URL").replace("MINIO_", "AWS_")) from None
+    except (OSError, ValueError) as error:
+        raise WrongUsage(f"AWS_CA_BUNDLE: {error}") from None
+    try:
+        yield S3Folder(blobs, name, folder.rstrip("/"), exclude, max_bytes, pdf)
+    finally:
+        await blobs.close()
+
+
+@dataclass(frozen=True, slots=True)
+class UrlList:
+    path: Path
+    options: ListOptions
+    http: httpx.AsyncClient
+    exclude: Sequence[str]
+    max_bytes: int
+
+    async def entries(self) -> AsyncGenerator[Entry]:
+        for entry in read_list(self.path, self.options):
+            if not is_left_out(PurePosixPath(entry.key), self.exclude, also_hidden=False):
+                yield entry
+
+    async def fetch(self, entry: Entry, scratch: Path) -> Path:
+        for pause in (*PAUSES_SECONDS, None):
+            asked = ""
+            try:
+                async with asyncio.timeout(DOWNLOAD_SECONDS), get(self.http, entry.address) as response:
+                    if response.status_code == 200:
+                        return await _write(content(response, self.max_bytes), scratch, self.max_bytes)
+                    reason, asked = f"{response.status_code} {response.reason_phrase}", response.headers.get("Retry-After", "")
+                    if response.status_code not in BUSY:
+                        break
+            except httpx.TransportError as error:
+                reason = str(error) or type(error).__name__
+            except TimeoutError:
+                raise BadFile(f"The download took more than {DOWNLOAD_SECONDS} seconds.") from None
+            except (httpx.HTTPError, httpx.InvalidURL, ValueError, OverflowError, ExceptionGroup) as error:
+                # httpx leaves some mistakes in hosts and ports to the libraries below it.
+                raise BadFile(f"The download failed; check the URL: {error}") from None
+            if pause is not None:
+                await asyncio.sleep(min(float(asked), LONGEST_PAUSE_SECONDS) if asked.isdecimal() else pause)
+        raise BadFile(f"The download failed: {reason}")
+
+    async def may_differ(self, entry: Entry, size_bytes: int) -> bool:
+        return False
+
+
+async def _write(chunks: AsyncIterator[bytes], target: Path, max_bytes: int, head: bytes = b"") -> Path:
+    with target.open("wb") as file:
+        file.write(head)
+        async for chunk in chunks:
+            check_size(file.tell() + len(chunk), max_bytes)
+            file.write(chunk)
+    return target
+
+
+def _is_named_like_a_picture(name: str) -> bool:
+    """Such a file is sent whatever it holds, so that the report says why it is missing."""
+    return (mimetypes.guess_type(f"file{PurePosixPath(name).suffix}", strict=False)[0] or "").startswith("image/")

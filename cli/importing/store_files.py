@@ -1,0 +1,163 @@
+"""Stores the files of a source, several at once, and reports on them in the source's order."""
+
+import asyncio
+import hashlib
+from collections import deque
+from collections.abc import Mapping, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+from uuid import uuid4
+
+from cli.importing.entry import BadFile, Entry, NoPicture, Source
+from cli.importing.report import Outcome, Report
+from cli.push.find_files import NO_PDF, format_of
+from cli.push.send_files import HOPELESS_STATUSES, UPLOADS_AT_ONCE, WAIT_SECONDS
+from common.domain.labels import checked_key, checked_metadata, checked_tags
+from common.errors import InvalidParameter
+from common.formats import Format
+from image_processor_client import AsyncClient, Image, NotFinished, ProcessingFailed, Refused
+
+# How many files may overtake a slow one. This bounds the memory.
+AHEAD = 256
+
+Done = Literal["imported", "replaced", "there already"]
+
+
+@dataclass(frozen=True, slots=True)
+class ImportOptions:
+    """`renditions`: steps by name. `link`: the steps of the report's links. `verify`: fetch and compare what is there already.
+    `replace`: do that too, and give the key to a file that differs. `pdf`: also store PDFs."""
+
+    renditions: Mapping[str, str]
+    link: str
+    tags: Sequence[str]
+    key_prefix: str
+    verify: bool
+    replace: bool = False
+    pdf: bool = False
+
+
+class Storing:
+    """`owner`: the caller, if their lists would otherwise show everybody's images. `scratch`: a folder for downloads."""
+
+    def __init__(self, client: AsyncClient, owner: str | None, source: Source, options: ImportOptions, scratch: Path) -> None:
+        self._client, self._owner, self._source, self._options, self._scratch = client, owner, source, options, scratch
+        self._free = asyncio.Semaphore(UPLOADS_AT_ONCE)
+
+    async def run(self, report: Report) -> None:
+        """Raises the errors that don't concern a single file, in a group."""
+        begun: deque[asyncio.Task[Outcome]] = deque()
+        try:
+            async with asyncio.TaskGroup() as tasks, aclosing(self._source.entries()) as entries:
+                async for entry in entries:
+                    begun.append(tasks.create_task(self._import(entry)))
+                    if len(begun) >= AHEAD:
+                        report.note(await begun.popleft())
+                while begun:
+                    report.note(await begun.popleft())
+        finally:
+            for task in begun:
+                if not task.cancelled() and not task.exception():
+                    report.note(task.result())
+
+    async def _import(self, entry: Entry) -> Outcome:
+        key, image_id = self._options.key_prefix + entry.key, ""
+        if entry.error:
+            return Outcome("skipped" if entry.is_skipped else "failed", key, error=entry.error)
+        if not entry.address:
+            return Outcome("without a picture", key)
+        old: Image | None = None
+        try:
+            async with self._free:
+                old = await self._holder(key)
+                image, done = await self._store(entry, key, old)
+                image_id = image["id"]
+                if image["status"] != "completed":
+                    await self._client.wait(image_id, WAIT_SECONDS)
+                link = await self._client.link(image_id, self._options.link)
+        except NoPicture as skipped:
+            return Outcome("without a picture", key, is_pdf=skipped.is_pdf)
+        except (OSError, BadFile, InvalidParameter, Refused, ProcessingFailed, NotFinished) as error:
+            if isinstance(error, Refused) and (error.status in HOPELESS_STATUSES or error.slug == "quota-exceeded"):
+                raise
+            reason = (error.strerror if isinstance(error, OSError) else None) or str(error)
+            if old and self._options.replace and not image_id:
+                state = "Not replaced yet." if isinstance(error, NotFinished) else "Not replaced; the old picture is kept."
+                return Outcome("failed", key, old["id"], error=f"{state} {reason}")
+            return Outcome("failed", key, image_id, error=reason)
+        if old and done == "replaced":
+            return Outcome(done, key, image_id, link, warning=f"replaced; the old image {old['id']} stays, without a key")
+        return Outcome(done, key, image_id, link, warning=entry.warning if done == "imported" else "")
+
+    async def _holder(self, key: str) -> Image | None:
+        # A source's copy goes when its origin's file does, so it doesn't count.
+        found = [image async for image in self._client.images(owner=self._owner, key=checked_key(key)) if not image.get("is_copy")]
+        return found[0] if found else None
+
+    async def _store(self, entry: Entry, key: str, old: Image | None) -> tuple[Image, Done]:
+        """`old`: the image that has the key."""
+        is_compared = self._options.verify or self._options.replace
+        if old and not is_compared and not await self._source.may_differ(entry, old["size_bytes"]):
+            return old, "there already"
+        scratch = self._scratch / uuid4().hex
+        try:
+            file = await self._source.fetch(entry, scratch)
+            if not self._options.pdf and await asyncio.to_thread(format_of, file) is Format.PDF:
+                raise BadFile(NO_PDF)
+            if not old:
+                return await self._upload(entry, key, file), "imported"
+            if (sha256 := await asyncio.to_thread(_sha256, file)) == old["sha256"]:
+                return old, "there already"
+            if not self._options.replace:
+                raise BadFile(
+                    f"Another picture has this key: the image {old['id']}. Add --replace to update it, or use --key-prefix."
+                )
+            new = await self._begun(old, sha256) or await self._upload(entry, key, file, replace=True)
+            return await self._taken_over(new, key), "replaced"
+        finally:
+            scratch.unlink(missing_ok=True)
+
+    async def _upload(self, entry: Entry, key: str, file: Path, *, replace: bool = False) -> Image:
+        """A replacement has no tags or metadata of its own, so it gets those that the old image has when the key passes."""
+        return await self._client.upload(
+            file,
+            filename=entry.filename,
+            processing=None if self._options.renditions else "none",
+            renditions=self._options.renditions,
+            priority="low" if self._options.renditions or replace else None,
+            key=key,
+            replace=replace,
+            tags=None if replace else checked_tags([*self._options.tags, *entry.tags]),
+            metadata=None if replace else checked_metadata(entry.metadata),
+        )
+
+    async def _begun(self, old: Image, sha256: str) -> Image | None:
+        """Returns the replacement that an interrupted run has left waiting. Deletes those that have failed since."""
+        begun = None
+        for image in [each async for each in self._client.images(owner=self._owner, sha256=sha256)]:
+            if image["replaces"] != old["id"] or image["status"] == "completed":
+                continue
+            if image["status"] == "failed":
+                await self._client.delete(image["id"])
+            else:
+                begun = image
+        return begun
+
+    async def _taken_over(self, new: Image, key: str) -> Image:
+        """Waits until a worker has read the new picture, and returns it with its key. Deletes it if it fails."""
+        try:
+            new = await self._client.wait(new["id"], WAIT_SECONDS)
+        except ProcessingFailed:
+            await self._client.delete(new["id"])
+            raise
+        holder = new if new["key"] == key else await self._holder(key)
+        if not holder or holder["sha256"] != new["sha256"]:
+            raise BadFile("Somebody else is replacing this picture too. Run the same command again if this file should win.")
+        return holder
+
+
+def _sha256(path: Path) -> str:
+    with path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()

@@ -1,0 +1,198 @@
+"""Sends many pictures at once, and writes their results."""
+
+import asyncio
+import mimetypes
+import re
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import cast
+from uuid import uuid4
+
+from cli.push.find_files import NO_PDF, Source, format_of, is_taken
+from cli.push.notes import Made, Notes, Owner
+from cli.push.report import Report
+from common.domain.image import DEFAULT_NAME
+from common.domain.labels import folded
+from common.domain.rendition import FailureCode
+from common.formats import Format
+from image_processor_client import AsyncClient, Image, NotFinished, ProcessingFailed, Refused, Result
+
+# Enough to keep a dozen workers busy. The HTTP library takes longer for each request if there are more connections.
+PICTURES_AT_ONCE = 16
+# The service gives up uploads that are too slow. With more of them at once, each would be slower.
+UPLOADS_AT_ONCE = 8
+WAIT_SECONDS = 600.0
+# After these errors, every other picture would get the same one.
+HOPELESS_STATUSES = (401, 403, 429, 502, 503, 504)
+HOPELESS_SLUGS = ("quota-exceeded", "validation")
+
+
+class Pushing:
+    """The options of a push. `renditions`: what to make from each picture, by name. `again`: also make what is there already.
+    `pdf`: also send PDFs."""
+
+    def __init__(
+        self,
+        client: AsyncClient,
+        out: Path,
+        renditions: Mapping[str, str],
+        notes: Notes,
+        report: Report,
+        *,
+        again: bool,
+        tags: Sequence[str] = (),
+        pdf: bool = False,
+    ) -> None:
+        self._client, self._out, self._renditions = client, out, renditions
+        self._notes, self._report, self._again = notes, report, again
+        self._uploads = asyncio.Semaphore(UPLOADS_AT_ONCE)
+        self._tags, self._pdf = tags, pdf
+        self._latest: dict[str, asyncio.Event] = {}
+
+    async def run(self, sources: Iterator[Source]) -> None:
+        """Raises the client's errors that don't concern a single picture, in a group. What was done until then is noted."""
+
+        async def take_next() -> None:
+            for source in sources:
+                await self._push_in_order(source)
+                # Files without a picture don't wait for anything, and there may be thousands in a row.
+                await asyncio.sleep(0)
+
+        async with asyncio.TaskGroup() as tasks:
+            for _ in range(PICTURES_AT_ONCE):
+                tasks.create_task(take_next())
+
+    async def _push_in_order(self, source: Source) -> None:
+        """Files whose results could get the same name are sent at once, but take their names in the order of finding."""
+        stem = re.sub(r"(-\d+)+$", "", folded(str(source.relative_path.parent / source.relative_path.stem)))
+        earlier = self._latest.get(stem)
+        self._latest[stem] = done = asyncio.Event()
+        await self._push(source, earlier)
+        if earlier:
+            await earlier.wait()
+        done.set()
+        if self._latest[stem] is done:
+            del self._latest[stem]
+
+    async def _push(self, source: Source, earlier: asyncio.Event | None) -> None:
+        """Sends a picture if it is one, and tells what became of it."""
+        started = time.monotonic()
+        try:
+            if source.error:
+                raise source.error
+            kind = format_of(source.path)
+            if not source.is_named and (not is_taken(kind, pdf=self._pdf) or self._notes.owner_of(source.path)):
+                self._report.note_no_picture(source.path, is_pdf=kind is Format.PDF)
+                return
+            if kind is Format.PDF and not self._pdf:
+                self._report.note_failed(source.path, NO_PDF, "415")
+                return
+            fingerprint = _fingerprint(source)
+            self._notes.follow(source.path, fingerprint)
+            versions = {name: fingerprint + steps for name, steps in self._renditions.items()}
+            there = {} if self._again else await self._there(source, versions)
+            missing = {name: version for name, version in versions.items() if name not in there}
+            if not missing:
+                self._report.note_done_before(source.path, there)
+                return
+            made = await self._make(source, missing, earlier)
+            self._report.note_done(source.path, there | made, time.monotonic() - started)
+        except OSError as error:
+            self._report.note_failed(source.path, error.strerror or str(error))
+        except (Refused, ProcessingFailed) as error:
+            if isinstance(error, Refused) and (error.status in HOPELESS_STATUSES or error.slug in HOPELESS_SLUGS):
+                raise
+            # The next attempt needs a new image. But a damaged file would only fail again, and leave another failed image.
+            if isinstance(error, Refused) or error.code != FailureCode.CORRUPT_IMAGE:
+                self._notes.forget_upload(source.path)
+            self._report.note_failed(source.path, error.detail, str(error.status) if isinstance(error, Refused) else error.code)
+        except NotFinished as error:
+            self._report.note_failed(source.path, f"{error} Run the same command again to fetch it.")
+
+    async def _there(self, source: Source, versions: Mapping[str, str]) -> dict[str, Made]:
+        """Returns the results of earlier runs. With tags, only those whose image could be given them."""
+        there = {name: made for name, version in versions.items() if (made := self._notes.result(source.path, name, version))}
+        if not self._tags:
+            return there
+        tagged = {image_id for image_id in {made.image_id for made in there.values()} if image_id and await self._tag(image_id)}
+        return {name: made for name, made in there.items() if made.image_id in tagged}
+
+    async def _tag(self, image_id: str) -> bool:
+        """Adds the tags that an image lacks. Returns False if it is gone."""
+        try:
+            tags = (await self._client.get(image_id))["tags"]
+        except Refused as error:
+            if error.slug != "not-found":
+                raise
+            return False
+        if missing := [tag for tag in self._tags if tag not in tags]:
+            await self._client.update(image_id, tags=tags + missing)
+        return True
+
+    async def _make(self, source: Source, versions: Mapping[str, str], earlier: asyncio.Event | None) -> dict[str, Made]:
+        """Asks the service for these renditions, and writes them after `earlier` is set."""
+        image = await self._image(source, versions)
+        parts = {name: await self._client.save(image["id"], self._notes.parts / uuid4().hex, name) for name in versions}
+        if earlier:
+            await earlier.wait()
+        targets = {}
+        for name, version in versions.items():
+            # From here to the end, no other task runs. So no other picture takes the same name.
+            result = cast(Result, image["renditions"][name]["result"])
+            target = self._target(source, name, result["content_type"])
+            target.parent.mkdir(parents=True, exist_ok=True)
+            self._notes.reserve(target, source.path, name)
+            targets[name] = Made(parts[name].replace(target), image["id"], result["url"])
+            self._notes.note_link(targets[name], version)
+            self._notes.note_content(target, version)
+            self._notes.note_result(target, source.path, name, version)
+        self._notes.forget_upload(source.path)
+        return targets
+
+    async def _image(self, source: Source, versions: Mapping[str, str]) -> Image:
+        """Uploads the picture, if that wasn't done before, and waits until it is processed."""
+        version = "\n\n".join([*(f"{name}\n{version}" for name, version in versions.items()), *self._tags])
+        if self._again:
+            self._notes.forget_upload(source.path)
+        key, image_id = self._notes.upload(source.path, version)
+        if image_id is not None:
+            try:
+                return await self._client.wait(image_id, WAIT_SECONDS)
+            except Refused as error:
+                # It was deleted, or belongs to another user or service.
+                if error.slug != "not-found":
+                    raise
+        async with self._uploads:
+            image = await self._client.upload(
+                source.path, renditions={name: self._renditions[name] for name in versions}, idempotency_key=key, tags=self._tags
+            )
+        self._notes.note_image(source.path, image["id"])
+        return await self._client.wait(image["id"], WAIT_SECONDS)
+
+    def _target(self, source: Source, name: str, content_type: str) -> Path:
+        """Returns the file for a result. Adds a number to its name if that would replace any file but its own unedited result."""
+        folder = self._out if list(self._renditions) == [DEFAULT_NAME] else self._out / name
+        preferred = folder / source.relative_path
+        if content_type == Format.ICO:
+            # Python knows icons by another content type.
+            preferred = preferred if preferred.suffix.lower() == ".ico" else preferred.with_suffix(".ico")
+        elif mimetypes.guess_type(preferred.name, strict=False)[0] != content_type:
+            preferred = preferred.with_suffix(mimetypes.guess_extension(content_type, strict=False) or preferred.suffix)
+        target, number = preferred, 1
+        while not self._may_write(target, source, name):
+            number += 1
+            target = preferred.with_stem(f"{preferred.stem}-{number}")
+        return target
+
+    def _may_write(self, target: Path, source: Source, name: str) -> bool:
+        owner = self._notes.owner_of(target)
+        if owner is None:
+            return not target.exists()
+        return owner == Owner.of(source.path, name) and (self._again or not self._notes.is_edited(target))
+
+
+def _fingerprint(source: Source) -> str:
+    """Returns a text that changes with the file and its relative path. With the steps after it, it is a version in the notes."""
+    file = source.path.stat()
+    return f"{file.st_size}\n{file.st_mtime_ns}\n{str(source.relative_path)!a}\n"

@@ -1,0 +1,226 @@
+"""The gateway's side of a render call.
+
+A file that doesn't travel with its request is stored under the key of a direct upload that has no ticket. So every release's sweep
+removes what a crash leaves.
+"""
+
+import asyncio
+import hashlib
+from collections.abc import Coroutine
+from contextlib import suppress
+from contextvars import Context
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, overload
+from uuid import uuid4
+
+from structlog.contextvars import get_contextvars
+
+from common.adapters.redis.render_queue import RedisCallQueue
+from common.adapters.render_calls import queue as messages
+from common.adapters.render_calls.queue import MAX_FILE_BYTES, ROOM_BYTES, CallQueue, Measure, NoReply, Outage, Picture, Request
+from common.adapters.render_calls.worker_side import serve_queue
+from common.adapters.sql.render_queue import SqlCallQueue
+from common.domain.image import RawObject
+from common.domain.rendition import Failure
+from common.domain.ticket import INCOMING
+from common.errors import Unavailable
+from common.observability.telemetry import log
+from common.observability.tracing import traceparent
+from common.ports.blob_store import BlobStore, Bucket
+from common.ports.render_calls import (
+    AnyReply,
+    AnyRequest,
+    MeasureReply,
+    MeasureRequest,
+    RenderedPicture,
+    RenderHandler,
+    RenderReply,
+    RenderRequest,
+)
+from common.ports.renderer import Measured
+
+# If two workers die during the same request, the request may be the cause.
+ATTEMPTS = 2
+PROBE_SECONDS = 1.0
+REPORT_SECONDS = 1.0
+# A report counts for this long, so the requests of a gateway that has died drop out.
+REPORT_VALID_SECONDS = 10.0
+
+
+class RemoteRenderCalls:
+    """Sends render calls to workers in other processes. `timeout_seconds`: how long a call waits for its reply."""
+
+    def __init__(self, redis: RedisCallQueue, table: SqlCallQueue, blobs: BlobStore, timeout_seconds: float) -> None:
+        self._redis = redis
+        self._table = table
+        self._blobs = blobs
+        self._timeout_seconds = timeout_seconds
+        self._free_bytes = ROOM_BYTES
+        # Runs while calls go through the table.
+        self._probing: asyncio.Task[None] | None = None
+        self._cleanups: set[asyncio.Task[None]] = set()
+        self._process_id = uuid4()
+        self._queued = 0
+        # Runs while requests are queued.
+        self._reporting: asyncio.Task[None] | None = None
+
+    async def close(self) -> None:
+        loops = [task for task in (self._probing, self._reporting) if task]
+        for task in loops:
+            task.cancel()
+        await asyncio.gather(*self._cleanups, *loops, return_exceptions=True)
+        await self._redis.close()
+
+    @overload
+    async def call(self, request: RenderRequest) -> RenderReply: ...
+    @overload
+    async def call(self, request: MeasureRequest) -> MeasureReply: ...
+    async def call(self, request: AnyRequest) -> AnyReply:
+        key = f"{INCOMING}{uuid4()}"
+        stored: RawObject | None = None
+        try:
+            async with asyncio.timeout(self._timeout_seconds):
+                reply = await self._with_file_in_redis(request)
+                if reply is None and not isinstance(request.original, RawObject):
+                    stored = await asyncio.to_thread(_describe, key, request.original)
+                    await self._blobs.put(Bucket.RAW, key, request.original, "application/octet-stream", durable=False)
+                    request = replace(request, original=stored)
+                reply = reply or await self._through_redis(request) or await self._through(self._table, request)
+        except TimeoutError:
+            raise Unavailable("workers", f"no reply to a render call in {self._timeout_seconds:g} s") from None
+        finally:
+            if stored:
+                self._clean_up(self._blobs.delete(Bucket.RAW, key))
+        if isinstance(reply, Outage):
+            raise Unavailable(reply.service, reply.reason)
+        return reply
+
+    async def serve(self, handle: RenderHandler, processes: int, stop: asyncio.Event) -> None:
+        await asyncio.gather(*(serve_queue(queue, self._blobs, handle, processes, stop) for queue in (self._redis, self._table)))
+
+    def report_queued(self, count: int) -> None:
+        self._queued = count
+        if count and (self._reporting is None or self._reporting.done()):
+            self._reporting = asyncio.create_task(self._report(), context=Context())
+
+    async def _report(self) -> None:
+        """Writes to the table, which also works without Redis. A queue that empties within REPORT_SECONDS costs no query."""
+        reported = 0
+        while self._queued or reported:
+            await asyncio.sleep(REPORT_SECONDS)
+            if self._queued or reported:
+                reported = self._queued
+                with suppress(Unavailable):
+                    await self._table.report_queued(self._process_id, reported, REPORT_VALID_SECONDS)
+
+    async def waiting(self) -> int:
+        count = await self._table.count()
+        with suppress(Unavailable):
+            count += await self._redis.count()
+        return count
+
+    async def _with_file_in_redis(self, request: AnyRequest) -> AnyReply | Outage | None:
+        """Sends the request and its file through Redis. Returns None if the file has to go through the store."""
+        file = request.original
+        if isinstance(file, RawObject) or self._probing:
+            return None
+        size_bytes = len(file) if isinstance(file, bytes) else file.stat().st_size
+        if size_bytes > min(MAX_FILE_BYTES, self._free_bytes):
+            return None
+        self._free_bytes -= size_bytes
+        try:
+            return await self._through_redis(request, file if isinstance(file, bytes) else await asyncio.to_thread(file.read_bytes))
+        finally:
+            self._free_bytes += size_bytes
+
+    async def _through_redis(self, request: AnyRequest, file: bytes = b"") -> AnyReply | Outage | None:
+        """Sends the request through Redis. Returns None if the call has to go through the table."""
+        if not self._probing:
+            try:
+                return await self._through(self._redis, request, file)
+            except Unavailable as error:
+                self._probing = self._probing or asyncio.create_task(self._wait_for_redis(error.reason), context=Context())
+        return None
+
+    async def _wait_for_redis(self, reason: str) -> None:
+        log.warning("Redis carries no render calls, so they go through the database, which is slower", reason=reason)
+        while True:
+            await asyncio.sleep(PROBE_SECONDS)
+            with suppress(Unavailable):
+                if await self._redis.has_workers():
+                    break
+        self._probing = None
+        log.info("render calls go through Redis again")
+
+    async def _through(self, queue: CallQueue, request: AnyRequest, file: bytes = b"") -> AnyReply | Outage:
+        """Sends the request through the queue, and again if its worker is lost. Raises Unavailable only if the queue has failed."""
+        account = hashlib.blake2b(repr(request.account).encode(), digest_size=8).hexdigest()
+        message = messages.encode(_message_of(request), file)
+        for _ in range(ATTEMPTS):
+            call_id = uuid4()
+            reply: bytes | NoReply = NoReply.WAITING
+            try:
+                await queue.add(call_id, account, message, self._timeout_seconds)
+                while reply is NoReply.WAITING:
+                    reply = await queue.collect(call_id)
+            finally:
+                if not isinstance(reply, bytes):
+                    self._clean_up(queue.remove(call_id))
+            if isinstance(reply, bytes):
+                return _reply_in(reply)
+            log.warning("a worker was lost during a render call")
+        return Outage(service="workers", reason=f"{ATTEMPTS} workers were lost during one render call")
+
+    def _clean_up(self, removal: Coroutine[Any, Any, None]) -> None:
+        """Runs the removal in the background. If it fails, the call expires, or the sweep removes the file."""
+
+        async def remove() -> None:
+            with suppress(Unavailable):
+                await removal
+
+        task = asyncio.create_task(remove())
+        self._cleanups.add(task)
+        task.add_done_callback(self._cleanups.discard)
+
+
+def _describe(key: str, file: bytes | Path) -> RawObject:
+    if isinstance(file, bytes):
+        return RawObject(key, len(file), hashlib.sha256(file).hexdigest())
+    with file.open("rb") as opened:
+        sha256 = hashlib.file_digest(opened, "sha256").hexdigest()
+        return RawObject(key, opened.tell(), sha256)
+
+
+def _message_of(request: AnyRequest) -> Request | Measure:
+    original = request.original if isinstance(request.original, RawObject) else None
+    request_id = get_contextvars().get("request_id")
+    if isinstance(request, MeasureRequest):
+        return Measure(
+            asks="measure",
+            account=request.account,
+            original=original,
+            page=request.page,
+            request_id=request_id,
+            traceparent=traceparent(),
+        )
+    return Request(
+        account=request.account,
+        original=original,
+        processing=request.processing,
+        large_key=request.large_key,
+        marks=request.marks,
+        is_quick=request.is_quick,
+        cpu_seconds=request.cpu_seconds,
+        request_id=request_id,
+        traceparent=traceparent(),
+    )
+
+
+def _reply_in(data: bytes) -> AnyReply | Outage:
+    reply, content = messages.decode(data)
+    if isinstance(reply, Measured | Failure | Outage):
+        return reply
+    if isinstance(reply, Picture) and len(content) in (0, reply.rendered.size_bytes):
+        return RenderedPicture(rendered=reply.rendered, made_at=reply.made_at, content=content or None)
+    return Outage(service="workers", reason="a render call has an unreadable reply")

@@ -1,0 +1,133 @@
+"""The worker's side of a render call."""
+
+import asyncio
+from contextlib import suppress
+from uuid import UUID
+
+from structlog.contextvars import bind_contextvars
+
+from common.adapters.render_calls.queue import (
+    LEASE_SECONDS,
+    MAX_FILE_BYTES,
+    CallQueue,
+    Measure,
+    Message,
+    Outage,
+    Picture,
+    Request,
+    Taken,
+    decode,
+    encode,
+)
+from common.domain.variant import Variant
+from common.errors import Unavailable
+from common.observability.telemetry import log
+from common.observability.tracing import span
+from common.ports.blob_store import BlobStore, Bucket
+from common.ports.render_calls import AnyRequest, MeasureRequest, RenderedPicture, RenderHandler, RenderRequest
+
+# A worker whose processes are busy takes this many more calls, but only from accounts that it isn't serving yet.
+SPARE_CALLS = 2
+# A busy worker waits this long before it takes a spare call, so that an idle worker can take it first.
+SPARE_DELAY_SECONDS = 0.025
+
+
+async def serve_queue(queue: CallQueue, blobs: BlobStore, handle: RenderHandler, processes: int, stop: asyncio.Event) -> None:
+    """Passes the calls of one queue to `handle` until `stop` is set. See `RenderCalls.serve`."""
+    accounts: dict[asyncio.Task[None], str] = {}
+    stopping = asyncio.create_task(stop.wait())
+    arrival = asyncio.create_task(queue.wait())
+    try:
+        while not stop.is_set():
+            accounts = {task: account for task, account in accounts.items() if not task.done()}
+            is_busy = len(accounts) >= processes
+            if is_busy and (await asyncio.wait(accounts, timeout=SPARE_DELAY_SECONDS, return_when=asyncio.FIRST_COMPLETED))[0]:
+                continue
+            if arrival.done():
+                arrival = asyncio.create_task(queue.wait())
+            if len(accounts) < processes + SPARE_CALLS and (
+                taken := await _take(queue, {*accounts.values()} if is_busy else set())
+            ):
+                accounts[asyncio.create_task(_serve_call(queue, blobs, handle, taken))] = taken.account
+            else:
+                # With a free process and an empty queue, the end of a call changes nothing.
+                await asyncio.wait([stopping, arrival, *(accounts if is_busy else ())], return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.gather(*accounts)
+    finally:
+        for task in (stopping, arrival, *accounts):
+            task.cancel()
+        await asyncio.wait([stopping, arrival, *accounts])
+
+
+async def _take(queue: CallQueue, skipped_accounts: set[str]) -> Taken | None:
+    try:
+        return await queue.take(skipped_accounts)
+    except Unavailable as error:
+        log.debug("no render call taken", reason=error.reason)
+        return None
+
+
+async def _serve_call(queue: CallQueue, blobs: BlobStore, handle: RenderHandler, taken: Taken) -> None:
+    renewing = asyncio.create_task(_renew(queue, taken.call_id))
+    try:
+        try:
+            await _render_and_reply(queue, blobs, handle, taken)
+        except Unavailable as error:
+            # If the queue itself has failed, the lease ends and the gateway sends the request again.
+            log.warning("render call not served", service=error.service, reason=error.reason)
+    except Exception:  # noqa: BLE001 - one call's fault must not end the others
+        log.exception("render call failed")
+    finally:
+        renewing.cancel()
+
+
+async def _render_and_reply(queue: CallQueue, blobs: BlobStore, handle: RenderHandler, taken: Taken) -> None:
+    message, file = decode(taken.message)
+    if not isinstance(message, Request | Measure):
+        await queue.reply(taken.call_id, encode(Outage(service="workers", reason="a render call has an unreadable request")))
+        return
+    bind_contextvars(request_id=message.request_id)
+    request = _request_in(message, file)
+    with span("render call", "consumer", message.traceparent):
+        try:
+            result = await handle(request)
+            reply: Message
+            if not isinstance(result, RenderedPicture):
+                reply = result
+            else:
+                reply = Picture(rendered=result.rendered, made_at=result.made_at)
+                if (content := result.content) and isinstance(request, RenderRequest):
+                    if queue.carries_files and len(content) <= MAX_FILE_BYTES and await _has_replied(queue, taken, reply, content):
+                        return
+                    whole = content + Variant.of(request.large_key, result.rendered, result.made_at).trailer
+                    await blobs.put(Bucket.PROCESSED, request.large_key, whole, result.rendered.content_type, durable=False)
+        except Unavailable as error:
+            reply = Outage(service=error.service, reason=error.reason)
+        await queue.reply(taken.call_id, encode(reply))
+
+
+def _request_in(message: Request | Measure, file: bytes) -> AnyRequest:
+    if isinstance(message, Measure):
+        return MeasureRequest(account=message.account, original=message.original or file, page=message.page)
+    return RenderRequest(
+        account=message.account,
+        original=message.original or file,
+        processing=message.processing,
+        large_key=message.large_key,
+        marks=message.marks,
+        is_quick=message.is_quick,
+        cpu_seconds=message.cpu_seconds,
+    )
+
+
+async def _has_replied(queue: CallQueue, taken: Taken, picture: Picture, content: bytes) -> bool:
+    with suppress(Unavailable):
+        return await queue.reply(taken.call_id, encode(picture, content))
+    return False
+
+
+async def _renew(queue: CallQueue, call_id: UUID) -> None:
+    while True:
+        await asyncio.sleep(LEASE_SECONDS / 4)
+        with suppress(Unavailable):
+            await queue.renew(call_id)

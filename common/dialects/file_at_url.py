@@ -1,0 +1,56 @@
+"""Finds the file that a whole URL shows, in any dialect and on any of the service's hosts. It checks no signature."""
+
+from urllib.parse import urlsplit
+
+from common.dialects import cloudinary, imgproxy, thumbor
+from common.dialects.imgix.url import proxied_address
+from common.dialects.imgproxy.info import INFO
+from common.dialects.url_parser import CLOUDINARY, IMGPROXY, PREFIXES, THUMBOR, UrlParser
+from common.domain.source import NO_PICTURE, PREFIX, SourcePath, path_in
+from common.domain.source_addresses import locate
+from common.errors import ImageNotFound, InvalidParameter
+
+
+def file_at(parser: UrlParser, url: str, base_url: str) -> SourcePath:
+    """Returns the file of a URL, or of a path alone. `base_url`: the service's, which may have a path.
+
+    Raises ImageNotFound if the URL is no source's, and InvalidParameter if it can't be read."""
+    path, sources = _gateway_path(parser, url, base_url), parser.sources
+    if path.startswith(PREFIX):
+        name, _, within = path.removeprefix(PREFIX).partition("/")
+        if not within.rpartition("/")[2]:
+            raise InvalidParameter(
+                "url", "names no file. A purge takes no wildcard and no folder, so purge each picture by its own URL"
+            )
+        if (named := sources.get(name)) is None:
+            raise ImageNotFound(NO_PICTURE)
+        if address := proxied_address(within):
+            return locate([named, *(each for each in sources.values() if each is not named)], address, is_signed=True)
+        return path_in(named, within)
+    if path.startswith(CLOUDINARY):
+        return parser.cloud_file(cloudinary.split(path.removeprefix(CLOUDINARY)))
+    if path.startswith(IMGPROXY):
+        within = path.removeprefix(IMGPROXY).removeprefix(parser.imgproxy.path_prefix)
+        read = imgproxy.parse_info if within.startswith(INFO) else imgproxy.parse
+        options = read("/" + within.removeprefix(INFO).partition("/")[2], parser.imgproxy)
+    elif path.startswith(THUMBOR):
+        options = thumbor.parse(path.removeprefix(THUMBOR).partition("/")[2], parser.thumbor)
+    else:
+        raise ImageNotFound(NO_PICTURE)
+    return locate(sources.values(), options.address, is_signed=True)
+
+
+def _gateway_path(parser: UrlParser, url: str, base_url: str) -> str:
+    """Returns the path as it is on the gateway's own host. Any unknown host counts as that one, because it may be a CDN's."""
+    try:
+        parts = urlsplit(url)
+    except ValueError:
+        parts = None
+    if parts is None or parts.scheme not in ("", "http", "https") or not parts.path.startswith("/"):
+        raise InvalidParameter("url", "must be a picture's whole URL, as in https://images.example.com/s/shop/shoes/red.jpg")
+    if root := parser.hosts.get((parts.hostname or "").removesuffix(".")):
+        return root + parts.path.removeprefix("/")
+    below = urlsplit(base_url).path.rstrip("/")
+    path = parts.path.removeprefix(below) if parts.path.startswith(f"{below}/") else parts.path
+    is_at_root = not path.startswith(PREFIXES) and parser.imgproxy_shape.match(path)
+    return IMGPROXY + path.removeprefix("/") if is_at_root else path

@@ -1,0 +1,356 @@
+"""Bounds what a URL without a signature can ask for, in any dialect: which steps, and which sizes.
+
+A request within the bounds stays as it is. Any other gets the shape that it asks for, at the largest size that the original allows.
+"""
+
+import math
+from collections import Counter
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from fractions import Fraction
+from itertools import takewhile
+
+from common.dialects import Original, UrlOptions
+from common.dialects.imgix.names import OPT_IN
+from common.dialects.imgproxy import names as imgproxy_names
+from common.domain.processing import Effort, Processing
+from common.domain.step_arguments import MAX_SIDE
+from common.domain.steps import STEPS, Crop, Fit, Margin, Pad, Resize, Rotate, Step, Text, Trim, Watermark
+from common.domain.steps.plugin import PluginStep
+from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded
+from common.formats import Format, Size
+
+# A canvas may have so many times the original's pixels, and its sides so many times the original's longer one.
+CANVAS_FACTOR = 2
+# So many pixels cost little, however few the original has. A narrow logo needs them to be padded to a square.
+CHEAP_CANVAS_PIXELS = 1_000_000
+# An SVG has no pixels that could bound a result.
+MAX_DRAWN_SIDE = 2048
+
+_SIZING = Resize, Crop, Pad, Margin
+# What a source's `unsigned` may name. A watermark isn't among them, because its address could lie in a private source.
+FURTHER_STEPS = tuple(
+    sorted(
+        {name for name, step in STEPS.items() if step not in (*_SIZING, Watermark)}
+        | {"max-bytes", *OPT_IN.values(), *imgproxy_names.OPT_IN.values()}
+    )
+)
+# One option of a dialect leads to either step.
+_IMPLIED = {"mirror": "flip", "grayscale": "saturation"}
+
+_SAMPLE = Original(Format.PNG, (1200, 800), frames=2)
+_WHOLE = Fraction(1)
+
+Exact = tuple[Fraction, Fraction]
+"""A size before it is rounded to pixels."""
+
+
+def check_unsigned(options: UrlOptions, allowed: Collection[str] = ()) -> None:
+    """Raises SignatureNeeded, which names what needs a signature. It needs no picture, so a refused request fetches none.
+
+    `allowed`: the source's `unsigned`."""
+    _refuse(needing_signature(options, allowed))
+
+
+def needing_signature(options: UrlOptions, allowed: Collection[str] = ()) -> list[str]:
+    """Returns the options or steps that an unsigned request may not have."""
+    names = [name for name in options.signed_only if not _is_allowed(name, allowed)]
+    if not (names or options.is_preset or options.is_checked):
+        # The steps may fit the real picture, and are checked then.
+        with suppress(InvalidProcessing, InvalidParameter):
+            names = _signed_only(options.processing(_SAMPLE), allowed)
+    return names
+
+
+def bounded(processing: Processing, original: Original, widths: tuple[int, ...], allowed: Collection[str] = ()) -> Processing:
+    """Returns what an unsigned request gets. `widths`: those that a result may have, ascending; empty for any.
+
+    Raises SignatureNeeded as `check_unsigned` does, and InvalidProcessing if a step doesn't fit the picture."""
+    _refuse(_signed_only(processing, allowed))
+    return within_sizes(processing, original, widths)
+
+
+def within_sizes(processing: Processing, original: Original, widths: tuple[int, ...]) -> Processing:
+    """Does what `bounded` does, but takes any step."""
+    # Plugins' steps at the end get the bounded picture. Their sizes can't be scaled, so they are only checked.
+    last = len([*takewhile(lambda step: isinstance(step, PluginStep), reversed(processing.steps))])
+    first, plugins = processing.steps[: len(processing.steps) - last], processing.steps[len(processing.steps) - last :]
+    result = _scaled_down(replace(processing, steps=first), original, widths)
+    if any(isinstance(step, PluginStep) for step in processing.steps):
+        result = replace(result, steps=(*result.steps, *plugins))
+        _check_plugins(result, original)
+    return result
+
+
+def _check_plugins(processing: Processing, original: Original) -> None:
+    """Refuses a plugin's step that enlarges the picture more than a canvas may."""
+    before = original.size
+    for step, after in processing.sizes(before):
+        if isinstance(step, PluginStep) and (after[0] > before[0] or after[1] > before[1]):
+            fits = max(after) <= MAX_DRAWN_SIDE if original.kind.is_drawn else _canvas_scale(_fractions(after), original.size) >= 1
+            _refuse([] if fits else [f"{step.name} with a result of {after[0]} × {after[1]} pixels"])
+        before = after
+
+
+def _scaled_down(processing: Processing, original: Original, widths: tuple[int, ...]) -> Processing:
+    steps = processing.steps
+    if original.kind.is_drawn:
+        return replace(processing, steps=_drawn_steps(steps, original, widths))
+    trim = next((index for index, step in enumerate(steps) if isinstance(step, Trim)), len(steps))
+    is_sized_later = any(isinstance(step, Resize) for step in steps[trim:])
+    known = _bounded_steps(steps[:trim], original, () if is_sized_later else widths)
+    rest = _after_trim(steps[trim:], _size_after(known, original.size), original.size, widths if is_sized_later else ())
+    # A zoom may not enlarge the picture either.
+    known = [replace(step, down=True) if isinstance(step, Resize) and step.zoom else step for step in known]
+    return replace(processing, steps=(*known, *rest))
+
+
+def _drawn_steps(steps: tuple[Step, ...], original: Original, widths: tuple[int, ...]) -> tuple[Step, ...]:
+    """Bounds the steps for an SVG, which may be enlarged up to MAX_DRAWN_SIDE."""
+    trim = next((index for index, step in enumerate(steps) if isinstance(step, Trim)), len(steps))
+    before, rest = steps[:trim], steps[trim:]
+    is_sized_later = any(isinstance(step, Resize) for step in rest)
+    if not any(isinstance(step, _SIZING) for step in before):
+        known = [*[Resize(width=MAX_DRAWN_SIDE, height=MAX_DRAWN_SIDE)] * (max(original.size) > MAX_DRAWN_SIDE), *before]
+    else:
+        known = _bounded_steps(before, original, () if is_sized_later else widths)
+    size = _size_after(known, original.size)
+    if is_sized_later:
+        return *known, *_drawn_after_trim(rest, size, widths)
+    return *known, *_after_trim(rest, size, (MAX_DRAWN_SIDE // CANVAS_FACTOR,) * 2, ())
+
+
+def _drawn_after_trim(steps: tuple[Step, ...], size: Size, widths: tuple[int, ...]) -> list[Step]:
+    """What a trim leaves may have any shape, so each resize gets both sides."""
+
+    def margins(steps: Sequence[Step]) -> int:
+        return sum(max(step.left + step.right, step.top + step.bottom) for step in steps if isinstance(step, Margin))
+
+    asked = _size_after(steps, size)[0]
+    longest = max(side or 0 for step in steps if isinstance(step, Resize | Pad) for side in (step.width, step.height))
+    scale = min(_listed_scale(asked, Fraction(asked), widths), Fraction(MAX_DRAWN_SIDE, longest + margins(steps)))
+    scaled = _shrunk(steps, size, scale)
+    room = max(1, MAX_DRAWN_SIDE - margins(scaled))
+    return [
+        replace(step, width=min(step.width or room, room), height=min(step.height or room, room), down=False)
+        if isinstance(step, Resize)
+        else step
+        for step in scaled
+    ]
+
+
+def _bounded_steps(given: tuple[Step, ...], original: Original, widths: tuple[int, ...]) -> list[Step]:
+    if not any(isinstance(step, _SIZING) for step in given):
+        return [*given]
+    steps: list[Step] = []
+    asked = actual = original.size
+    is_drawn = original.kind.is_drawn
+    stages = _stages([*given] if is_drawn else _tightened(Processing(steps=given), original.size), original.size)
+    for stage in stages:
+        exact = _exact_sizes(stage, asked)
+        limits = [_canvas_scale(size, original.size) for step, size in zip(stage, exact, strict=True) if step.adds_alpha]
+        if is_drawn:
+            limits = [MAX_DRAWN_SIDE / max(size) for size in exact if isinstance(stage[0], Resize)]
+        elif isinstance(stage[0], Resize):
+            limits += [actual[0] / exact[0][0], actual[1] / exact[0][1]]
+        after = _size_after(stage, asked)
+        scale = min([_listed_scale(after[0], exact[-1][0], widths) if stage is stages[-1] else _WHOLE, *limits])
+        steps += stage if scale == 1 and actual == asked else _scaled(stage, exact, actual, scale)
+        asked, actual = after, _size_after(steps, original.size)
+    return steps
+
+
+def _after_trim(steps: tuple[Step, ...], size: Size, original: Size, widths: tuple[int, ...]) -> list[Step]:
+    """Only the worker learns what a trim leaves of `size`. So no resize may enlarge, and all lengths shrink by one factor."""
+    asked = _size_after(steps, size)[0]
+    pads = [step for step in steps if isinstance(step, Pad)]
+    limits = [_canvas_scale(_fractions((pad.width, pad.height)), original) for pad in pads]
+    before = size
+    for step in steps:
+        if isinstance(step, Resize) and not (step.down and pads):
+            scales = [Fraction(own, side) for own, side in zip(before, (step.width, step.height), strict=True) if side]
+            limits.append(max(scales) if step.fit is Fit.FIT else min(scales))
+            break
+        before = step.size_after(before)
+    scale = min([_listed_scale(asked, Fraction(asked), widths), *limits])
+    while not _has_small_margins(scaled := _shrunk(steps, size, scale), size, original):
+        scale /= 2
+    return scaled
+
+
+def _shrunk(steps: tuple[Step, ...], size: Size, scale: Fraction) -> list[Step]:
+    def side(length: int) -> int:
+        return min(_side(length * scale), MAX_SIDE)
+
+    shrunk: list[Step] = []
+    for step in steps:
+        match step:
+            case Resize(width=width, height=height):
+                shrunk.append(replace(step, width=width and side(width), height=height and side(height), down=True))
+            case Crop():
+                width, height = min(side(step.width), size[0]), min(side(step.height), size[1])
+                x, y = min(round(step.x * scale), size[0] - width), min(round(step.y * scale), size[1] - height)
+                shrunk.append(Crop(width=width, height=height, x=x, y=y))
+            case Pad():
+                shrunk.append(_canvas(step, size, (side(step.width), side(step.height))))
+            case Margin():
+                top, right, bottom, left = (round(each * scale) for each in (step.top, step.right, step.bottom, step.left))
+                shrunk.append(Margin(top=top, right=right, bottom=bottom, left=left))
+            case Text():
+                shrunk.append(step.scaled(scale))
+            case _:
+                shrunk.append(step)
+        size = shrunk[-1].size_after(size)
+    return shrunk
+
+
+def _has_small_margins(steps: list[Step], size: Size, original: Size) -> bool:
+    """Whether each margin keeps the canvas within its bounds, whatever shape the trim leaves."""
+    for step in steps:
+        if isinstance(step, Resize):
+            size = min(size[0], step.width or size[0]), min(size[1], step.height or size[1])
+        else:
+            size = (step.width, step.height) if isinstance(step, Pad | Crop) else step.size_after(size)
+        if isinstance(step, Margin) and step.adds_alpha and _canvas_scale(_fractions(size), original) < 1:
+            return False
+    return True
+
+
+def _signed_only(processing: Processing, allowed: Collection[str]) -> list[str]:
+    """A further step may come once, or a URL could multiply its cost."""
+    names = [step.name for step in processing.steps if not isinstance(step, _SIZING)]
+    names += ["max-bytes"] * bool(processing.max_bytes) + ["effort"] * (processing.effort is not Effort.NORMAL)
+    refused = [name for name in names if not _is_allowed(name, allowed)]
+    return refused or [f"{name} more than once" for name, count in Counter(names).items() if count > 1]
+
+
+def _is_allowed(name: str, allowed: Collection[str]) -> bool:
+    return name.replace("_", "-") in allowed or _IMPLIED.get(name, name) in allowed
+
+
+def _refuse(names: Sequence[str]) -> None:
+    if names:
+        raise SignatureNeeded(names)
+
+
+def _tightened(processing: Processing, original: Size) -> list[Step]:
+    """Gives a canvas that is too large the least size of its shape that holds the picture, so that the empty room shrinks first."""
+    steps: list[Step] = []
+    before = original
+    for index, (step, _) in enumerate(processing.sizes(original)):
+        after = step.size_after(before)
+        # An enlarged picture is scaled back later, and its canvas with it.
+        back = min(_WHOLE, Fraction(original[0], before[0]), Fraction(original[1], before[1]))
+        # A later crop or resize counts on the size that was asked for.
+        is_needed = any(isinstance(later, Crop | Resize) for later in processing.steps[index:])
+        is_too_large = step.adds_alpha and _canvas_scale(_fractions(after), original) < back
+        steps.append(_tight(step, before, after) if is_too_large and not is_needed else step)
+        before = steps[-1].size_after(before)
+    return steps
+
+
+def _tight(step: Step, picture: Size, canvas: Size) -> Step:
+    scale = max(Fraction(picture[0], canvas[0]), Fraction(picture[1], canvas[1]))
+    return _canvas(step, picture, (_side(canvas[0] * scale), _side(canvas[1] * scale)))
+
+
+def _stages(steps: list[Step], size: Size) -> list[list[Step]]:
+    """Splits the steps before each resize, because a resize can scale all that follows it.
+
+    Unless a resize follows the first crops, one that keeps the size is added there."""
+    crops = next((index for index, step in enumerate(steps) if not isinstance(step, Crop)), len(steps))
+    if steps and not any(isinstance(step, Resize) for step in steps[crops : crops + 1]):
+        steps = [*steps[:crops], Resize(width=_size_after(steps[:crops], size)[0]), *steps[crops:]]
+    stages: list[list[Step]] = []
+    for step in steps:
+        if isinstance(step, Resize) or not stages:
+            stages.append([])
+        stages[-1].append(step)
+    return stages
+
+
+def _exact_sizes(stage: list[Step], size: Size) -> list[Exact]:
+    """Returns the size after each step. Rounded sizes won't do: scaled up from 10 × 7, a picture of 3 : 2 would be distorted."""
+    sizes: list[Exact] = []
+    for step in stage:
+        after = step.size_after(size)
+        if isinstance(step, Resize) and step.fit is Fit.FIT:
+            scales = [Fraction(side, own) for side, own in zip((step.width, step.height), size, strict=True) if side]
+            scale = min(scales + [_WHOLE] * step.down)
+            sizes.append((size[0] * scale, size[1] * scale))
+        elif isinstance(step, Margin):
+            sizes.append((sizes[-1][0] + step.left + step.right, sizes[-1][1] + step.top + step.bottom))
+        elif isinstance(step, _SIZING) or (isinstance(step, PluginStep) and after != size):
+            sizes.append(_fractions(after))
+        else:
+            sizes.append(sizes[-1][::-1] if isinstance(step, Rotate) and step.degrees != 180 else sizes[-1])
+        size = after
+    return sizes
+
+
+def _canvas_scale(canvas: Exact, original: Size) -> Fraction:
+    """Returns the largest factor by which the canvas may be scaled."""
+    pixels = max(CANVAS_FACTOR * original[0] * original[1], CHEAP_CANVAS_PIXELS)
+    longest = min(CANVAS_FACTOR * max(original), MAX_SIDE)
+    return min(longest / max(canvas), Fraction(math.sqrt(pixels / (canvas[0] * canvas[1]))))
+
+
+def _listed_scale(width: int, exact: Fraction, widths: tuple[int, ...]) -> Fraction:
+    """Returns the factor that takes a result to the next listed width, or to the largest."""
+    if not widths or width in widths:
+        return _WHOLE
+    return next((listed for listed in widths if listed > width), widths[-1]) / exact
+
+
+def _scaled(stage: list[Step], exact: list[Exact], size: Size, scale: Fraction) -> list[Step]:
+    """Returns the steps with all their lengths scaled, for a picture that has this size before them."""
+    steps: list[Step] = []
+    for step, unscaled in zip(stage, exact, strict=True):
+        width, height = _side(unscaled[0] * scale), _side(unscaled[1] * scale)
+        match step:
+            case Resize():
+                fit = Fit.FILL if step.fit is Fit.FILL else Fit.STRETCH
+                steps.append(replace(step, width=width, height=height, fit=fit, down=False))
+            case Crop():
+                width, height = min(width, size[0]), min(height, size[1])
+                x, y = min(round(step.x * scale), size[0] - width), min(round(step.y * scale), size[1] - height)
+                steps.append(Crop(width=width, height=height, x=x, y=y))
+            case Text():
+                steps.append(step.scaled(scale))
+            case _:
+                steps.append(_canvas(step, size, (width, height)))
+        size = steps[-1].size_after(size)
+    return steps
+
+
+def _canvas(step: Step, picture: Size, canvas: Size) -> Step:
+    """Returns the pad or margin for another size of the canvas."""
+    if isinstance(step, Margin):
+        left, right = _shared(canvas[0] - picture[0], step.left, step.right)
+        top, bottom = _shared(canvas[1] - picture[1], step.top, step.bottom)
+        return Margin(top=top, right=right, bottom=bottom, left=left)
+    return replace(step, width=max(canvas[0], picture[0]), height=max(canvas[1], picture[1])) if isinstance(step, Pad) else step
+
+
+def _shared(room: int, first: int, second: int) -> tuple[int, int]:
+    """Divides the room in the ratio of two margins."""
+    if room <= 0 or not (first or second):
+        return 0, 0
+    part = room * first // (first + second)
+    return part, room - part
+
+
+def _size_after(steps: Sequence[Step], size: Size) -> Size:
+    for step in steps:
+        size = step.size_after(size)
+    return size
+
+
+def _fractions(size: Size) -> Exact:
+    return Fraction(size[0]), Fraction(size[1])
+
+
+def _side(length: Fraction) -> int:
+    """Rounds half up, as a resize does."""
+    return max(1, int(length + Fraction(1, 2)))

@@ -1,0 +1,90 @@
+"""Checks an upload's header: its format and size, before the upload is accepted."""
+
+import os
+from pathlib import Path
+from typing import BinaryIO, overload
+
+from common.errors import UnsupportedMedia
+from common.formats import Format, Limits, sniff
+from common.formats.header import FileBytes, Header
+from common.formats.header_readers import READERS, read_header
+from common.formats.unsupported import NAMED_BY
+
+WINDOW_BYTES = 64 * 1024
+
+
+class FileWindow:
+    """Lets the readers of headers index a file on disk like bytes. With mmap, all that they touch would stay in the gateway's
+    memory, and for a PNG or GIF that is the whole file.
+
+    Keeps the part that was read last, because readers take a few bytes at a time. Blocks."""
+
+    def __init__(self, file: BinaryIO) -> None:
+        self._descriptor = file.fileno()
+        self._size = os.fstat(self._descriptor).st_size
+        self._start, self._window = 0, b""
+
+    def __len__(self) -> int:
+        return self._size
+
+    @overload
+    def __getitem__(self, index: int, /) -> int: ...
+    @overload
+    def __getitem__(self, index: slice, /) -> bytes: ...
+    def __getitem__(self, index: int | slice, /) -> int | bytes:
+        if isinstance(index, int):
+            at = index - self._start
+            return self._window[at] if 0 <= at < len(self._window) else self[index : index + 1][0]
+        start, stop, _ = index.indices(self._size)
+        if stop <= start:
+            return b""
+        if start < self._start or stop > self._start + len(self._window):
+            self._start, self._window = start, os.pread(self._descriptor, max(stop - start, WINDOW_BYTES), start)
+        return self._window[start - self._start : stop - self._start]
+
+
+# A few milliseconds. common/formats/header.py says what a step is.
+QUICK_STEPS = 8000
+# The search for a JPEG's next marker counts no steps, so its input is limited instead. Cameras write less before the pixels.
+QUICK_JPEG_BYTES = 128 * 1024
+
+
+def inspect(source: bytes | Path, limits: Limits) -> Header:
+    """Returns what the picture is. Raises UnsupportedMedia or TooLarge. Blocks, so call it in a thread."""
+    if not (len(source) if isinstance(source, bytes) else source.stat().st_size):
+        raise UnsupportedMedia("The file is empty. Send the whole picture.")
+    if isinstance(source, bytes):
+        return _summary(read_header(source, limits))
+    with source.open("rb") as file:
+        return _summary(read_header(FileWindow(file), limits))
+
+
+def inspect_quickly(content: bytes, limits: Limits) -> Header | None:
+    """Does what `inspect` does in a few milliseconds at most, so it may run on the event loop.
+
+    Returns None if the file needs more work or seems damaged; then `inspect` decides. Raises TooLarge."""
+    kind = sniff(content[:NAMED_BY])
+    if kind is None:
+        return None
+    try:
+        return _summary(READERS[kind](_QuickBytes(kind, content[:QUICK_JPEG_BYTES] if kind is Format.JPEG else content, limits)))
+    except (_OutOfStepsError, UnsupportedMedia):
+        return None
+
+
+class _OutOfStepsError(Exception):
+    """Not an UnsupportedMedia, because readers ignore that in optional parts, such as the orientation."""
+
+
+class _QuickBytes(FileBytes):
+    _spent = 0
+
+    def spend(self, steps: int = 1) -> None:
+        self._spent += steps
+        if self._spent > QUICK_STEPS:
+            raise _OutOfStepsError
+
+
+def _summary(found: Header) -> Header:
+    """Leaves out what decoders need, which can take megabytes while the upload waits."""
+    return Header(kind=found.kind, size=found.size, orientation=found.orientation, frames=found.frames, loops=found.loops)

@@ -1,0 +1,176 @@
+"""The worker's ends of its fork server (see forking.py) and of its render processes (see child.py)."""
+
+import asyncio
+import os
+import signal
+import socket
+import sys
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+from typing import Self
+
+from common.errors import Unavailable
+from common.observability.telemetry import CHILDREN_OUTGROWN
+from worker.pool.files import Files
+from worker.pool.fork_server import REQUEST
+from worker.pool.memory import PrivateMemory
+from worker.pool.render_process import MESSAGE_BYTES, OUTGROWN, REST, STARTED, Outcome
+from worker.pool.responses import parse_response
+
+# How long a fork server may take to load the decoders, and to end.
+START_SECONDS = 60
+STOP_SECONDS = 5
+# Children get only the environment variables that begin like this.
+INHERITED = ("PYTHON", "PILLOW_", "LD_", "DYLD_", "MALLOC_", "LANG", "LC_")
+
+
+class ForkServer:
+    """When it ends, its render processes end too."""
+
+    def __init__(self, process: asyncio.subprocess.Process, requests: socket.socket) -> None:
+        self._process = process
+        self._requests = requests
+        self._numbers = count()
+        self._is_killed = False
+
+    @classmethod
+    async def start(cls, module: str, fonts_dir: Path | None, models_dir: Path | None = None) -> Self:
+        """Doesn't wait until it has loaded the decoders and `module`. Raises Unavailable."""
+        environment = {name: value for name, value in os.environ.items() if name.startswith(INHERITED)}
+        environment["PYTHONPATH"] = os.pathsep.join(sys.path)
+        # Blocks of up to a kilobyte would go into a cache that doesn't overwrite them (see `keep_freed_memory`).
+        environment["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=0"
+        arguments = module, str(fonts_dir) if fonts_dir else None, str(models_dir) if models_dir else None
+        command = sys.executable, "-P", "-c", f"from worker.pool.fork_server import serve_forks; serve_forks(*{arguments!r})"
+        try:
+            ours, theirs = socket.socketpair()
+            with ours, theirs:
+                process = await asyncio.create_subprocess_exec(
+                    *command, stdin=theirs.fileno(), env=environment, start_new_session=True
+                )
+                requests = socket.socket(fileno=ours.detach())
+        except OSError as error:
+            raise Unavailable("renderer", f"cannot start child processes: {error}") from error
+        requests.settimeout(STOP_SECONDS)  # a send waits only if hundreds of requests are unread
+        return cls(process, requests)
+
+    @property
+    def pid(self) -> int:
+        return self._process.pid
+
+    @property
+    def is_lost(self) -> bool:
+        return self._is_killed or self._process.returncode is not None
+
+    def fork(self, channel: socket.socket) -> int:
+        """Asks for a render process that serves `channel`, and returns its number. If the server is lost, nobody serves it."""
+        number = next(self._numbers)
+        try:
+            socket.send_fds(self._requests, [REQUEST.pack(number)], [channel.fileno()])
+        except OSError:
+            self.kill()
+        return number
+
+    def end(self, number: int) -> None:
+        """Kills a render process."""
+        if self._requests.fileno() >= 0 and not self.is_lost:
+            try:
+                self._requests.sendall(REQUEST.pack(number))
+            except OSError:
+                self.kill()
+
+    def kill(self) -> None:
+        if not self.is_lost:
+            self._is_killed = True
+            with suppress(ProcessLookupError):
+                self._process.kill()
+
+    async def stop(self) -> None:
+        """The server ends its render processes first. If it doesn't end in time, it is killed."""
+        self._requests.close()
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._process.wait(), STOP_SECONDS)
+        self.kill()
+        await self._process.wait()
+
+
+class RenderProcess:
+    """Renders for one owner, for all its life."""
+
+    def __init__(self, server: ForkServer, owner: str) -> None:
+        self.owner = owner
+        self.renders = 0
+        self.is_sandboxed = True
+        self.memory: PrivateMemory | None = None
+        self._server = server
+        self._unread = b""
+        self._has_rested = False
+        self._channel, theirs = socket.socketpair()
+        self._channel.setblocking(False)
+        with theirs:
+            self._number = server.fork(theirs)
+
+    def end(self) -> None:
+        self._channel.close()
+        self._server.end(self._number)
+
+    def rest(self) -> None:
+        """Lets an idle process release the memory that it keeps for its next picture."""
+        if not self._has_rested:
+            self._has_rested = True
+            with suppress(OSError):  # its next request finds out
+                self._channel.send(REST)
+
+    async def begins(self, request: bytes, files: Files) -> bool:
+        """Sends the arguments of `render_in_child`, and returns whether the process has begun with them."""
+        self.renders += 1
+        self._has_rested = False
+        try:
+            with suppress(ConnectionError):  # the responses say why
+                socket.send_fds(self._channel, [request], files.descriptors)
+            if self.memory is None and not await self._starts():
+                return False
+            response = await self.response(START_SECONDS)
+        except (EOFError, BlockingIOError, TimeoutError):
+            return False
+        self.is_sandboxed &= response is not False
+        return isinstance(response, bool)
+
+    async def response(self, seconds: float) -> Outcome | int:
+        """Returns the next response, or the exit code if the process has ended.
+
+        Raises TimeoutError, and EOFError if the process has ended with its fork server."""
+        line = await self._line(seconds)
+        if line.startswith(OUTGROWN):
+            CHILDREN_OUTGROWN.inc()
+        try:
+            return parse_response(line.removeprefix(OUTGROWN))
+        except ValueError:
+            return -signal.SIGKILL  # it is killed now for its invalid response
+
+    async def _starts(self) -> bool:
+        """The first line can be trusted, because the process hasn't read a picture yet."""
+        try:
+            line = await self._line(START_SECONDS)
+        except (EOFError, TimeoutError):
+            self._server.kill()  # it has ended, or it hangs
+            return False
+        if line.startswith(STARTED):
+            self.memory = PrivateMemory(int(line.removeprefix(STARTED)))
+        return self.memory is not None
+
+    async def _line(self, seconds: float) -> bytes:
+        async with asyncio.timeout(seconds):
+            while b"\n" not in self._unread and len(self._unread) < MESSAGE_BYTES and (more := await self._receive()):
+                self._unread += more
+        if not self._unread:
+            raise EOFError
+        line, _, self._unread = self._unread.partition(b"\n")
+        return line
+
+    async def _receive(self) -> bytes:
+        try:
+            return await asyncio.get_running_loop().sock_recv(self._channel, MESSAGE_BYTES)
+        except ConnectionResetError:
+            return b""
