@@ -9,7 +9,7 @@ from uuid import uuid4
 import httpx
 
 from common.config.settings import Settings
-from common.runtime.loopback import DIRECT
+from common.runtime.connections import DIRECT
 from tests.support.keycloak_realm import KeycloakRealm
 
 # Longer than a benchmark, so that Keycloak checks no password while CPU time is counted.

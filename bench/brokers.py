@@ -25,7 +25,7 @@ from bench.results import show, write_results
 from bench.running import Running, running
 from bench.services import NotRunning
 from bench.systems import OurSystem
-from common.adapters.kafka.topics import PARTITIONS
+from common.adapters.kafka.cluster import PARTITIONS
 from common.config.settings import load
 from tests.support.pictures import jpeg, photo
 

@@ -31,7 +31,7 @@ from bench.running import Running, running
 from bench.visits import BEHIND_SECONDS, ask, check
 from common.config.settings import load as load_settings
 from common.resources import IMAGES
-from common.runtime.loopback import DIRECT
+from common.runtime.connections import DIRECT
 from tests.support.pictures import jpeg, photo
 
 Figures = dict[str, float]

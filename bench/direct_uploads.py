@@ -23,7 +23,7 @@ from bench.results import show, write_results
 from bench.running import Running, running
 from common.config.settings import load
 from common.resources import IMAGES
-from common.runtime.loopback import DIRECT
+from common.runtime.connections import DIRECT
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.pictures import photo_jpeg
 

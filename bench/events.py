@@ -21,12 +21,12 @@ from rich.table import Table
 
 from bench.results import show, write_results
 from bench.running import Running, rss_bytes, running
-from common.adapters.redis.notifier import CHANNEL
+from common.adapters.redis.status_cache import CHANNEL
 from common.domain.job import Job
 from common.domain.rendition import Result
 from common.ports import Stores
+from common.runtime.connections import DIRECT
 from common.runtime.http_server import allow_open_files
-from common.runtime.loopback import DIRECT
 from gateway.limits import MAX_STREAMS
 from tests.support.builders import image
 from tests.support.databases import opened

@@ -33,7 +33,7 @@ from bench.load import Load, Plan
 from bench.results import show, write_results
 from bench.running import Running, cpu_seconds_by_process, rss_bytes, running
 from common.resources import IMAGES
-from common.runtime.loopback import DIRECT
+from common.runtime.connections import DIRECT
 from tests.support.pictures import jpeg, photo
 from tests.support.polling import wait_until
 from tests.support.stack import Process

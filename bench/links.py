@@ -29,7 +29,7 @@ from bench.results import show, write_results
 from bench.running import Running, running
 from common.domain.link import link_path
 from common.resources import IMAGES
-from common.runtime.loopback import DIRECT
+from common.runtime.connections import DIRECT
 from tests.support.pictures import jpeg, photo
 from tests.support.polling import wait_until
 from tests.support.stack import Process, free_port

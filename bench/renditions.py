@@ -21,7 +21,7 @@ from bench.installed import OURS, PEERS
 from bench.results import show, write_results
 from bench.running import Running, running
 from common.resources import IMAGES
-from common.runtime.loopback import DIRECT
+from common.runtime.connections import DIRECT
 from tests.support.pictures import jpeg, photo
 
 SIZE = 4000, 3000

@@ -19,7 +19,7 @@ import httpx
 from bench import processes
 from bench.services import own_names, server_processes
 from common.config.settings import load
-from common.runtime.loopback import DIRECT
+from common.runtime.connections import DIRECT
 from tests.support.polling import wait_until
 from tests.support.stack import PROGRAM, Process, free_port
 

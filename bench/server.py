@@ -28,7 +28,7 @@ from bench.scale_rows import fill_folders, fill_sqlite
 from common.adapters.sql.migrate import upgrade
 from common.ports.blob_store import Bucket
 from common.resources import IMAGES
-from common.runtime.loopback import DIRECT
+from common.runtime.connections import DIRECT
 from tests.support.pictures import jpeg, photo
 from tests.support.polling import wait_until
 from tests.support.stack import PROGRAM, Process, free_port

@@ -23,7 +23,7 @@ from bench.processes import listening
 from common.adapters.sql.database import Database
 from common.config.settings import Settings
 from common.ports.blob_store import Bucket
-from common.runtime.loopback import DIRECT
+from common.runtime.connections import DIRECT
 from common.wiring import migrate, sql_stores
 
 # The tests use the higher numbers.

@@ -8,10 +8,9 @@ from dataclasses import replace
 import httpx
 
 from cli.embedded.settings import service_using
-from cli.errors import RequestFailed, WrongUsage
+from cli.messages import RequestFailed, WrongUsage
 from common.config.settings import Settings
-from common.runtime.loopback import DIRECT
-from common.runtime.tls import trusting_also
+from common.runtime.connections import DIRECT, trusting_also
 from image_processor_client import ApiKey, AsyncClient, ClientCredentials, ImageProcessorError, Password, Refused
 from image_processor_client.login import KEY_VARIABLE, key_from_environment
 from image_processor_client.service import NOT_ACCEPTED

@@ -13,15 +13,15 @@ import uvicorn
 from starlette.types import ASGIApp, Receive, Scope, Send
 from uvicorn.supervisors import Multiprocess
 
-from cli.scratch import scratch_folder
+from cli.running import scratch_folder
 from common.config.settings import Settings
 from common.errors import NotMigrated, Unavailable
 from common.observability.loop_errors import log_loop_error
 from common.observability.telemetry import configure_logging, log
 from common.observability.tracing import exporting
+from common.runtime.connections import is_loopback
 from common.runtime.freed_memory import releasing_freed_memory
 from common.runtime.http_server import allow_open_files, copies_of, listen, measured_lag, server_config
-from common.runtime.loopback import is_loopback
 from common.runtime.plugins import load_plugins, plugin_names
 from common.usecases.guard_database import MAKE_KEY, DatabaseGuard
 from common.wiring import open_ports

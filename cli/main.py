@@ -18,10 +18,10 @@ from typer.core import TyperGroup
 
 from cli import client_commands, copying, legacy_commands, models, webhooks
 from cli.client_commands import OUT, PROCESSING
-from cli.errors import FORESEEN, last_words
 from cli.failed import command
 from cli.installation import DATA, configure_logging, quiet_settings, settings_for, signing_settings
 from cli.keys import command as keys
+from cli.messages import FORESEEN, last_words
 from cli.renditions import command as renditions
 from cli.running import run
 from common.domain.link import canonical_linked, with_bars
@@ -188,7 +188,7 @@ def doctor(
     failed. If POSTGRES_URL isn't set, and DATA_DIR belongs to `serve` or a running `standalone`, that is checked, with the
     `--source` options of its last start."""
     from cli.doctor.command import run_doctor, running_embedded_folder
-    from cli.embedded.source_record import with_all_sources
+    from cli.embedded.source_options import with_all_sources
 
     settings = with_all_sources(quiet_settings(data or running_embedded_folder()), source or [], public_source or [])
     if not asyncio.run(run_doctor(settings, as_json=as_json)):

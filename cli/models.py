@@ -19,7 +19,7 @@ from uuid import uuid4
 
 import typer
 
-from cli.errors import RequestFailed
+from cli.messages import RequestFailed
 from common.runtime import face_models
 from common.runtime.face_models import ModelFile, are_installed
 

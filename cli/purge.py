@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import typer
 
 from cli.api_client import Login, check_login, connect
-from cli.errors import RequestFailed
+from cli.messages import RequestFailed
 from cli.push.command import service_address
 from cli.running import finishes
 from common.config.settings import Settings

@@ -17,8 +17,8 @@ from cli.embedded.one_process import address_of, running_service
 from cli.embedded.served_folder import is_served
 from cli.embedded.settings import embedded_settings, on_free_port, only_user_of, service_using
 from cli.embedded.source_options import how_to_see
-from cli.errors import RequestFailed
 from cli.gateway import SWITCH_SECONDS
+from cli.messages import RequestFailed
 from cli.push import push
 from cli.push.report import Report
 from common.config.settings import Settings

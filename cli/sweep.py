@@ -5,9 +5,8 @@ from datetime import timedelta
 
 import typer
 
-from cli.errors import RequestFailed
 from cli.installation import run_with_ports
-from cli.text import counted
+from cli.messages import RequestFailed, counted
 from common.config.settings import Settings
 from common.ports import Ports
 from worker.upkeep.sweep import Findings, sweep

@@ -5,9 +5,8 @@ from uuid import UUID
 
 import typer
 
-from cli.errors import RequestFailed
 from cli.installation import DATA, quiet_settings, run_with_ports
-from cli.text import counted, printable
+from cli.messages import RequestFailed, counted, printable
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 
 if TYPE_CHECKING:

@@ -7,9 +7,8 @@ from uuid import UUID
 
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
-from common.domain.image import Image, Priority
+from common.domain.image import Image, Priority, Retention
 from common.domain.rendition import FailureCode, ImageStatus, Rendition
-from common.domain.retention import Retention
 
 IMAGES = "/api/v1/images"
 WEBHOOKS = "/api/v1/webhooks"

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from common.errors import Unavailable
-from common.ports.client import Client
+from common.ports.work_limits import Client
 from common.runtime.coalescer import Coalescer, Key, Value
 
 LONGEST_WAIT_SECONDS = 20.0

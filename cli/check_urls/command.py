@@ -15,8 +15,7 @@ import typer
 from cli.check_urls.access_log import Request, requests_in
 from cli.check_urls.recognise import recognised
 from cli.check_urls.verdicts import Judge
-from cli.errors import WrongUsage
-from cli.text import counted, printable
+from cli.messages import WrongUsage, counted, printable
 from common.config.settings import Settings
 from common.dialects.url_parser import UrlParser
 

@@ -10,7 +10,7 @@ from cli.check_urls.trials import STAND_IN, Trial, beginning_of
 from common.config.settings import Settings
 from common.dialects import Original
 from common.dialects.imgix.names import OPT_IN
-from common.dialects.imgproxy import names as imgproxy_names
+from common.dialects.imgproxy import option_syntax as imgproxy_names
 from common.dialects.unsigned_sizes import FURTHER_STEPS
 from common.dialects.url_parser import CLOUDINARY, NO_CLOUD, ParsedRequest
 from common.domain.image import Upload
@@ -28,7 +28,7 @@ from common.errors import (
 )
 from common.formats import Format
 from gateway.images.add_rendition import expected_bytes
-from gateway.links.verify_link import seconds_left
+from gateway.links.check_link import seconds_left
 from gateway.middleware import MAX_ADDRESS_BYTES
 from gateway.state import rendition_policy
 

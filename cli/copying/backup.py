@@ -23,8 +23,7 @@ from cli.copying.folder import BLOBS, DATABASE, file_errors, mark_bucket_shared,
 from cli.copying.progress import Progress
 from cli.embedded.served_folder import LINK_KEY, RECORD, make_private
 from cli.embedded.settings import LOCK, UNFINISHED_BACKUP, service_using
-from cli.errors import RequestFailed
-from cli.text import counted
+from cli.messages import RequestFailed, counted
 from common.adapters.files.store import BACKUP_ID, holding_deleted, open_held
 from common.adapters.sql.snapshot import Snapshot, StoredObject, copy_database, open_snapshot
 from common.errors import Unavailable, WrongConfiguration

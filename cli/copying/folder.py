@@ -10,7 +10,7 @@ import typer
 from cli.embedded.served_folder import recorded_settings
 from cli.embedded.server_settings import configured_settings, data_folder
 from cli.embedded.settings import check_is_whole
-from cli.errors import RequestFailed
+from cli.messages import RequestFailed
 from common.config.storage import SHARED_BUCKET
 from common.errors import WrongConfiguration
 

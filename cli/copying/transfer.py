@@ -22,8 +22,7 @@ from cli.copying.folder import BLOBS, DATABASE, file_errors, mark_bucket_shared,
 from cli.copying.progress import Progress
 from cli.embedded.served_folder import LINK_KEY, TRANSFERRED
 from cli.embedded.settings import LOCK
-from cli.errors import RequestFailed
-from cli.text import counted, printable
+from cli.messages import RequestFailed, counted, printable
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.snapshot import Snapshot, StoredObject, open_snapshot
 from common.adapters.sql.transfer import Target, open_target

@@ -26,10 +26,9 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.origin import Origin
 from common.ports.renderer import INSTALL_MODELS
+from common.runtime.connections import DIRECT, is_loopback, trusting, trusting_also
 from common.runtime.face_models import are_installed
-from common.runtime.loopback import DIRECT, is_loopback
 from common.runtime.plugins import plugin_names
-from common.runtime.tls import trusting, trusting_also
 from common.usecases.guard_database import CARRY_KEY_OVER, MAKE_KEY
 from common.wiring import open_ports
 

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
-from cli.embedded.source_record import record_sources
+from cli.embedded.source_options import record_sources
 from common.config.settings import Settings
 from common.errors import Unavailable
 from common.observability.telemetry import log

@@ -12,9 +12,8 @@ from uuid import UUID
 
 import typer
 
-from cli.errors import RequestFailed, WrongUsage
 from cli.installation import DATA, quiet_settings, run_with_ports
-from cli.text import counted, printable
+from cli.messages import RequestFailed, WrongUsage, counted, printable
 from common.domain.job import Job, image_of
 from common.domain.rendition import FailureCode
 

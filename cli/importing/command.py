@@ -8,10 +8,10 @@ from tempfile import TemporaryDirectory
 import typer
 
 from cli.api_client import Login, check_login, connect
-from cli.errors import RequestFailed, WrongUsage
 from cli.importing.entry import Source
 from cli.importing.report import open_report
 from cli.importing.store_files import ImportOptions, Storing
+from cli.messages import RequestFailed, WrongUsage
 from cli.push.command import EXIT_FAILED, EXIT_STOPPED, check_steps, service_address
 from cli.running import finishes
 from common.config.settings import Settings

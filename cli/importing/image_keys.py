@@ -11,7 +11,7 @@ from urllib.parse import unquote
 
 from cli.importing.cells import composed
 from cli.importing.entry import Entry
-from cli.text import escaped
+from cli.messages import escaped
 
 # Leaves room for a prefix in the 512 characters of a key.
 LONGEST_MADE_KEY = 400

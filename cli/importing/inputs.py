@@ -12,18 +12,17 @@ from pathlib import Path, PurePosixPath
 
 import httpx
 
-from cli.errors import RequestFailed, WrongUsage
 from cli.importing.columns import ListOptions
 from cli.importing.entry import BadFile, Entry, NoPicture, Source
 from cli.importing.responses import check_size, content, get
 from cli.importing.url_lists import read_list
+from cli.messages import RequestFailed, WrongUsage
 from cli.push.find_files import find, format_of, is_left_out, is_taken
 from common.config.settings import Settings
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.formats import Format, sniff
 from common.ports.blob_store import Blob, BlobStore, Bucket
-from common.runtime.loopback import DIRECT
-from common.runtime.tls import trusting_also
+from common.runtime.connections import DIRECT, trusting_also
 
 SILENCE_SECONDS = 30
 DOWNLOAD_SECONDS = 300

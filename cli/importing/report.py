@@ -13,8 +13,7 @@ from typing import Literal, NamedTuple, TextIO
 import typer
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeRemainingColumn
 
-from cli.errors import WrongUsage
-from cli.text import counted, escaped, printable
+from cli.messages import WrongUsage, counted, escaped, printable
 
 HEADER = "key,id,link,error"
 # How often a log gets a line of progress.

@@ -11,13 +11,13 @@ from itertools import chain, islice, repeat
 from pathlib import Path
 from typing import NamedTuple, TextIO
 
-from cli.errors import WrongUsage
 from cli.importing import cloudinary
 from cli.importing.cells import ENDING, URL, column_name, trimmed
 from cli.importing.columns import USUAL_PRODUCTS, Columns, ListOptions, columns_of, shop_metadata
 from cli.importing.entry import Entry
 from cli.importing.image_keys import Picture, with_keys
 from cli.importing.rows import Rows
+from cli.messages import WrongUsage
 
 # How many lines of title may stand above the header.
 HEAD_LINES = 100

@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from cli.errors import RequestFailed, WrongUsage
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.keys.add_api_key import add_api_key, check_api_key
-from cli.text import printable
+from cli.messages import RequestFailed, WrongUsage, printable
 from common.domain.api_key import NAME, PREFIX, ApiKey
 from common.domain.principal import Role, subject_of
 from common.errors import InvalidParameter, WrongConfiguration

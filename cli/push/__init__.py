@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from pathlib import Path
 
-from cli.errors import RequestFailed, WrongUsage
+from cli.messages import RequestFailed, WrongUsage
 from cli.push.find_files import find
 from cli.push.notes import open_notes
 from cli.push.report import Report

@@ -9,7 +9,7 @@ import typer
 
 from cli.api_client import Login, check_login, connect, is_service, with_scheme
 from cli.embedded.settings import on_free_port, service_using
-from cli.errors import RequestFailed, WrongUsage
+from cli.messages import RequestFailed, WrongUsage
 from cli.push import push
 from cli.push.report import Report
 from common.config.settings import Settings

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple, Self
 from uuid import uuid4
 
-from cli.errors import WrongUsage
+from cli.messages import WrongUsage
 
 FOLDER = ".image-processor"
 # On a Mac, cat.jpg and cat.JPG are the same file, so `target` doesn't distinguish them.

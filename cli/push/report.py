@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
+from cli.messages import counted, printable
 from cli.push.notes import Made
-from cli.text import counted, printable
 from common.errors import readable_size
 
 if TYPE_CHECKING:

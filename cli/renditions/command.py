@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from cli.installation import DATA, quiet_settings, run_with_ports
-from cli.text import counted
+from cli.messages import counted
 from common.errors import InvalidParameter, InvalidProcessing
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
 from common.adapters.keycloak.key_set import Keys
 from common.errors import Unavailable
 from common.ports.issuer import Endpoints
-from common.runtime.tls import trusting_also
+from common.runtime.connections import trusting_also
 
 DISCOVERY = "/.well-known/openid-configuration"
 # The page opens these addresses, and their hosts go into its security policy.

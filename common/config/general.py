@@ -7,7 +7,7 @@ from typing import Literal
 from pydantic import BaseModel, Field, field_validator
 
 from common.config.value_parsing import WebAddress
-from common.runtime.tls import trusting
+from common.runtime.connections import trusting
 
 
 class GeneralSettings(BaseModel, title="General", defer_build=True):

@@ -18,8 +18,6 @@ from uuid import UUID
 from pydantic import ValidationError, ValidationInfo, field_validator, model_validator
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsConfigDict
 
-from common.config.broker import BrokerSettings
-from common.config.database import DatabaseSettings
 from common.config.events import EventSettings
 from common.config.gateway import GatewaySettings
 from common.config.general import GeneralSettings
@@ -27,6 +25,7 @@ from common.config.links import DEVELOPMENT_LINK_KEY, LinkSettings
 from common.config.login import LoginSettings
 from common.config.origin_access import has_only_own_files
 from common.config.pictures import PictureSettings
+from common.config.services import BrokerSettings, DatabaseSettings
 from common.config.setting_files import (
     check_authority,
     config_file,

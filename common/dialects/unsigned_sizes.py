@@ -13,7 +13,7 @@ from itertools import takewhile
 
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix.names import OPT_IN
-from common.dialects.imgproxy import names as imgproxy_names
+from common.dialects.imgproxy import option_syntax as imgproxy_names
 from common.domain.processing import Effort, Processing
 from common.domain.step_arguments import MAX_SIDE
 from common.domain.steps import STEPS, Crop, Fit, Margin, Pad, Resize, Rotate, Step, Text, Trim, Watermark

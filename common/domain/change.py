@@ -5,7 +5,7 @@ from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
-from common.domain import moving
+from common.domain import image_keys
 from common.domain.image import Image
 from common.domain.labels import checked_metadata, compact, merged
 from common.errors import PreconditionFailed
@@ -49,8 +49,8 @@ class Change:
         focus = self.focus if self.sets_focus else image.focus
         changed = replace(image, filename=filename, tags=tags, metadata=metadata, focus=focus)
         if self.sets_key:
-            changed = moving.moved(changed, self.key)
+            changed = image_keys.moved(changed, self.key)
         if self.trashed is not None:
-            changed = moving.trashed(changed, now) if self.trashed else moving.restored(changed)
+            changed = image_keys.trashed(changed, now) if self.trashed else image_keys.restored(changed)
         # As JSON, because true equals 1 in Python.
         return None if changed == image and compact(metadata) == compact(image.metadata) else changed

@@ -2,23 +2,58 @@
 
 The figures are CPU milliseconds a megapixel, which `scripts/bench costs` measures. What a picture shows makes a difference too. So
 this refuses what can't be done in time, and leaves close calls to the time limit of the render.
+
+How large a picture and its marks may become during a processing, whatever a `trim` leaves.
+
+What a job's turn costs. docs/architecture.md explains the scheduler.
 """
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import lru_cache
 from importlib.metadata import distributions
 from operator import itemgetter
 from uuid import UUID
 
 from common.domain.encoder_effort import LEVELS, level_of
-from common.domain.largest_sizes import largest_sizes, shared_mark_boxes
-from common.domain.processing import Effort, Processing
+from common.domain.job import Job
+from common.domain.processing import Effort, Processing, parse
 from common.domain.quality import FULL_COLOUR_QUALITY, max_retries
-from common.domain.steps import Cost, Resize, Step, Watermark
+from common.domain.step_arguments import MAX_SIDE
+from common.domain.steps import Cost, Pad, Resize, Step, Trim, Watermark
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
+
+
+def largest_sizes(processing: Processing, size: Size) -> Iterator[tuple[Step, Size]]:
+    """Yields each step with the largest size after it, for a picture of that size.
+
+    A trim can leave any aspect ratio. A resize after it may then fill its box, and a side that it doesn't name has no limit."""
+    is_trimmed = False
+    for step, untrimmed in processing.sizes(size):
+        is_trimmed |= isinstance(step, Trim)
+        if is_trimmed and isinstance(step, Resize):
+            width, height = step.width or MAX_SIDE, step.height or MAX_SIDE
+            size = (min(width, size[0]), min(height, size[1])) if step.down else (width, height)
+        else:
+            size = untrimmed if isinstance(step, Pad) else step.size_after(size)
+        yield step, size
+
+
+def shared_mark_boxes(processing: Processing, size: Size) -> dict[UUID, Size]:
+    """Returns, for each mark that several steps use, a box that holds the boxes of all those steps."""
+    boxes: dict[UUID, list[Size]] = defaultdict(list)
+    for step, largest in largest_sizes(processing, size):
+        if isinstance(step, Watermark):
+            boxes[step.image_id].append(step.box(largest))
+    return {
+        mark_id: (max(width for width, _ in each), max(height for _, height in each))
+        for mark_id, each in boxes.items()
+        if len(each) > 1
+    }
+
 
 # The sizes of watermarks in pixels, by their ids.
 MarkSizes = Mapping[UUID, Size]
@@ -160,3 +195,35 @@ def _weight(size: Size) -> float:
     """Returns the picture's megapixels, or more for a large picture, because each of its megapixels costs more (see TWICE_AT)."""
     megapixels = size[0] * size[1] / 1e6
     return megapixels * (1 + megapixels / TWICE_AT)
+
+
+# An image's further renditions are made in the same turn for this long. After that, they give way to other accounts.
+TURN_SECONDS = 1.0
+# What each job takes beside its render: statements, requests and messages.
+OVERHEAD_SECONDS = 0.005
+FETCHED_BYTES_PER_SECOND = 100e6
+
+
+def estimated_seconds(job: Job) -> float:
+    """Returns about how long the job keeps a worker busy."""
+    upload = job.upload
+    rendering = _render_seconds(job.work, upload.content_type, (upload.width, upload.height), upload.frames)
+    return OVERHEAD_SECONDS + upload.size_bytes / FETCHED_BYTES_PER_SECOND + rendering
+
+
+def turn_costs(jobs: Sequence[Job]) -> list[int]:
+    """Returns for each of an image's jobs the milliseconds of a turn that begins with it, and goes on with the later ones."""
+    costs, later = [], 0.0
+    for job in reversed(jobs):
+        own = estimated_seconds(job)
+        costs.append(round(1000 * (own + min(later, TURN_SECONDS))))
+        later += own
+    return costs[::-1]
+
+
+@lru_cache(maxsize=64)
+def _render_seconds(processing: str, content_type: str, size: Size, frames: int) -> float:
+    try:
+        return render_seconds(parse(processing), Format(content_type), size, max(1, frames))
+    except (InvalidProcessing, ValueError):
+        return 0.0  # a step or a format of a later version, which the attempt reports at once

@@ -1,8 +1,11 @@
-"""An image is an upload together with its renditions, as clients see it. No I/O and no clock."""
+"""An image is an upload together with its renditions, as clients see it. No I/O and no clock.
+
+How long images are kept.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
 from typing import Any, NamedTuple, Self
@@ -254,3 +257,21 @@ class Usage:
     def of(cls, *, images: int, renditions: int, picture_bytes: int) -> "Usage":
         """Very many tiny or failed renditions count for their rows instead, so that a quota also protects the database."""
         return cls(images=images, stored_bytes=max(picture_bytes, RENDITION_BYTES * (renditions - FREE_RENDITIONS)))
+
+
+TRASH_DAYS = 30
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Retention:
+    """`trash_for` counts from when an image was trashed. `keep_for` counts from its upload, also in the trash; None is for ever."""
+
+    trash_for: timedelta = timedelta(days=TRASH_DAYS)
+    keep_for: timedelta | None = None
+
+    def purge_at(self, image: Image) -> datetime | None:
+        """Returns from when on a trashed image may be deleted. Returns None for any other."""
+        if image.trashed_at is None:
+            return None
+        end = image.trashed_at + self.trash_for
+        return end if self.keep_for is None else min(end, image.created_at + self.keep_for)

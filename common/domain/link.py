@@ -13,8 +13,7 @@ from functools import lru_cache
 from uuid import UUID
 
 from common.domain.processing import MAX_STEPS, Processing, parse
-from common.domain.quoting import code_quoted
-from common.domain.step_arguments import words_of
+from common.domain.step_arguments import code_quoted, words_of
 from common.errors import InvalidProcessing
 
 PREFIX = "/i/"

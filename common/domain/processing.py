@@ -12,8 +12,7 @@ from itertools import takewhile
 from typing import Any
 from uuid import UUID
 
-from common.domain.quoting import code_quoted, readable
-from common.domain.step_arguments import MAX_SIDE, within, words_of
+from common.domain.step_arguments import MAX_SIDE, code_quoted, readable, within, words_of
 from common.domain.steps import (
     STEPS,
     Brightness,

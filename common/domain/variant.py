@@ -5,9 +5,12 @@ that was cut short has no trailer.
 
 Its *use score* is the number of a day. It begins as the day on which the variant is made. Each use moves it to the day after
 itself or after today, up to MAX_DAYS_AHEAD. So frequent use outweighs a stranger's newer requests, and past use fades.
+
+An image whose upload asked for no rendition borrows the placeholder of a later one.
 """
 
 import hashlib
+import math
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -15,7 +18,11 @@ from datetime import UTC, datetime
 from typing import NamedTuple, Self, TypeVar
 from uuid import UUID
 
+from common.domain.image import Upload
+from common.domain.processing import Processing
 from common.domain.rendition import Rendered
+from common.domain.steps import Resize
+from common.domain.steps.filters import Blur, Sharpen
 from common.formats import Format
 
 T = TypeVar("T")
@@ -110,3 +117,17 @@ def least_used(uses: Mapping[T, tuple[int, datetime]], count: int) -> list[T]:
         equals = sum(uses[each][0] == uses[left[0]][0] for each in left)
         chosen.append(left.pop(equals // 2))
     return chosen
+
+
+# Sides are rounded to whole pixels, which changes the shape of a small picture by a few percent.
+_SAME_SHAPE = 0.05
+
+
+def shows_whole_picture(upload: Upload, processing: Processing, result: Rendered) -> bool:
+    """Whether a result looks like the original: all of it, in its colours. If not, its placeholder is only used until there is a
+    better one."""
+    if (processing.page or 1) > 1:
+        return False
+    if processing.needs_faces or not all(isinstance(step, Resize | Blur | Sharpen) for step in processing.steps):
+        return False
+    return math.isclose(result.width * upload.height, result.height * upload.width, rel_tol=_SAME_SHAPE)

@@ -7,8 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from common.formats import Size
-from common.formats.heif_boxes import Span
-from common.formats.heif_properties import Properties
+from common.formats.heif_boxes import Properties, Span
 
 _BEFORE_PROPERTIES = 78  # bytes of a visual sample entry
 _REPEATS = 1

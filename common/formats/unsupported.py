@@ -5,9 +5,8 @@ from contextlib import contextmanager, suppress
 from itertools import chain
 
 from common.errors import UnsupportedMedia
-from common.formats import ALLOWED, Format, sniff
+from common.formats import ALLOWED, Format, first_name, sniff
 from common.formats.header import FileBytes
-from common.formats.markup import first_name
 from common.formats.tiff_directory import Directory
 
 NAMED_BY = 1024

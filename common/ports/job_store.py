@@ -27,7 +27,7 @@ class JobStore(Protocol):
     """Each method is one transaction, except `claim_next`.
 
     A job *waits* from `add`, `add_rendition` or `mark_queued` until it is claimed, unless it is quarantined. It then has a
-    *turn*: the larger of the lowest waiting turn and its account's last one, plus its cost (see common/domain/scheduling.py). Of a
+    *turn*: the larger of the lowest waiting turn and its account's last one, plus its cost (see common/domain/cost.py). Of a
     new image's jobs, only the first waits; `claim_others` claims the rest."""
 
     async def claim(self, job_id: UUID, lease: timedelta) -> Job | None:
@@ -62,7 +62,7 @@ class JobStore(Protocol):
         now, unless it `stays_without_key`. The job is returned as it is after that.
 
         An image without renditions takes the result's placeholder, unless it has one that is as good (see
-        common/domain/placeholder.py). It gets a new version and no event, and is among the `affected`."""
+        common/domain/variant.py). It gets a new version and no event, and is among the `affected`."""
 
     async def fail(
         self,

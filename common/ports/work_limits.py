@@ -1,10 +1,53 @@
-"""How much work a process does at once, and how often a caller may ask. docs/operations/limits.md lists the limits."""
+"""How much work a process does at once, and how often a caller may ask. docs/operations/limits.md lists the limits.
+
+Where a file waits while it is received and checked.
+
+The client of a request that may have to wait for its picture.
+"""
 
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
-from typing import Protocol, TypeVar
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Protocol, Self, TypeVar
 
-from common.ports.spool import Spool
+
+class Spool(Protocol):
+    """Collects and hashes a file. Call `write` and `drain` for each chunk, then `finish`. Leaving the `with` block discards it."""
+
+    size_bytes: int
+
+    def __enter__(self) -> Self: ...
+
+    def __exit__(self, *_: object) -> None: ...
+
+    @property
+    def content(self) -> bytes | Path:
+        """The file, after `finish` and within the `with` block."""
+
+    def write(self, chunk: bytes) -> None: ...
+
+    async def drain(self) -> None:
+        """Keeps the memory in use bounded. Raises Unavailable if the disk is full."""
+
+    async def finish(self) -> str:
+        """Returns the file's hexadecimal SHA-256. Raises Unavailable if the disk is full."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReceivedFile:
+    """A finished spool. `filename` is as the client sent it."""
+
+    spool: Spool
+    filename: str | None
+    size_bytes: int
+    sha256: str
+
+    @property
+    def content(self) -> bytes | Path:
+        """Read from the spool, so that a request that waits after its upload doesn't keep the bytes."""
+        return self.spool.content
+
 
 T = TypeVar("T")
 
@@ -57,3 +100,16 @@ class RateLimiter(Protocol):
 
     async def check(self, caller: str, cost: int = 1) -> None:
         """Checks that the caller may make a request, without counting it. Raises RateLimited."""
+
+
+class Client(Protocol):
+    @property
+    def accept(self) -> str:
+        """The media types that it takes, written as in an `Accept` header."""
+
+    @property
+    def address(self) -> str:
+        """Its IPv4 address or IPv6 network, or "" unless the operator has said how to know it."""
+
+    async def disconnection(self) -> Exception:
+        """Waits until the client disconnects. Returns the error that ends its request."""

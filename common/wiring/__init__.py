@@ -14,8 +14,8 @@ from common.ports.blob_store import BlobStore
 from common.ports.broker import Broker, DeadLetters, QueueGauge
 from common.ports.issuer import TokenVerifier
 from common.ports.work_limits import RateLimiter
+from common.runtime.connections import trusting
 from common.runtime.lazy_imports import import_minio_without_admin, without_extras
-from common.runtime.tls import trusting
 from common.wiring.database import database_url, migrate, migrate_with_copy, sql_stores
 from common.wiring.login import discover_issuer, open_dev_issuer, open_login, with_api_keys
 from common.wiring.sources import open_budgets, open_origins
@@ -58,8 +58,7 @@ async def open_ports(
 
 def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStack, shares_keys: bool = False) -> Ports:
     from common.adapters.disk_reserve import ReservingBlobStore
-    from common.adapters.memory import MemoryQueue, MemoryRenderCalls, MemoryStatusCache, MemoryStatusNotifier
-    from common.adapters.selections import MemoryHandover
+    from common.adapters.memory import MemoryHandover, MemoryQueue, MemoryRenderCalls, MemoryStatusCache, MemoryStatusNotifier
     from common.adapters.shared_bucket import SharedBlobStore
     from common.adapters.sql.database import Database
     from common.adapters.sql.issuer_keys import SqlIssuerKeyStore

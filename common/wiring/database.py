@@ -58,8 +58,8 @@ def database_url(settings: Settings) -> str:
 
 def migrate_with_copy(settings: Settings) -> Path | None:
     """Upgrades the database in DATA_DIR if it is older than this program. Returns its copy from before, unless it is new."""
-    from common.adapters.sql.copy_aside import copy_aside, revision_of
     from common.adapters.sql.migrate import head_revision
+    from common.adapters.sql.sqlite_files import copy_aside, revision_of
 
     database = settings.data_dir / "images.db"
     revision = revision_of(database)

@@ -18,11 +18,9 @@ from common.errors import ImageProcessorError, InvalidParameter, InvalidProcessi
 from common.formats import Format, Size
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.client import Client
 from common.ports.render_calls import RenderedPicture
 from common.ports.renderer import FACE_MODELS
-from common.ports.spool import ReceivedFile
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import Client, ReceivedFile, WorkLimits
 from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.images.add_rendition import check_models
 from gateway.images.call_worker import WorkerCall, read_on_worker, render_on_worker

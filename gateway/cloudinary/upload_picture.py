@@ -19,10 +19,8 @@ from common.domain.upload_options import UploadOptions
 from common.errors import BadRequest, IdempotencyMismatch, ImageNotFound, InvalidParameter, KeyTaken, Unavailable, UnsupportedMedia
 from common.formats import Format
 from common.ports import Ports
-from common.ports.client import Client
 from common.ports.renderer import Measured
-from common.ports.spool import ReceivedFile
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import Client, ReceivedFile, WorkLimits
 from gateway.cloudinary.anonymous_limits import Strangers
 from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.manage_pictures import CloudPictures
@@ -30,8 +28,7 @@ from gateway.cloudinary.signatures import is_signed
 from gateway.cloudinary.transform_file import EagerVariant, Transformer
 from gateway.cloudinary.upload_options import SIGNED_NAMES, UploadRequest, check_supported, read_upload, unsigned_preset
 from gateway.images.delete_image import delete_image
-from gateway.images.get_image import get_image
-from gateway.images.wait_until_final import wait_until_final
+from gateway.images.get_image import get_image, wait_until_final
 from gateway.rate_limit import check_rate
 from gateway.sources.pdf_policy import NO_PDF
 from gateway.tickets.check_ticket import count_for_owner

@@ -6,9 +6,9 @@ from datetime import timedelta
 from uuid import UUID
 
 from common.domain.event import EventType
+from common.domain.image import Retention
 from common.domain.principal import Principal
 from common.domain.rendition import Rendition
-from common.domain.retention import Retention
 from common.ports import Ports
 from common.usecases.describe_event import describe_event
 

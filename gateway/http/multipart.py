@@ -26,7 +26,7 @@ from common.errors import (
     UnsupportedMedia,
     too_large,
 )
-from common.ports.spool import ReceivedFile
+from common.ports.work_limits import ReceivedFile
 from gateway.http.filenames import header_text, readable, sent_filename
 from gateway.http.spool import Spool
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TypeVar, cast
 from uuid import UUID
 
-from common.domain import moving
+from common.domain import image_keys
 from common.domain.change import Change
 from common.domain.image import Image, RawObject, Upload
 from common.domain.source import DIGEST_MARK, SourcePath, path_of_copy
@@ -42,9 +42,9 @@ async def withdraw_copy(ports: Ports, image_id: UUID) -> None:
 async def displaces_copy_unproven(ports: Ports, image: Image, change: Change) -> bool:
     """Returns whether the change would displace a source's copy with a file that no worker has read."""
     stays_out_of_trash = change.trashed is False or not (change.trashed or image.is_trashed)
-    if not (change.may_change_key and stays_out_of_trash) or image.is_copy or moving.has_been_read(image):
+    if not (change.may_change_key and stays_out_of_trash) or image.is_copy or image_keys.has_been_read(image):
         return False
-    key = change.key if change.sets_key else moving.own_key(image)
+    key = change.key if change.sets_key else image_keys.own_key(image)
     holder = await ports.keys.by_key(image.owner, key) if key and key != image.wanted_key else None
     return holder is not None and holder.is_copy and not await ports.keys.has_owners_work(holder.id)
 

@@ -22,9 +22,8 @@ from common.domain.variant import SMALL_BYTES
 from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.client import Client
 from common.ports.status_cache import CACHED_SECONDS
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
@@ -32,7 +31,7 @@ from gateway.images.add_rendition import RenditionPolicy, add_rendition, further
 from gateway.images.copy_files import keep_original
 from gateway.images.legacy_variants import owners_rendition
 from gateway.links.auto_format import Choice, is_photo, link_choices
-from gateway.links.verify_link import seconds_left
+from gateway.links.check_link import seconds_left
 
 CACHE_BYTES = 64 * 1024 * 1024
 # The maximum that a cache entry takes beside the picture's bytes.

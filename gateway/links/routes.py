@@ -10,8 +10,7 @@ from common.errors import ImageNotFound
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.images.fetch_content import content_of
-from gateway.links.check_link import check_link
-from gateway.links.verify_link import verify_link
+from gateway.links.check_link import check_link, verify_link
 from gateway.problems import DOCUMENTED
 from gateway.requests.client import HttpClient
 from gateway.requests.parameters import ImageId

@@ -22,7 +22,7 @@ from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.images.add_rendition import RenditionPolicy, check_with_marks
 from gateway.images.get_image import get_image
-from gateway.links.verify_link import verify_link
+from gateway.links.check_link import verify_link
 from gateway.sources.choose_processing import ProcessingChooser
 from gateway.sources.fetch_copy import is_shown
 from gateway.sources.pdf_policy import check_shown

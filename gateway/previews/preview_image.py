@@ -15,8 +15,7 @@ from common.errors import ImageTrashed, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.client import Client
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import Client, WorkLimits
 from common.runtime.coalescer import Coalescer
 from common.usecases.fetch_file import find_mark
 from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client

@@ -8,7 +8,7 @@ from fastapi import Request, Response
 from common.domain.principal import visitors_of
 from common.errors import ImageNotFound
 from gateway.images.fetch_content import Content
-from gateway.links.verify_link import seconds_left
+from gateway.links.check_link import seconds_left
 from gateway.problems import ANY_ORIGIN, drop_traceback, problem_of
 from gateway.responses.downloads import download
 from gateway.responses.reading import head_of, policy_of

@@ -17,7 +17,7 @@ from common.domain.image import Image
 from common.domain.principal import Principal
 from common.observability.telemetry import WAIT_SECONDS, WAITS
 from gateway.http.streaming import disconnected
-from gateway.images.wait_until_final import Awaited, wait_until_final
+from gateway.images.get_image import Awaited, wait_until_final
 from gateway.state import Gateway
 
 LONGEST_WAIT_SECONDS = 30

@@ -13,7 +13,7 @@ from common.domain.image import Upload
 from common.domain.processing import parse
 from common.domain.variant import Variant
 from common.formats import Size
-from common.ports.client import Client
+from common.ports.work_limits import Client
 from gateway.sources.find_variant import VariantRequest, Variants
 from gateway.sources.unsigned_budget import Requester
 

@@ -17,11 +17,10 @@ from uuid import UUID
 
 from common.domain.image import Upload
 from common.domain.job import image_of
-from common.domain.placeholder import shows_whole_picture
 from common.domain.processing import Processing
 from common.domain.rendition import Rendered
 from common.domain.source import Source
-from common.domain.variant import Variant, VariantId, day_of
+from common.domain.variant import Variant, VariantId, day_of, shows_whole_picture
 from common.errors import Unavailable
 from common.observability.telemetry import SOURCE_EVICTIONS, log
 from common.ports import Ports

@@ -22,10 +22,9 @@ from common.errors import ImageNotFound, OriginFailed, OriginRefused, TooLarge, 
 from common.observability.telemetry import REPLAYED, SOURCE_FETCHES, SOURCE_REVALIDATIONS, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.spool import ReceivedFile
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.images.copy_files import withdraw_copy
-from gateway.images.wait_until_final import wait_until_final
+from gateway.images.get_image import wait_until_final
 from gateway.sources.pdf_policy import measure_for_source
 from gateway.sources.recent_failures import was_purged
 from gateway.uploads.accept_upload import UploadPolicy, accept_upload, check_upload, count_accepted, receive_file

@@ -17,9 +17,8 @@ from common.domain.source import NO_PICTURE, SourcePath
 from common.errors import ImageNotFound, OriginFailed, RateLimited, TooLarge, Unavailable, UnsupportedMedia
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.ports.client import Client
 from common.ports.status_cache import CACHED_SECONDS
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client

@@ -11,21 +11,19 @@ from dataclasses import dataclass, field, replace
 from uuid import UUID
 
 from common.domain.cloudinary import is_free
-from common.domain.cost import render_seconds
+from common.domain.cost import FETCHED_BYTES_PER_SECOND, render_seconds
 from common.domain.image import Upload
 from common.domain.processing import Processing
 from common.domain.rendition import Failure, FailureCode
-from common.domain.scheduling import FETCHED_BYTES_PER_SECOND
 from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant, VariantId
 from common.errors import BlobNotFound, RateLimited, Unavailable
 from common.formats import Format
 from common.observability.telemetry import SOURCE_HANDOVERS, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.client import Client
 from common.ports.render_calls import RenderedPicture
 from common.ports.status_cache import CACHED_SECONDS
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client

@@ -33,12 +33,11 @@ from common.errors import (
 )
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.client import Client
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
 from common.usecases.fetch_file import find_mark
 from gateway.images.fetch_content import Content, processing_failed
-from gateway.links.verify_link import seconds_left
+from gateway.links.check_link import seconds_left
 from gateway.sources.choose_processing import ProcessingChooser
 from gateway.sources.describe_picture import describe_picture
 from gateway.sources.fetch_copy import keeps_changing

@@ -15,8 +15,7 @@ from common.errors import TicketExpired, Unavailable
 from common.formats import Format
 from common.ports import Ports
 from common.ports.renderer import Measured
-from common.ports.spool import ReceivedFile
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.rate_limit import check_rate
 from gateway.tickets.check_ticket import (
     check_owners_rate,

@@ -22,8 +22,7 @@ from common.formats.unsupported import allowing
 from common.observability.telemetry import UPLOAD_BYTES, UPLOADS, log
 from common.observability.tracing import traceparent
 from common.ports import Ports
-from common.ports.spool import ReceivedFile, Spool
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import ReceivedFile, Spool, WorkLimits
 from gateway.images.add_rendition import RenditionPolicy, check_models, expected_bytes
 from gateway.images.check_watermarks import check_marks, keep_marks, sizes_of
 from gateway.uploads.measure_pdf import Measure, is_pdf, measure_pdf

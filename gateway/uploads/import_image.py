@@ -7,8 +7,7 @@ from common.domain.image import Image
 from common.domain.upload_options import UploadOptions
 from common.errors import ImportFailed, too_large
 from common.ports import Ports
-from common.ports.spool import ReceivedFile
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.uploads.accept_upload import UploadPolicy, accept_upload, receive_file
 
 

@@ -18,8 +18,16 @@ from gateway.requests.cursors import cursor_of, position_in
 from gateway.requests.parameters import Cursor, Limit
 from gateway.responses.reading import NOT_CACHED, add_read, json_response
 from gateway.state import InGateway
-from gateway.webhooks.manage_deliveries import list_deliveries, retry_delivery, send_test_event
-from gateway.webhooks.manage_webhooks import change_webhook, create_webhook, delete_webhook, find_webhook, list_webhooks
+from gateway.webhooks.manage_webhooks import (
+    change_webhook,
+    create_webhook,
+    delete_webhook,
+    find_webhook,
+    list_deliveries,
+    list_webhooks,
+    retry_delivery,
+    send_test_event,
+)
 
 WEBHOOK = f"{WEBHOOKS}/{{id}}"
 TYPES: list[EventType] = list(ALL_TYPES)

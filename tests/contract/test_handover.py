@@ -5,8 +5,8 @@ from contextlib import AsyncExitStack
 
 import pytest
 
+from common.adapters.memory import MemoryHandover
 from common.adapters.redis import RedisClient, RedisHandover
-from common.adapters.selections import MemoryHandover
 from common.ports.blob_store import IN_MEMORY_BYTES
 from tests.support.polling import eventually
 

@@ -5,8 +5,7 @@ import random
 from itertools import product
 
 from common.domain.ids import uuid7
-from common.domain.labels import folded
-from common.domain.searching import searched_form
+from common.domain.labels import folded, searched_form
 from common.ports.catalog import ListFilter
 from tests.contract.test_labels import listed
 from tests.support.builders import image

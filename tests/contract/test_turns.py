@@ -6,10 +6,10 @@ from datetime import timedelta
 
 import pytest
 
+from common.domain.cost import estimated_seconds
 from common.domain.image import Priority
 from common.domain.job import CRASHES_BEFORE_QUARANTINE, Account, jobs_of
 from common.domain.rendition import AskedBy, ImageStatus
-from common.domain.scheduling import estimated_seconds
 from common.ports.job_store import NEXT_TURNS
 from tests.support.builders import rendition_of, several
 from tests.support.image_stores import ERROR, HOUR, PAST, added, age_messages, completed, due, queued

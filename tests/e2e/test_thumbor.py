@@ -21,7 +21,7 @@ from common.dialects import Original, thumbor
 from common.dialects.description import Facts
 from common.errors import UnsupportedOptions
 from common.formats import Format
-from common.runtime.loopback import DIRECT
+from common.runtime.connections import DIRECT
 from tests.support.pictures import photo
 from tests.support.polling import wait_until
 from tests.support.programs import missing

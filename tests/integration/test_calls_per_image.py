@@ -241,7 +241,7 @@ async def test_a_first_request_by_path_stores_one_object_and_needs_no_job(system
 
 async def test_a_final_status_is_read_from_the_cache_alone(system: System, monkeypatch) -> None:
     # given an entry that lasts, however much later the other image is completed
-    monkeypatch.setattr("common.adapters.redis.cache.CACHED_SECONDS", 600)
+    monkeypatch.setattr("common.adapters.redis.status_cache.CACHED_SECONDS", 600)
     monkeypatch.setattr(mark_queued, "BATCH_SECONDS", 0)
     earlier, image_id = await system.upload(), await system.upload()
     await system.until_acked(2)

@@ -14,7 +14,7 @@ from aiohttp import ClientSession
 from common.adapters.files.store import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.ports.blob_store import Bucket
-from gateway.tickets.complete_direct_upload import LONG_HEAD_BYTES
+from gateway.tickets.direct_upload import LONG_HEAD_BYTES
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.gateway import ALICE, BOB, ORIGINAL, PICTURE, running, slug
 from tests.support.nginx import nginx_before

@@ -9,7 +9,7 @@ import pytest
 
 from cli.doctor.command import examine_link_keys, examine_source
 from cli.embedded.settings import folder_settings
-from cli.embedded.source_record import RECORD, record_sources, with_all_sources
+from cli.embedded.source_options import RECORD, record_sources, with_all_sources
 from common.adapters.origins.folder import FolderOrigin
 from common.config.settings import Settings
 from tests.support.commands import run_command

@@ -10,7 +10,7 @@ from common.config.settings import load
 from common.domain.cost import check_cost
 from common.domain.processing import parse
 from common.formats import Format, Limits
-from common.formats.header_readers import read_header
+from common.formats.check_upload import read_header
 from tests.support.heif_files import coded, heif
 from tests.support.pictures import exif_block, photo
 from worker.imaging.decoding.picture import Frame

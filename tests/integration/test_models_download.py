@@ -9,7 +9,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from cli import models
-from cli.errors import RequestFailed
+from cli.messages import RequestFailed
 from common.runtime.face_models import are_installed
 from tests.support.face_models import CONTENTS, use_small_models, wheel_with
 

@@ -10,11 +10,11 @@ from typing import TextIO
 
 import pytest
 
-from cli.scratch import scratch_folder
+from cli.running import scratch_folder
 
 DIES_INSIDE = """
 import os, signal, tempfile
-from cli.scratch import scratch_folder
+from cli.running import scratch_folder
 
 with scratch_folder():
     tempfile.mkstemp()

@@ -8,8 +8,8 @@ from uuid import uuid4
 import pytest
 from typer.testing import CliRunner
 
-from cli.errors import RequestFailed
 from cli.main import app
+from cli.messages import RequestFailed
 from common.adapters.sql.migrate import upgrade
 from common.domain.webhook import Webhook
 from tests.support.databases import opened

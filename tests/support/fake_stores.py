@@ -9,20 +9,18 @@ from typing import Any
 from uuid import UUID
 
 from common.domain import image_keys as keys
-from common.domain import moving
+from common.domain import image_keys as moving
 from common.domain.change import Change
+from common.domain.cost import turn_costs
 from common.domain.ids import uuid7
 from common.domain.image import ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
 from common.domain.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
-from common.domain.labels import compared_name, compared_tag
-from common.domain.placeholder import shows_whole_picture
+from common.domain.labels import compared_name, compared_tag, searched_form, searched_words
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Result
-from common.domain.scheduling import turn_costs
-from common.domain.searching import searched_form, searched_words
 from common.domain.sentinels import HIDDEN_VALIDATOR
 from common.domain.ticket import LATE_UPLOADS, TicketUsage
-from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used
+from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
 from common.errors import IdempotencyMismatch, QuotaExceeded, RenditionOfUpload, TooManyRenditions
 from common.ports.catalog import PAGE_ROWS, ListFilter
 from common.ports.image_store import AddedImage, ChangedImage

@@ -11,8 +11,7 @@ import httpx
 from fastapi import FastAPI
 from starlette.datastructures import State
 
-from common.adapters.memory import MemoryQueue, MemoryRenderCalls, MemoryStatusCache, MemoryStatusNotifier
-from common.adapters.selections import MemoryHandover
+from common.adapters.memory import MemoryHandover, MemoryQueue, MemoryRenderCalls, MemoryStatusCache, MemoryStatusNotifier
 from common.config.settings import Settings
 from common.domain.job import Job, image_of
 from common.domain.principal import Principal

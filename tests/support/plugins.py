@@ -11,7 +11,7 @@ from PIL import Image, ImageOps
 
 from common.domain.steps import STEPS
 from common.runtime.plugins import load_plugins
-from gateway.links.verify_link import verify_link
+from gateway.links.check_link import verify_link
 from image_processor_plugin import Choice, Color, Integer, Number, Refused, Step
 from worker.renders.serve_call import parse_cached
 

@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from common.adapters.memory import MemoryQueue, MemoryRenderCalls, MemoryStatusCache, MemoryStatusNotifier
-from common.adapters.selections import MemoryHandover
+from common.adapters.memory import MemoryHandover, MemoryQueue, MemoryRenderCalls, MemoryStatusCache, MemoryStatusNotifier
 from common.domain import image as domain
 from common.domain.ids import uuid7
 from common.domain.image import Image, Priority

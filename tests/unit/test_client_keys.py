@@ -4,7 +4,7 @@ import httpx
 import pytest
 
 from cli.api_client import key_or_login
-from cli.errors import WrongUsage
+from cli.messages import WrongUsage
 from common.config.settings import Settings
 from image_processor_client import ApiKey, AsyncClient, Client, ClientCredentials, ImageProcessorError, Password
 from tests.support.clients import either

@@ -6,9 +6,9 @@ import pytest
 
 from cli.renditions.add_to_all import add_to_all
 from common.domain.change import Change
+from common.domain.image import Retention
 from common.domain.processing import parse
 from common.domain.rendition import ImageStatus
-from common.domain.retention import Retention
 from tests.support.world import World
 from tests.unit.test_crash_consistency import RENDITIONS
 from worker.upkeep.expire_images import empty_trash, expire_images

@@ -5,9 +5,9 @@ import random
 
 import pytest
 
-from cli.errors import WrongUsage
 from cli.importing.columns import ListOptions
 from cli.importing.url_lists import read_list
+from cli.messages import WrongUsage
 
 CDN, UPLOADS = "https://cdn.example/s/files/1", "https://shop.example/wp-content/uploads"
 SHOPIFY = (

@@ -8,12 +8,12 @@ from collections import Counter
 
 import pytest
 
-from cli.errors import WrongUsage
 from cli.importing.cells import column_name
 from cli.importing.columns import ListOptions
 from cli.importing.entry import Entry
 from cli.importing.report import Outcome, Report
 from cli.importing.url_lists import read_list
+from cli.messages import WrongUsage
 
 A, B = "https://shop.example/w_1,h_2/%C3%96l.jpg", "https://shop.example/b.png?v=1;2"
 

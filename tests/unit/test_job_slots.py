@@ -7,9 +7,9 @@ from unittest.mock import patch
 
 import pytest
 
+from common.domain.cost import estimated_seconds
 from common.domain.image import Priority
 from common.domain.message import JobMessage
-from common.domain.scheduling import estimated_seconds
 from tests.support.builders import image
 from tests.support.fake_stores import FakeStores
 from tests.support.image_stores import HOUR

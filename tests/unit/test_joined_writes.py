@@ -5,7 +5,7 @@ from unittest.mock import Mock, call
 
 import pytest
 
-from gateway.http.joined_writes import JoinedWrites
+from gateway.server import JoinedWrites
 
 
 @pytest.fixture

@@ -3,7 +3,7 @@
 import pytest
 
 from cli import models
-from cli.errors import RequestFailed
+from cli.messages import RequestFailed
 from common.runtime.face_models import are_installed
 from tests.support.face_models import CONTENTS, put_models, use_small_models, wheel_with
 

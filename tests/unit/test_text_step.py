@@ -13,7 +13,7 @@ from common.domain.link import canonical_linked, link_path, with_bars
 from common.domain.processing import MAX_WITH_TEXTS, parse
 from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded, UnsupportedOptions
 from common.formats import Format
-from gateway.links.verify_link import verify_link
+from gateway.links.check_link import verify_link
 from image_processor_client import LinkSigner, text
 from tests.unit.test_source_parameters import parsed, signed
 

@@ -17,10 +17,9 @@ from common.domain.principal import Principal
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import ImageNotFound, PictureRefused, Unavailable
 from common.ports import Ports
-from gateway.images import wait_until_final as module
+from gateway.images import get_image as module
 from gateway.images.delete_image import delete_image
-from gateway.images.get_image import get_image
-from gateway.images.wait_until_final import wait_until_final
+from gateway.images.get_image import get_image, wait_until_final
 from tests.support.disturbed import Disturbed, Watched
 from tests.support.polling import eventually
 from tests.support.world import ADMIN, ALICE, BOB, World

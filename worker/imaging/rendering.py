@@ -2,8 +2,14 @@
 
 The output has the format and exactly the size that the processing computes, and no metadata but a credit. An animation's frames
 pass through one by one, so memory depends on their size, and hardly on their number.
+
+Renders a blank JPEG in a fork server, so that its render processes don't each pay for the first time.
+
+The first renders fill caches, link library functions and make Python specialize its code. In a forked process, each of these writes
+also copies a page.
 """
 
+import io
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import islice
@@ -165,3 +171,16 @@ def _decoded(frames: Iterator[Frame]) -> Iterator[Frame]:
             return
         yield frame
         del frame  # before there is another one
+
+
+# Large enough to take a photo's way through the code. Nothing here may start a thread, which would make forking unsafe.
+_SIZE, _PROCESSINGS = (128, 16), ("resize:104|grayscale", "resize:104", "resize:104|format:webp")
+# Python 3.11 specializes a function at its eighth call. More renders would only delay the start.
+_TIMES = 3
+
+
+def rehearse() -> None:
+    source = io.BytesIO()
+    Image.new("RGB", _SIZE).save(source, "JPEG")
+    for text in _PROCESSINGS * _TIMES:
+        render(Files(source, io.BytesIO()), text, Limits())

@@ -11,7 +11,7 @@ from uuid import UUID
 
 from PIL import Image
 
-from common.domain.largest_sizes import shared_mark_boxes
+from common.domain.cost import shared_mark_boxes
 from common.domain.processing import Processing
 from common.domain.steps import Resize, Watermark
 from common.errors import PictureRefused

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import BinaryIO, Self
 from uuid import UUID
 
+from common.domain.cost import TURN_SECONDS
 from common.domain.job import Job
 from common.domain.processing import Processing
 from common.domain.rendition import Result
-from common.domain.scheduling import TURN_SECONDS
 from common.domain.sentinels import empty_result_key, placeholder_mark
 from common.observability.telemetry import (
     PROCESSED,

@@ -13,9 +13,9 @@ from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 from typing import NamedTuple
 
+from common.domain.cost import estimated_seconds
 from common.domain.job import Account, Job
 from common.domain.message import JobMessage
-from common.domain.scheduling import estimated_seconds
 from common.observability.tracing import span
 from common.ports.job_store import JobStore
 from worker.renders.render_slots import RenderSlots

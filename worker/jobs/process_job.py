@@ -13,10 +13,10 @@ from datetime import timedelta
 from uuid import UUID
 
 from common.domain import processing
+from common.domain.cost import TURN_SECONDS
 from common.domain.job import Job, RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.rendition import AskedBy, Failure, FailureCode
-from common.domain.scheduling import TURN_SECONDS
 from common.errors import BlobNotFound, Full, InvalidProcessing, PictureRefused, RenderInterrupted, Unavailable
 from common.observability.telemetry import (
     IN_PROGRESS,

@@ -136,7 +136,7 @@ def _load_decoders() -> None:
     ):
         import_module(name)
     import_module("worker.imaging.decoding.png").load_crate()
-    import_module("worker.imaging.decoding.webp_photo").load_libwebp()
+    import_module("worker.imaging.decoding.webp").load_libwebp()
     import_module("worker.imaging.pdf.library").load()
     import_module("worker.imaging.decoding.jxl").load()
     import_module("worker.imaging.subject.network").load_weights()
@@ -147,4 +147,4 @@ def _rehearse() -> None:
     """On Linux only: some libraries of macOS don't survive a fork once they were used."""
     if sys.platform == "linux":
         with suppress(Exception):  # the worker's self-test meets the same error, and explains it
-            import_module("worker.imaging.warm_up").rehearse()
+            import_module("worker.imaging.rendering").rehearse()

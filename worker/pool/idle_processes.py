@@ -10,8 +10,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from common.observability.telemetry import CHILDREN_KEPT
-from worker.pool.memory import machine_bytes
-from worker.pool.process_handles import RenderProcess
+from worker.pool.process_handles import RenderProcess, machine_bytes
 
 # Fits into the 512 MiB that Compose and Kubernetes allow for the worker itself.
 _DEFAULT_BYTES = 192 << 20

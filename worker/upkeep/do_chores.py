@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
 
-from common.domain.retention import TRASH_DAYS
+from common.domain.image import TRASH_DAYS
 from common.errors import Full, Unavailable
 from common.observability.telemetry import ROWS_WITHOUT_OBJECT, SWEEPS, log
 from common.ports import Ports

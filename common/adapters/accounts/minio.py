@@ -14,7 +14,7 @@ from urllib3 import PoolManager
 from common.adapters.accounts import Accounts, Login, rights, to_make
 from common.adapters.minio.retries import FAILURES
 from common.errors import Unavailable, WrongConfiguration
-from common.runtime.tls import trusting
+from common.runtime.connections import trusting
 
 POLICY = "image-processor"
 REFUSED = {"XMinioAdminInvalidAccessKey": "MINIO_ACCESS_KEY", "XMinioAdminInvalidSecretKey": "MINIO_SECRET_KEY"}

@@ -8,8 +8,7 @@ import httpx
 
 from common.adapters.accounts import Accounts, login_of, rights, to_make
 from common.errors import Unavailable, WrongConfiguration
-from common.runtime.loopback import DIRECT
-from common.runtime.tls import trusting
+from common.runtime.connections import DIRECT, trusting
 
 NOTHING = {"configure": "^$", "write": "^$", "read": "^$"}
 

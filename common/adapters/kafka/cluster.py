@@ -1,4 +1,7 @@
-"""Where Kafka is, how aiokafka's clients start and stop, and the translation of its errors."""
+"""Where Kafka is, how aiokafka's clients start and stop, and the translation of its errors.
+
+The topics: one for each priority, and one for messages that nobody can read. A topic that exists is never changed.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Sequence
@@ -7,13 +10,15 @@ from dataclasses import dataclass, field
 from ssl import SSLContext, SSLError
 from typing import Any
 
-from aiokafka import AIOKafkaConsumer
-from aiokafka.admin import AIOKafkaAdminClient
+from aiokafka import AIOKafkaConsumer, TopicPartition
+from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 from aiokafka.conn import collect_hosts, create_conn
-from aiokafka.errors import KafkaConnectionError, KafkaError
+from aiokafka.errors import KafkaConnectionError, KafkaError, TopicAlreadyExistsError, for_code
 from aiokafka.protocol.metadata import MetadataRequest
 
-from common.errors import Unavailable
+from common.adapters.broker_messages import DEAD
+from common.domain.image import Priority
+from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 
 CLOSE_SECONDS = 2.0
@@ -134,3 +139,42 @@ def translated() -> Iterator[None]:
         if task is None or task.cancelling():
             raise
         raise Unavailable("queue", "the connection was closed") from None
+
+
+# Six are shared evenly by one, two, three or six workers.
+PARTITIONS = {str(priority): 6 for priority in Priority} | {DEAD: 1}
+# The dispatcher sends a message again long before a day is over. A compacted topic would refuse messages, which have no key.
+CONFIGURATION = {"retention.ms": str(24 * 60 * 60 * 1000), "cleanup.policy": "delete"}
+DEFAULT_REPLICATION = -1
+
+
+async def create_missing(admin: AIOKafkaAdminClient, cluster: Cluster) -> None:
+    """Raises WrongConfiguration if Kafka doesn't allow it."""
+    # Asking for a topic by its name would make some clusters create it, with a single partition.
+    existing = await admin.list_topics()
+    missing = [
+        NewTopic(cluster.topic_of(queue), count, DEFAULT_REPLICATION, replica_assignments={}, topic_configs=CONFIGURATION)
+        for queue, count in PARTITIONS.items()
+        if cluster.topic_of(queue) not in existing
+    ]
+    if not missing:
+        return
+    results = (await admin.create_topics(missing)).topic_errors
+    refused = {name: for_code(code)(*why) for name, code, *why in results if code not in (0, TopicAlreadyExistsError.errno)}
+    for error in refused.values():
+        if error.retriable:
+            raise error
+        raise WrongConfiguration(
+            "KAFKA_TOPIC",
+            f"Kafka refuses to create {', '.join(sorted(refused))} ({error}). "
+            "Create these topics, and allow this account to read and write them",
+        )
+
+
+async def partitions_of(admin: AIOKafkaAdminClient, cluster: Cluster) -> list[TopicPartition]:
+    """Returns the partitions of all topics. Raises aiokafka's error if a topic is missing."""
+    topics = await admin.describe_topics([cluster.topic_of(queue) for queue in PARTITIONS])
+    for topic in topics:
+        if topic["error_code"]:
+            raise for_code(topic["error_code"])(topic["topic"])
+    return [TopicPartition(topic["topic"], each["partition"]) for topic in topics for each in topic["partitions"]]

@@ -13,8 +13,7 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient
 from aiokafka.errors import BrokerResponseError, KafkaError
 
-from common.adapters.kafka.cluster import Cluster, translated
-from common.adapters.kafka.topics import create_missing, partitions_of
+from common.adapters.kafka.cluster import Cluster, create_missing, partitions_of, translated
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 

@@ -6,10 +6,9 @@ from collections.abc import AsyncGenerator
 from aiokafka.errors import TopicAuthorizationFailedError, UnknownTopicOrPartitionError
 
 from common.adapters.broker_messages import counted, headers_of
-from common.adapters.kafka.cluster import Cluster
+from common.adapters.kafka.cluster import PARTITIONS, Cluster
 from common.adapters.kafka.connection import Connection
 from common.adapters.kafka.consumer import Member
-from common.adapters.kafka.topics import PARTITIONS
 from common.domain.image import Priority
 from common.domain.message import JobMessage, encode
 from common.ports.broker import Delivery

@@ -16,8 +16,7 @@ from common.adapters.keycloak.key_set import Keys, public_entries, read_jwks
 from common.errors import Unavailable
 from common.observability.telemetry import JWKS_FETCHES, log
 from common.ports.issuer import IssuerKeyStore
-from common.runtime.loopback import DIRECT
-from common.runtime.tls import trusting
+from common.runtime.connections import DIRECT, trusting
 
 # Replaces the cooldown while there are no keys.
 RETRY_SECONDS = 0.5

@@ -41,7 +41,7 @@ from common.adapters.minio.transfers import Transfers
 from common.adapters.threads import THREADS, run_to_end, wait_to_end
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.blob_store import CHUNK_BYTES, LINK_SECONDS, Blob, Bucket, Head, UploadLink
-from common.runtime.tls import trusting
+from common.runtime.connections import trusting
 
 T = TypeVar("T")
 
@@ -66,7 +66,7 @@ class MinioBlobStore:
         upload_proxy: str | None = None,
     ) -> None:
         """`endpoint`: HOST:PORT, or with http:// or https:// before it. `public_endpoint`: the same as clients reach it, for links.
-        `concurrency`: how many calls run at the same time. `ca_file`: see common/runtime/tls.py. Without keys, the credentials
+        `concurrency`: how many calls run at the same time. `ca_file`: see common/runtime/connections.py. Without keys, the credentials
         come from AWS's chain. `locations`: for each Bucket, the store's bucket and the prefix of all its keys; nothing outside of
         that prefix is listed or changed. `upload_endpoint`: the address that uploads are signed for. `upload_proxy`: the URL of
         a proxy that passes them on to it. Raises WrongConfiguration."""

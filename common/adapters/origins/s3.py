@@ -17,12 +17,12 @@ from common.adapters.minio.credentials import AwsCredentials
 from common.adapters.minio.retries import FAILURES, NO_OBJECT, ErrorResponse, reason_of
 from common.adapters.origins import ask_for_missing_file, refusal, time_limit
 from common.adapters.origins.compression import decompressed, is_compressed
-from common.adapters.origins.proxy import proxy_for
+from common.adapters.origins.web import proxy_for
 from common.domain.source import NO_PICTURE
 from common.errors import ImageNotFound, OriginFailed, Unavailable
 from common.ports.blob_store import CHUNK_BYTES
 from common.ports.origin import OriginFile
-from common.runtime.tls import trusting_also
+from common.runtime.connections import trusting_also
 
 # The others refuse a key that no object can have.
 _MISSING = (NO_OBJECT, "KeyTooLongError", "XMinioInvalidObjectName", "XMinioInvalidResourceName")

@@ -3,9 +3,8 @@
 The limiter is imported from its module, so that workers don't load its library.
 """
 
-from common.adapters.redis.cache import RedisStatusCache
 from common.adapters.redis.client import RedisClient
-from common.adapters.redis.notifier import RedisStatusNotifier
 from common.adapters.redis.selections import RedisHandover
+from common.adapters.redis.status_cache import RedisStatusCache, RedisStatusNotifier
 
 __all__ = ["RedisClient", "RedisHandover", "RedisStatusCache", "RedisStatusNotifier"]

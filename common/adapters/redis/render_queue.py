@@ -18,7 +18,7 @@ from typing import Any
 from uuid import UUID, uuid4
 
 from common.adapters.redis.client import SERVICE, RedisClient
-from common.adapters.redis.notifier import CHANNEL, listen
+from common.adapters.redis.status_cache import CHANNEL, listen
 from common.adapters.render_calls.queue import LEASE_SECONDS, MAX_FILE_BYTES, MAX_JSON_BYTES, ROOM_BYTES, NoReply, Taken
 from common.errors import Unavailable
 

@@ -3,8 +3,8 @@
 It uses only keys and commands that the programs' account has in every release. Each key expires, so a full Redis may evict it.
 """
 
+from common.adapters.memory import HandoverRoom
 from common.adapters.redis.client import RedisClient
-from common.adapters.selections import HandoverRoom
 from common.errors import Unavailable
 from common.ports.selection_store import HANDOVER_BYTES
 

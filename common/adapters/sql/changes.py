@@ -1,4 +1,4 @@
-"""Changes a stored image: its labels, its key, and whether it is in the trash. common/domain/moving.py decides about the keys.
+"""Changes a stored image: its labels, its key, and whether it is in the trash. common/domain/image_keys.py decides about the keys.
 
 The locks follow the order in keys.py: the keys, the image's first row, the holder's, and then those of earlier versions.
 """
@@ -16,7 +16,7 @@ from common.adapters.sql.image_keys import LOCKING_KEYS, leave_without_key, lock
 from common.adapters.sql.image_rows import lock_further_rows, locked_image, whole_images
 from common.adapters.sql.pins import has_owners_work
 from common.adapters.sql.rows import IMAGES, IN_TRASH, KEYS, UtcDateTime
-from common.domain import moving
+from common.domain import image_keys
 from common.domain.change import Change
 from common.domain.image import Image
 from common.ports.image_store import ChangedImage
@@ -35,7 +35,7 @@ async def change_image(db: Database, first: ColumnElement[bool], change: Change)
             if (image := await locked_image(connection, first)) is None:
                 return None
             # Otherwise the image got another key between the two locks, and the next round locks that one.
-            if not change.may_change_key or {moving.own_key(image), image.wanted_key} - {None} <= locked_keys:
+            if not change.may_change_key or {image_keys.own_key(image), image.wanted_key} - {None} <= locked_keys:
                 return await _apply(db, connection, image, change)
 
 
@@ -54,7 +54,7 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
     now = (await connection.execute(select(type_coerce(db.current_time(), UtcDateTime())))).scalar_one()
     if (changed := change.applied_to(image, now)) is None:
         return ChangedImage(image, [])
-    is_move = moving.own_key(changed) != moving.own_key(image)
+    is_move = image_keys.own_key(changed) != image_keys.own_key(image)
     affected: list[Image] = []
     if changed.key and changed.key != image.key:
         holder = await lock_holder(db, connection, image.owner, changed.key)
@@ -62,11 +62,11 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
             holder = await waiting_upload(connection, image.owner, changed.key) or holder
         if holder and not change.replaces(holder):
             has_work = await has_owners_work(connection, holder.id)
-            moving.check_arrival(changed, holder, is_move=is_move, has_owners_work=has_work, is_readable=change.is_readable)
+            image_keys.check_arrival(changed, holder, is_move=is_move, has_owners_work=has_work, is_readable=change.is_readable)
         if holder:
             affected.append(await leave_without_key(db, connection, holder, changed))
     if is_move:
-        affected += await _move_versions(db, connection, image, moving.own_key(changed))
+        affected += await _move_versions(db, connection, image, image_keys.own_key(changed))
     if changed.is_trashed and not image.is_trashed:
         await connection.execute(delete(KEYS).where(KEYS.c.image_id == image.id))
     if changed.filename != image.filename:
@@ -82,7 +82,7 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
 
 async def _move_versions(db: Database, connection: AsyncConnection, image: Image, key: str | None) -> list[Image]:
     """Gives the image's earlier versions its new key as their `former_key`, and returns them."""
-    if key is None or (old_key := moving.own_key(image)) is None:
+    if key is None or (old_key := image_keys.own_key(image)) is None:
         return []
     owned = select(IMAGES).where(_C.owner == image.owner, _C.id != image.id)
     rows = await connection.execute(owned.where(_WAS_REPLACED, _C.former_key == old_key).order_by(_C.id).with_for_update())
@@ -90,7 +90,7 @@ async def _move_versions(db: Database, connection: AsyncConnection, image: Image
         return []
     holding = owned.where(_C.key == old_key, ~_C.deleted).union_all(owned.where(IN_TRASH, _C.trashed_key == old_key))
     others = [to_upload(row) for row in (await connection.execute(holding)).mappings()]
-    return await _set(db, connection, moving.earlier_versions(image, replaced, others), {"former_key": key})
+    return await _set(db, connection, image_keys.earlier_versions(image, replaced, others), {"former_key": key})
 
 
 async def _set(db: Database, connection: AsyncConnection, image_ids: set[UUID], values: dict[str, Any]) -> list[Image]:

@@ -23,8 +23,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_en
 from common.adapters.sql.postgres_connections import Connector
 from common.adapters.sql.postgres_url import read_url
 from common.adapters.sql.sqlite_files import check_version
-from common.domain.labels import compared_name
-from common.domain.searching import searched_form
+from common.domain.labels import compared_name, searched_form
 from common.errors import Unavailable, WrongConfiguration
 
 # These mean that the program or its data is wrong, so trying again wouldn't help.
@@ -44,7 +43,7 @@ def open_engine(url: str, pool_size: int, time_limit_seconds: float, ca_file: Pa
     """Returns an engine that hasn't connected yet.
 
     `url` is `postgresql://…` with the query parameters of libpq (`sslmode`, `sslrootcert`, …), or `sqlite:///PATH`.
-    `time_limit_seconds`: how long SQLite waits for a lock. `ca_file`: see common/runtime/tls.py."""
+    `time_limit_seconds`: how long SQLite waits for a lock. `ca_file`: see common/runtime/connections.py."""
     if url.startswith("sqlite:"):
         return _sqlite(url.removeprefix("sqlite:///"), pool_size, time_limit_seconds)
     return _postgres(url, pool_size, ca_file)

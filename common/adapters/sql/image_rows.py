@@ -14,10 +14,10 @@ from common.adapters.sql.database import Database
 from common.adapters.sql.events import write_invalidation
 from common.adapters.sql.rows import IMAGES, KEYS, LINKED_COPIES, UPLOAD_FIRST
 from common.adapters.sql.scheduler import OF_ACCOUNT, account_name, new_turn
+from common.domain.cost import turn_costs
 from common.domain.image import Image
 from common.domain.job import Job, image_of
 from common.domain.rendition import AskedBy
-from common.domain.scheduling import turn_costs
 
 _C = IMAGES.c
 _UPLOADS = bindparam("of_uploads", type_=_C.id.type, expanding=True)

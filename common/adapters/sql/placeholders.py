@@ -1,4 +1,4 @@
-"""Gives the stand-in of an image without renditions the placeholder of a later picture. See common/domain/placeholder.py."""
+"""Gives the stand-in of an image without renditions the placeholder of a later picture. See common/domain/variant.py."""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -14,9 +14,9 @@ from common.adapters.sql.rows import IMAGES
 from common.domain import sentinels
 from common.domain.image import NO_PROCESSING, Image
 from common.domain.job import Job, image_of
-from common.domain.placeholder import shows_whole_picture
 from common.domain.processing import parse
 from common.domain.rendition import ImageStatus, Rendered
+from common.domain.variant import shows_whole_picture
 from common.errors import Unavailable
 
 _C = IMAGES.c

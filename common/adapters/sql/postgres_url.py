@@ -13,7 +13,7 @@ from pathlib import Path
 from urllib.parse import parse_qsl, quote, urlencode
 
 from common.errors import WrongConfiguration
-from common.runtime.tls import trusting
+from common.runtime.connections import trusting
 
 VERIFYING = ("verify-ca", "verify-full")
 ENCRYPTING = ("require", *VERIFYING)
@@ -56,7 +56,7 @@ class PostgresUrl:
 
 
 def read_url(url: str, ca_file: Path | None) -> PostgresUrl:
-    """Raises WrongConfiguration. `ca_file`: see common/runtime/tls.py."""
+    """Raises WrongConfiguration. `ca_file`: see common/runtime/connections.py."""
     server, _, query = url.partition("?")
     asked = dict(parse_qsl(query))
     without_effect = {name: why for name, why in WITHOUT_EFFECT.items() if asked.pop(name, None)}

@@ -14,8 +14,7 @@ from sqlalchemy.dialects.postgresql import ARRAY
 
 from common.adapters.sql.paging import written_out
 from common.adapters.sql.rows import IMAGES
-from common.domain.labels import compared_name
-from common.domain.searching import ACCENTS, ACUTE, REPLACED, searched_form, searched_words, stacked_marks
+from common.domain.labels import ACCENTS, ACUTE, REPLACED, compared_name, searched_form, searched_words, stacked_marks
 
 _C = IMAGES.c
 # Common characters whose searched form doesn't depend on their neighbours, as ranges of a regular expression.

@@ -28,7 +28,7 @@ from common.adapters.web.responses import ResponseReader
 from common.adapters.web.tls import start_tls
 from common.errors import AddressRefused, NoResponse
 from common.ports.web_client import ResponseHead
-from common.runtime.tls import trusting_also
+from common.runtime.connections import trusting_also
 
 LONGEST_URL = 2000
 # To encode a host takes time that grows with the square of its length.

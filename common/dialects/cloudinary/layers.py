@@ -12,8 +12,7 @@ from common.dialects.cloudinary.sizing import COMPASS, MODES
 from common.dialects.cloudinary.url import without_extension
 from common.dialects.imgix.steps import Length, thousandths
 from common.dialects.watermarks import Mark
-from common.domain.quoting import coded
-from common.domain.step_arguments import MAX_SIDE, Point
+from common.domain.step_arguments import MAX_SIDE, Point, coded
 from common.domain.steps import Step, Text
 from common.domain.steps.placement import MAX_MARK_SIDE, Align, Extent, Place, Placement
 from common.domain.steps.text import Distance

@@ -12,10 +12,9 @@ from functools import partial
 
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix.description import AS_JSON
-from common.dialects.imgix.edges import read_edges
 from common.dialects.imgix.names import is_ignored, is_refused
 from common.dialects.imgix.query import Query, number_in
-from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Length, Span, steps_for, thousandths
+from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Length, Span, read_edges, steps_for, thousandths
 from common.dialects.imgix.text import read_text_steps
 from common.dialects.imgix.watermark import read_marks
 from common.domain.link import parse_linked

@@ -4,8 +4,7 @@ from fractions import Fraction
 
 from common.dialects.imgix.query import Query, number_in
 from common.dialects.imgix.steps import thousandths
-from common.domain.quoting import coded
-from common.domain.step_arguments import MAX_SIDE
+from common.domain.step_arguments import MAX_SIDE, coded
 from common.domain.steps import Text
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 

@@ -2,27 +2,65 @@
 
 forms.py finds the options in a path, and reading.py reads them into `Options`. geometry.py computes the sizes that imgproxy would
 make, and translation.py writes the steps.
+
+Tells the three forms of imgproxy's paths apart: options, presets alone, and version 2's `/fit/WIDTH/HEIGHT/GRAVITY/ENLARGE/`.
 """
 
 import base64
 import hmac
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Container
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import takewhile
 from urllib.parse import quote, unquote_to_bytes
 
 from common.dialects import UrlOptions
-from common.dialects.imgproxy.arguments import from_base64
-from common.dialects.imgproxy.forms import options_and_address
 from common.dialects.imgproxy.info import read_info
 from common.dialects.imgproxy.option_parser import Presets, read_options, read_presets
+from common.dialects.imgproxy.option_syntax import LONG_NAMES, from_base64
 from common.dialects.imgproxy.steps import ignored_with_trim, impossible_with_trim, processing_of
 from common.dialects.imgproxy.watermark import marks_of
 from common.domain.processing import Processing
 from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Format
+
+_BASIC_TYPES = ("fit", "fill", "fill-down", "force", "auto", "crop")
+_BEFORE_ADDRESSES = ("plain", "enc")
+
+
+def options_and_address(segments: list[str], presets: Container[str], *, only_presets: bool) -> tuple[list[str], list[str]]:
+    """Returns the options, each as `name:argument…`, and the segments of the address."""
+    if only_presets:
+        return [f"preset:{segments[0]}"], segments[1:]
+    if len(segments) > 5 and segments[0] in _BASIC_TYPES and segments[1].isdecimal() and segments[2].isdecimal():
+        return _basic_options(*segments[:5]), segments[5:]
+    if _begins_with_presets(segments, presets):
+        return [f"preset:{segments[0]}"], segments[1:]
+    count = next((at for at, segment in enumerate(segments) if ":" not in segment), len(segments))
+    return segments[:count], segments[count:]
+
+
+def _basic_options(kind: str, width: str, height: str, gravity: str, enlarge: str) -> list[str]:
+    # Version 2's type `crop` cuts without scaling.
+    size = f"crop:{width}:{height}" if kind == "crop" else f"resize:{kind}:{width}:{height}"
+    return [size, f"gravity:{gravity}", f"enlarge:{enlarge}"]
+
+
+def _begins_with_presets(segments: list[str], presets: Container[str]) -> bool:
+    """Returns whether the first segment names a preset, and can't be an option or the beginning of an address."""
+    name, colon, _ = segments[0].partition(":")
+    if name not in presets or len(segments) < 2:
+        return False
+    return name not in LONG_NAMES if colon else not (name in _BEFORE_ADDRESSES or _is_base64_text(segments))
+
+
+def _is_base64_text(segments: list[str]) -> bool:
+    try:
+        return from_base64("".join(segments).partition(".")[0]).decode().isprintable()
+    except ValueError:
+        return False
+
 
 MAX_PATH = 8_192
 _MERGED_SLASHES = re.compile(r"\A([A-Za-z][A-Za-z0-9+.-]*):/(?=[^/])")

@@ -4,7 +4,7 @@ from functools import partial
 from typing import NamedTuple
 
 from common.dialects.description import Description, Facts, Json
-from common.dialects.imgproxy.arguments import flag
+from common.dialects.imgproxy.option_syntax import flag
 from common.errors import UnsupportedOptions
 
 INFO = "info/"

@@ -8,9 +8,9 @@ from itertools import dropwhile, islice
 from typing import Any
 from urllib.parse import unquote
 
-from common.dialects.imgproxy import names
-from common.dialects.imgproxy.arguments import LARGEST, colour, factor, flag, from_base64, number, padded, whole
+from common.dialects.imgproxy import option_syntax as names
 from common.dialects.imgproxy.gravity import ANCHORS, Axis, Gravity
+from common.dialects.imgproxy.option_syntax import LARGEST, colour, factor, flag, from_base64, number, padded, whole
 from common.dialects.imgproxy.options import Options
 from common.dialects.imgproxy.watermark import read_mark
 from common.domain.processing import MAX_PAGE

@@ -1,8 +1,8 @@
 """imgproxy's option `watermark:OPACITY:POSITION:X:Y:SCALE`. The settings name the mark's picture."""
 
-from common.dialects.imgproxy.arguments import LARGEST, number, padded
 from common.dialects.imgproxy.geometry import layout_of
 from common.dialects.imgproxy.gravity import ANCHORS
+from common.dialects.imgproxy.option_syntax import LARGEST, number, padded
 from common.dialects.imgproxy.options import Options
 from common.dialects.watermarks import Mark
 from common.domain.steps.placement import Align, Extent, Place, Placement

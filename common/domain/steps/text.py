@@ -7,8 +7,18 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import Any, NamedTuple, Self
 
-from common.domain.quoting import coded, read_text
-from common.domain.step_arguments import MAX_SIDE, POSITIONS, Point, plain, position_text, read_decimal, read_position, words_of
+from common.domain.step_arguments import (
+    MAX_SIDE,
+    POSITIONS,
+    Point,
+    coded,
+    plain,
+    position_text,
+    read_decimal,
+    read_position,
+    read_text,
+    words_of,
+)
 from common.domain.steps.step import Cost, Step
 from common.errors import InvalidProcessing
 

@@ -16,7 +16,7 @@ from fastapi import Request
 from multipart import MultipartError, MultipartSegment, PushMultipartParser  # type: ignore[import-untyped] # it ships no types
 
 from common.errors import BadMultipart, BadRequest, InvalidParameter, TooLarge, readable_size
-from common.ports.spool import ReceivedFile
+from common.ports.work_limits import ReceivedFile
 from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.routes import data_uri
 from gateway.http.filenames import header_text, sent_filename

@@ -20,10 +20,9 @@ from gateway.requests.parameters import ImageId
 from gateway.requests.uploads import KeyHeader, body_in_time
 from gateway.responses.reading import accepted
 from gateway.state import InGateway
-from gateway.tickets.complete_direct_upload import complete_direct_upload
 from gateway.tickets.create_ticket import check_announced_size, create_direct_upload
+from gateway.tickets.direct_upload import complete_direct_upload, store_announced_file
 from gateway.tickets.routes.tickets import TICKET, ticket_url
-from gateway.tickets.store_announced_file import store_announced_file
 
 UPLOADS = "/api/v1/uploads"
 _BYTES = "application/octet-stream"

@@ -115,7 +115,7 @@ async def test_overwrite_shows_at_once_under_a_new_url_and_trashes_the_earlier_v
         assert await shop.colour(first["secure_url"]) == "red"
         # A gateway that didn't take the upload, and whose notification is late.
         with patch.object(shop.gateway.sources, "forget"), patch.object(shop.world.notifier, "notify", unavailable):
-            with patch("gateway.images.wait_until_final.POLL_SECONDS", 0.01):
+            with patch("gateway.images.get_image.POLL_SECONDS", 0.01):
                 second = await shop.upload(BLUE, public_id="a")
             assert await shop.colour(second["secure_url"]) == "blue"
         assert (second["overwritten"], second["version"] > first["version"]) == (True, True)

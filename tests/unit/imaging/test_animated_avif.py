@@ -10,7 +10,7 @@ from PIL import Image, ImageSequence
 from common.domain.rendition import FailureCode
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
-from common.formats.header_readers import read_header
+from common.formats.check_upload import read_header
 from tests.support.rendering import BLUE, GREEN, RED, image, is_near, refusal, render
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import encode

@@ -14,7 +14,7 @@ from common.domain.processing import Processing
 from common.domain.rendition import FailureCode
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
-from common.formats.header_readers import read_header
+from common.formats.check_upload import read_header
 from common.formats.jxl import CONTAINER
 from common.formats.photo_detection import is_opaque_and_lossy
 from tests.support.pictures import photo, png

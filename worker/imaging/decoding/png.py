@@ -21,10 +21,9 @@ from common.formats import Size, png
 from common.formats.header import StoredFrame
 from common.formats.png import PngHeader, chunk_of
 from worker.imaging.decoding.colour import profile_in, to_srgb
-from worker.imaging.decoding.damage import Damaged, errors_as_damage, inflated_bytes
 from worker.imaging.decoding.frame_compositing import composed
 from worker.imaging.decoding.icc_profiles import profile_of_png
-from worker.imaging.decoding.picture import Frame, check_memory, still, turned_upright
+from worker.imaging.decoding.picture import Damaged, Frame, check_memory, errors_as_damage, inflated_bytes, still, turned_upright
 
 # Pillow's raw modes of gray PNGs with 2 and 4 bits, and the distance between their levels in 8 bits.
 _GRAY_STEPS = {"L;2": 85, "L;4": 17}

@@ -1,10 +1,14 @@
 """Which certificate authorities (CAs) are trusted for TLS to the services. Certificates and host names are always verified.
 
 TLS parameters in a service's URL override this, because its SDK reads them.
+
+Services on this machine are reached directly, even if the environment names a proxy.
 """
 
 import ssl
+from ipaddress import ip_address
 from pathlib import Path
+from urllib.parse import urlsplit
 
 
 def trusting(ca_file: Path | None) -> ssl.SSLContext:
@@ -22,3 +26,16 @@ def trusting_also(ca_file: Path | None) -> ssl.SSLContext:
     if ca_file is not None:
         context.load_verify_locations(cafile=ca_file)
     return context
+
+
+# For httpx's `mounts`.
+DIRECT = dict.fromkeys(("all://localhost", "all://127.0.0.1", "all://[::1]"))
+
+
+def is_loopback(url: str) -> bool:
+    """Returns whether the URL names this machine, by a name or an address that no other machine can use for it."""
+    host = (urlsplit(url).hostname or "").removesuffix(".")
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host.rpartition(".")[2] == "localhost"

@@ -2,10 +2,12 @@
 
 The client can write only to the upload's incoming key, and the image gets a copy. So an address that is used again can't change an
 image, or bring a deleted one back.
+
+Take the file of a direct upload, where clients can't reach the object store.
 """
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterable, AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from uuid import UUID
@@ -15,6 +17,7 @@ from common.domain.principal import Principal
 from common.domain.ticket import Ticket
 from common.domain.upload_options import stored_options
 from common.errors import (
+    BadRequest,
     BlobNotFound,
     ImageNotFound,
     InvalidProcessing,
@@ -28,9 +31,10 @@ from common.errors import (
 from common.formats import Format, sniff
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.spool import ReceivedFile
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.images.get_image import get_image
+from gateway.rate_limit import check_rate
+from gateway.tickets.check_ticket import holders_of, own_account, upload_slot, valid_ticket
 from gateway.uploads.accept_upload import StoredFile, UploadPolicy, accept_upload, receive_file
 
 # The checks of a JPEG end where its pixels begin. That is within the first of these, unless it has much metadata.
@@ -131,3 +135,33 @@ async def _remove_incoming(ports: Ports, limits: WorkLimits, ticket: Ticket) -> 
     with suppress(Unavailable):  # then the sweep removes it
         async with limits.transfers.slot(ticket.owner):
             await ports.blobs.delete(Bucket.RAW, ticket.incoming_key)
+
+
+OpenBody = Callable[[], AbstractAsyncContextManager[AsyncIterable[bytes]]]
+
+
+async def store_announced_file(
+    ports: Ports, limits: WorkLimits, secret: str, open_body: OpenBody, declared_length: str | None
+) -> Ticket:
+    """Stores the file under the ticket's incoming key. `declared_length`: its size as the client has written it, if at all.
+
+    Raises InvalidTicket, TicketExpired, RateLimited, and BadRequest if it isn't the announced file."""
+    ticket = await valid_ticket(ports, limits, secret, is_direct=True)
+    sender, size_bytes = holders_of(ticket.owner), ticket.max_bytes
+    await check_rate(ports, limits, own_account(ticket))
+    wrong = BadRequest(f"This isn't the announced file. Send its {size_bytes} bytes as the body, without a form around them.")
+    if declared_length not in (None, str(size_bytes)):
+        raise wrong
+    async with upload_slot(limits, ticket):
+        with limits.spool(sender, size_bytes) as spool:
+            try:
+                async with open_body() as chunks:
+                    file = await receive_file(spool, chunks, None, size_bytes)
+            except TooLarge:
+                raise wrong from None
+            if (file.size_bytes, file.sha256) != (size_bytes, ticket.sha256):
+                raise wrong
+            if not ticket.is_used_up:
+                async with limits.transfers.slot(sender):
+                    await ports.blobs.put(Bucket.RAW, ticket.incoming_key, file.content, "application/octet-stream")
+    return ticket

@@ -1,4 +1,7 @@
-"""Errors of the command line, and what a program prints when it ends with one."""
+"""Errors of the command line, and what a program prints when it ends with one.
+
+How commands write values for people.
+"""
 
 from common.errors import ImageProcessorError, Unavailable, WrongConfiguration
 
@@ -25,3 +28,21 @@ def last_words(error: ImageProcessorError | RequestFailed | WrongUsage) -> tuple
             return f"image-processor: {error.detail} ({error.reason})", 1
         case _:
             return f"image-processor: {error}", 1
+
+
+_ESCAPES = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))}
+
+
+def printable(value: object) -> str:
+    """Replaces control characters, so that nothing a user sent can command the terminal."""
+    return "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in str(value))
+
+
+def escaped(text: str) -> str:
+    """Spells out control characters, as in `\\x1b`. Unlike `printable`, it keeps all that a key may contain, so it suits files."""
+    return text.translate(_ESCAPES)
+
+
+def counted(number: int, noun: str) -> str:
+    """Returns a text such as `1 image` or `2 images`."""
+    return f"{number} {noun}{'' if number == 1 else 's'}"

@@ -1,4 +1,7 @@
-"""Settings for the message broker."""
+"""Settings for the message broker.
+
+Settings for PostgreSQL and Redis.
+"""
 
 import re
 from typing import Annotated, Literal, Self
@@ -55,3 +58,14 @@ def _host_and_port(address: str, *, has_tls: bool) -> str:
     if (found["protocol"] or "").lower().endswith(("ssl", "tls")) and not has_tls:
         raise WrongConfiguration("KAFKA_TLS", f"must be true, because KAFKA_BROKERS says {found['protocol']}://")
     return f"{found['host']}:{port}"
+
+
+class DatabaseSettings(BaseModel, title="Database", defer_build=True):
+    postgres_url: Annotated[SecretStr, with_scheme("postgresql")] = Field(
+        SecretStr("postgresql://image_processor:image_processor@localhost:5432/image_processor"),
+        description="postgresql://USER:PASSWORD@HOST:PORT/DATABASE",
+    )
+    postgres_pool_size: int = Field(10, ge=1, le=1000, description="maximum number of database connections of one process")
+    redis_url: Annotated[SecretStr, with_scheme("redis")] = Field(
+        SecretStr("redis://localhost:6379/0"), description="redis:// or rediss://"
+    )
