@@ -18,7 +18,7 @@ from common.domain.processing import Processing
 from common.domain.source import Source
 from common.errors import ImageProcessorError
 
-STAND_IN = Source(name="any", owner="", key_prefix="", public=True)
+ANY_SOURCE = Source(name="any", owner="", key_prefix="", public=True)
 _KEY = b"stand-in"
 _BEGINNING = re.compile(r"([a-z][a-z0-9+.-]*://)?(?:[^/@]*@)?([^/]*/)", re.IGNORECASE)
 
@@ -61,13 +61,13 @@ class Trial:
         # Unlike `beginning_of`, this keeps a user and password, which an alias must match too.
         alias = "/".join(address.split("/")[:3]) + "/" if "://" in address and not address.startswith(("local:", "file:")) else ""
         owner = (self.parser.clouds.get(self.cloud_name) or next(iter(self.parser.sources.values()))).owner
-        source = replace(STAND_IN, owner=owner, origin=f"{'https' if is_web else 's3'}://stand-in.invalid/", aliases=(alias,))
+        source = replace(ANY_SOURCE, owner=owner, origin=f"{'https' if is_web else 's3'}://stand-in.invalid/", aliases=(alias,))
         return replace(self, parser=replace(self.parser, sources={**self.parser.sources, f"for {alias}": source}))
 
     def with_cloud(self) -> Self:
         """Adds a public source for the cloud of a Cloudinary URL."""
         owner = next(iter(self.parser.sources.values())).owner
-        source = replace(STAND_IN, owner=owner, cloud=Cloud(name=self.cloud_name, api_key="", api_secret=_KEY.decode()))
+        source = replace(ANY_SOURCE, owner=owner, cloud=Cloud(name=self.cloud_name, api_key="", api_secret=_KEY.decode()))
         return replace(self, parser=replace(self.parser, sources={**self.parser.sources, "for the cloud": source}))
 
     def with_preset(self, name: str) -> Self:

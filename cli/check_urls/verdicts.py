@@ -6,7 +6,7 @@ from uuid import UUID
 
 from cli.check_urls.access_log import Request
 from cli.check_urls.recognise import UNREAD, Url, foreign_prefix, routed_path, unknown_preset
-from cli.check_urls.trials import STAND_IN, Trial, beginning_of
+from cli.check_urls.trials import ANY_SOURCE, Trial, beginning_of
 from common.config.settings import Settings
 from common.dialects import Original
 from common.dialects.imgix.names import OPT_IN
@@ -66,7 +66,7 @@ class Judge:
 
     def __init__(self, settings: Settings) -> None:
         self._parser, self._policy = settings.url_parser, rendition_policy(settings)
-        self._first = self._parser if self._parser.sources else replace(self._parser, sources={STAND_IN.name: STAND_IN})
+        self._first = self._parser if self._parser.sources else replace(self._parser, sources={ANY_SOURCE.name: ANY_SOURCE})
 
     def verdict(self, url: Url, request: Request) -> Verdict:
         routed, prefix = routed_path(request, self._parser), foreign_prefix(url, request, self._parser)

@@ -15,7 +15,7 @@ from urllib.parse import quote, unquote
 from cli.embedded.settings import embedded_settings
 from common.config.origin_access import own_folders
 from common.config.settings import Settings, load_draft
-from common.config.source_fields import NAME, OneSource, read_source, read_sources
+from common.config.source_fields import NAME, SourceFields, read_source, read_sources
 from common.domain.source import PREFIX, decoded_path
 from common.errors import ImageNotFound, WrongConfiguration
 from common.observability.telemetry import log
@@ -36,7 +36,7 @@ def with_sources(settings: Settings, options: Sequence[str]) -> Settings:
         raise WrongConfiguration(OPTION, error.detail.removeprefix("SOURCES: ")) from None
 
 
-def named_sources(known: Mapping[str, OneSource], options: Sequence[str], *, is_public: bool) -> dict[str, OneSource]:
+def named_sources(known: Mapping[str, SourceFields], options: Sequence[str], *, is_public: bool) -> dict[str, SourceFields]:
     """Returns the known sources, and one for each option. Raises WrongConfiguration."""
     sources = dict(known)
     for option in options:
@@ -47,7 +47,7 @@ def named_sources(known: Mapping[str, OneSource], options: Sequence[str], *, is_
     return sources
 
 
-def _named(option: str, is_public: bool) -> tuple[str, OneSource]:
+def _named(option: str, is_public: bool) -> tuple[str, SourceFields]:
     name, has_name, origin = option.partition("=")
     if not has_name or "/" in name or os.path.isdir(option):  # noqa: PTH112 - Path.is_dir raises an error for a long name
         name, origin = "", option
@@ -134,7 +134,7 @@ def with_all_sources(settings: Settings, private: Sequence[str], public: Sequenc
     return load_draft(**{name: getattr(settings, name) for name in settings.model_fields_set} | {"sources": sources})
 
 
-def _recorded(path: Path) -> dict[str, OneSource]:
+def _recorded(path: Path) -> dict[str, SourceFields]:
     try:
         return read_sources(json.loads(path.read_text() or "{}"))
     except FileNotFoundError:

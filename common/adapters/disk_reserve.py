@@ -38,9 +38,9 @@ class ReservingBlobStore:
 
     async def check(self) -> None:
         await self._blobs.check()
-        self.check_room()
+        self.check_free_space()
 
-    def check_room(self) -> None:
+    def check_free_space(self) -> None:
         """Checks the disk's free space. Raises Full if even the smallest upload would be refused."""
         self._require(0, is_accepted=False)
 

@@ -202,7 +202,7 @@ class _Entry:
     content: bytes | None
 
 
-class HandoverRoom:
+class SelectionBudget:
     """The entries that one process has put. A timer removes each, so an idle process holds none."""
 
     def __init__(self, max_bytes: int) -> None:
@@ -229,9 +229,9 @@ class HandoverRoom:
             entry.expiry.cancel()
 
 
-class MemoryHandover:
+class MemorySelectionStore:
     def __init__(self, max_bytes: int = HANDOVER_BYTES) -> None:
-        self._room = HandoverRoom(max_bytes)
+        self._room = SelectionBudget(max_bytes)
 
     async def put(self, key: str, content: bytes, seconds: float) -> bool:
         return bool(content) and self._room.reserve(key, len(content), seconds, content)

@@ -4,13 +4,13 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from common.config.source_fields import OneSource
+from common.config.source_fields import SourceFields
 from common.config.storage import StorageSettings
 
 _KEYS = ("minio_access_key", "minio_secret_key", "s3_credentials")
 
 
-def store_of(source: OneSource, own: StorageSettings) -> StorageSettings:
+def store_of(source: SourceFields, own: StorageSettings) -> StorageSettings:
     """Returns the endpoint, keys and region for a source's bucket. Those that it doesn't name are the object store's."""
     values = {name: getattr(own, name) for name in ("minio_endpoint", "minio_region", *_KEYS) if name in own.model_fields_set}
     if source.endpoint:
@@ -23,7 +23,7 @@ def store_of(source: OneSource, own: StorageSettings) -> StorageSettings:
     return StorageSettings(**values | ({"minio_region": source.region} if source.region else {}))
 
 
-def own_prefixes(source: OneSource, own: StorageSettings) -> list[str]:
+def own_prefixes(source: SourceFields, own: StorageSettings) -> list[str]:
     """Returns the prefixes under which this service stores pictures in a source's bucket.
 
     A store has many addresses. So a bucket of the same name counts as another only with another endpoint and another account."""
@@ -38,7 +38,7 @@ def own_prefixes(source: OneSource, own: StorageSettings) -> list[str]:
     return [prefix for name, prefix in own.s3_locations.values() if name == source.bucket[0] and not is_elsewhere]
 
 
-def own_folders(source: OneSource, own: StorageSettings, data_dir: Path | None) -> list[Path]:
+def own_folders(source: SourceFields, own: StorageSettings, data_dir: Path | None) -> list[Path]:
     """Returns the folders with this service's files. `data_dir`: the embedded mode's, in which a source may have a folder."""
     if not source.folder:
         return []
@@ -46,14 +46,14 @@ def own_folders(source: OneSource, own: StorageSettings, data_dir: Path | None) 
     return [*folders, data_dir] if data_dir and _real(data_dir) not in _real(source.folder).parents else folders
 
 
-def private_folders(source: OneSource, sources: Iterable[OneSource]) -> list[Path]:
+def private_folders(source: SourceFields, sources: Iterable[SourceFields]) -> list[Path]:
     """Returns the folders of the private sources that a public folder must not show, wherever links lead."""
     if not (source.public and source.folder):
         return []
     return [each.folder for each in sources if each.folder and not each.public and _real(each.folder) != _real(source.folder)]
 
 
-def has_only_own_files(source: OneSource, own: StorageSettings, data_dir: Path | None) -> bool:
+def has_only_own_files(source: SourceFields, own: StorageSettings, data_dir: Path | None) -> bool:
     if source.folder:
         return any(_real(source.folder).is_relative_to(_real(folder)) for folder in own_folders(source, own, data_dir))
     return source.bucket is not None and source.bucket[1].startswith(tuple(own_prefixes(source, own)))

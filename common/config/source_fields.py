@@ -42,7 +42,7 @@ def _host_name(value: str) -> str:
 HostName = Annotated[str, AfterValidator(_host_name)]
 
 
-class OneSource(BaseModel, extra="forbid", frozen=True, defer_build=True, coerce_numbers_to_str=True):
+class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coerce_numbers_to_str=True):
     origin: SecretStr | None = None
     public: bool = False
     pdf: bool = False
@@ -217,7 +217,7 @@ class OneSource(BaseModel, extra="forbid", frozen=True, defer_build=True, coerce
         return self
 
 
-def read_sources(given: object) -> dict[str, OneSource]:
+def read_sources(given: object) -> dict[str, SourceFields]:
     """Reads the value of SOURCES. Raises WrongConfiguration, which names the source and the field."""
     try:
         given = understood("sources", dict[str, object], given)
@@ -226,7 +226,7 @@ def read_sources(given: object) -> dict[str, OneSource]:
     if not isinstance(given, dict):
         example = '{"shop": {"origin": "https://example.com/media/", "public": true}}'
         raise WrongConfiguration("SOURCES", f"must be NAME=ORIGIN, separated by commas, or names with fields, as in {example}")
-    if len(given) > 1 and isinstance(given.get("origin"), str) and given.keys() <= OneSource.model_fields.keys():
+    if len(given) > 1 and isinstance(given.get("origin"), str) and given.keys() <= SourceFields.model_fields.keys():
         raise WrongConfiguration("SOURCES", "put these fields under the source's name, as in shop: {origin: …}")
     sources = {}
     for name, fields in given.items():
@@ -239,9 +239,9 @@ def read_sources(given: object) -> dict[str, OneSource]:
     return sources
 
 
-def read_source(given: object) -> OneSource:
+def read_source(given: object) -> SourceFields:
     """Reads a source's fields, or its origin alone. Raises ValueError, whose text begins with the field."""
-    if isinstance(given, OneSource):
+    if isinstance(given, SourceFields):
         return given
     if given is None or isinstance(given, str | Path):
         given = {"origin": given}
@@ -250,9 +250,9 @@ def read_source(given: object) -> OneSource:
     fields: dict[str, object] = {}
     for key, value in given.items():
         name = str(key).lower().replace("-", "_")
-        if name not in OneSource.model_fields:
-            nearest = get_close_matches(name, OneSource.model_fields, 1)
-            advice = f"did you mean {nearest[0]}?" if nearest else f"the fields are {', '.join(OneSource.model_fields)}"
+        if name not in SourceFields.model_fields:
+            nearest = get_close_matches(name, SourceFields.model_fields, 1)
+            advice = f"did you mean {nearest[0]}?" if nearest else f"the fields are {', '.join(SourceFields.model_fields)}"
             raise ValueError(f"there is no such field{_shown(key, ' as ')}; {advice}")
         if name in fields:
             raise ValueError(f"{name}: is set twice; keep one")
@@ -260,7 +260,7 @@ def read_source(given: object) -> OneSource:
         if value is not None and (value != "" or name in ("key_prefix", "aliases")):
             fields[name] = str(value) if isinstance(value, Path) else value
     try:
-        return OneSource.model_validate(fields)
+        return SourceFields.model_validate(fields)
     except ValidationError as error:
         first = error.errors(include_url=False, include_input=False)[0]
         where = first["loc"][: 3 if first["loc"][:1] == ("upload_presets",) else 1]

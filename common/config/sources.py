@@ -13,7 +13,7 @@ from pydantic import BaseModel, Field, SecretStr, field_validator, model_validat
 
 from common.config.cloudinary import credentials
 from common.config.setting_files import warn_once
-from common.config.source_fields import HostName, OneSource, read_sources
+from common.config.source_fields import HostName, SourceFields, read_sources
 from common.config.value_parsing import SecretList
 from common.dialects.imgix.query import Query
 from common.dialects.imgix.watermark import read_marks
@@ -28,7 +28,7 @@ _HEX_LIST = re.compile(r"(?:[0-9A-Fa-f]{2})+(?:,(?:[0-9A-Fa-f]{2})+)*")
 
 
 class SourceSettings(BaseModel, title="Sources", defer_build=True):
-    sources: dict[str, OneSource] = Field(
+    sources: dict[str, SourceFields] = Field(
         {}, description="places whose pictures are shown at /s/NAME/PATH: NAME=ORIGIN, or names with fields; also SOURCES_FILE"
     )
     imgproxy_host: HostName | None = Field(None, description="host at whose root imgproxy's URLs are served, beside /imgproxy/")

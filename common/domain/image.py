@@ -104,7 +104,7 @@ UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
 ONLY_IN_FIRST = ("names", "tags", "metadata", "key", "focus", "copy", "wanted_key", "former_key", "trashed_at", "trashed_key")
 
 
-def stand_in(upload: Upload, now: datetime) -> Rendition:
+def original_only_rendition(upload: Upload, now: datetime) -> Rendition:
     """Returns what takes the first rendition's place if the upload asks for none. It never has a result.
 
     It gives the image a row, with a status and a version. Readers never see it. It is completed at once, except in a replacement,
@@ -158,7 +158,7 @@ class Image(Upload):
             )
             for number, (processing, size) in enumerate(expected_bytes.items())
         ]
-        return cls.of(upload, renditions or [stand_in(upload, now)], priority, now)
+        return cls.of(upload, renditions or [original_only_rendition(upload, now)], priority, now)
 
     @classmethod
     def of(
@@ -171,7 +171,7 @@ class Image(Upload):
         deleted: bool = False,
         kept_placeholder: tuple[str, str] | None = None,
     ) -> Self:
-        """Returns the image in the state that follows from these renditions. They begin with the first, or its `stand_in`."""
+        """Returns the image in the state that follows from these renditions. They begin with the first, or its `original_only_rendition`."""
         asked = [each for each in renditions if each.asked_by is AskedBy.UPLOAD]
         status = ImageStatus.of_all(each.status for each in asked)
         failures = (each.failure for each in asked if each.failure)

@@ -10,7 +10,7 @@ from typing import TypeVar
 from uuid import UUID
 
 from common.domain import image_keys
-from common.domain.image import Image, Upload, stand_in
+from common.domain.image import Image, Upload, original_only_rendition
 from common.domain.rendition import ImageStatus
 from common.domain.sentinels import asks_to_replace
 from common.errors import InvalidParameter, KeyTaken
@@ -29,7 +29,9 @@ def admitted(image: Image, holder: Image | None) -> Image:
     elif not asks_to_replace(image) or image.sha256 == holder.sha256 or displaces(holder, image):
         return holder
     waiting = replace(image, key=None, wanted_key=image.key, replaces=holder.id)
-    return Image.of(waiting, image.renditions or [stand_in(waiting, image.created_at)], image.priority, image.created_at)
+    return Image.of(
+        waiting, image.renditions or [original_only_rendition(waiting, image.created_at)], image.priority, image.created_at
+    )
 
 
 def defers_to_waiting(image: Upload, holder: Upload | None) -> bool:
@@ -117,7 +119,7 @@ def has_been_read(image: Image) -> bool:
     return image.kept_placeholder is not None or any(each.result for each in image.renditions)
 
 
-def check_arrival(image: Image, holder: Image, *, is_move: bool, has_owners_work: bool, is_readable: bool) -> None:
+def check_arrival(image: Image, holder: Image, *, is_move: bool, is_pinned: bool, is_readable: bool) -> None:
     """Checks that a moved or restored image may take the key from its holder, which is then deleted. Raises KeyTaken.
 
     The holder must be a source's copy without the owner's work, and the image's file must be readable. As with uploads, a failed
@@ -125,7 +127,7 @@ def check_arrival(image: Image, holder: Image, *, is_move: bool, has_owners_work
     readable."""
     if not image_keys.displaces(image, holder):
         why = "Move or delete that image"
-    elif has_owners_work:
+    elif is_pinned:
         why = "It is a source's copy with labels, a focus, renditions or links of yours. Delete it"
     elif not (is_readable or has_been_read(image)) or (is_move and image.status is ImageStatus.FAILED):
         why = "It is a source's copy, and your image has failed or hasn't proved readable. Upload a good file under this key"

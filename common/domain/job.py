@@ -8,7 +8,16 @@ from enum import Enum, auto
 from typing import NamedTuple
 from uuid import UUID
 
-from common.domain.image import DEFAULT_NAME, NO_PROCESSING, ONLY_IN_FIRST, UPLOAD_FIELDS, Image, Priority, Upload, stand_in
+from common.domain.image import (
+    DEFAULT_NAME,
+    NO_PROCESSING,
+    ONLY_IN_FIRST,
+    UPLOAD_FIELDS,
+    Image,
+    Priority,
+    Upload,
+    original_only_rendition,
+)
 from common.domain.rendition import AskedBy, ImageStatus, Rendition
 
 # A job is quarantined after this many worker crashes in a row. One crash proves nothing: workers crash for many reasons.
@@ -115,19 +124,19 @@ class Job(Rendition):
         return self.upload.request_id
 
     @property
-    def is_stand_in(self) -> bool:
+    def is_original_only(self) -> bool:
         """Whether this only holds an upload that asked for no rendition."""
         return self.processing == NO_PROCESSING
 
     @property
     def work(self) -> str:
         """The processing that a worker carries out."""
-        return VALIDATION if self.is_stand_in else self.processing
+        return VALIDATION if self.is_original_only else self.processing
 
     @property
     def given_names(self) -> dict[str, str]:
         """Of a first job: the upload's names, including a `default` that goes without saying."""
-        return self.upload.names or ({} if self.is_stand_in else {DEFAULT_NAME: self.processing})
+        return self.upload.names or ({} if self.is_original_only else {DEFAULT_NAME: self.processing})
 
     def may_be_retried(self, now: datetime) -> bool:
         return self.status is ImageStatus.FAILED and (self.fence < MANY_ATTEMPTS or now - self.updated_at > timedelta(minutes=1))
@@ -173,7 +182,7 @@ def new_job(upload: Upload, rendition: Rendition, priority: Priority, created_at
 
 def jobs_of(image: Image) -> list[Job]:
     """Returns the jobs to store for a new image."""
-    renditions = image.renditions or [stand_in(image, image.created_at)]
+    renditions = image.renditions or [original_only_rendition(image, image.created_at)]
     return [new_job(image, each, image.priority, image.created_at, has_others=len(renditions) > 1) for each in renditions]
 
 

@@ -91,7 +91,7 @@ class TicketUsage:
     def has_room_for(self, ticket: Ticket, max_stored_bytes: int) -> bool:
         return self.terms_bytes + len(ticket.terms) + TICKET_BYTES * (self.tickets + 1) <= max(max_stored_bytes, LEAST_ROOM_BYTES)
 
-    def check_room_for(self, ticket: Ticket, max_stored_bytes: int) -> None:
+    def check_free_space_for(self, ticket: Ticket, max_stored_bytes: int) -> None:
         """Raises TooManyTickets."""
         if not self.has_room_for(ticket, max_stored_bytes):
             raise TooManyTickets(

@@ -15,14 +15,14 @@ from common.ports.broker import DeadLetters, JobQueue, JobSource, QueueGauge
 from common.ports.catalog import Catalog
 from common.ports.dispatch_store import DispatchStore
 from common.ports.event_log import EventLog
-from common.ports.image_key_store import KeyStore
+from common.ports.image_key_store import ImageKeyStore
 from common.ports.image_store import ImageStore
 from common.ports.issuer import IssuerDiscovery, TokenVerifier
 from common.ports.job_store import JobStore
 from common.ports.origin import Origin
 from common.ports.render_calls import RenderCalls
 from common.ports.rendition_store import RenditionStore
-from common.ports.selection_store import Handover
+from common.ports.selection_store import SelectionStore
 from common.ports.status_cache import StatusCache, StatusNotifier
 from common.ports.ticket_store import TicketStore
 from common.ports.upkeep import Upkeep
@@ -44,7 +44,7 @@ class Stores:
     images: ImageStore
     renditions: RenditionStore
     variants: VariantStore
-    keys: KeyStore
+    keys: ImageKeyStore
     catalog: Catalog
     jobs: JobStore
     dispatch: DispatchStore
@@ -65,12 +65,12 @@ class Ports(Stores):
     cache: StatusCache
     notifier: StatusNotifier
     renders: RenderCalls
-    handover: Handover
+    selections: SelectionStore
     tokens: TokenVerifier
     web: WebClient
     known_keys: KnownApiKeys | None = None
     shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them
-    check_room: Callable[[], None] | None = None  # on one server: raises Full if its disk has no room for new pictures
+    check_free_space: Callable[[], None] | None = None  # on one server: raises Full if its disk has no room for new pictures
     gauge: QueueGauge | None = None
     dead_letters: DeadLetters | None = None
     discovery: IssuerDiscovery | None = None  # only with an issuer other than Keycloak

@@ -6,7 +6,7 @@ from uuid import UUID
 from common.domain.image import Image, OriginCopy, Upload
 
 
-class KeyStore(Protocol):
+class ImageKeyStore(Protocol):
     async def by_key(self, owner: str, key: str) -> Upload | None:
         """Returns the owner's image with this key, without reading its renditions."""
 
@@ -24,10 +24,10 @@ class KeyStore(Protocol):
     async def mark_linked(self, image_id: UUID) -> bool:
         """Records that a link to a copy was issued, or that the copy is a watermark. Returns False if the image is gone."""
 
-    async def has_owners_work(self, image_id: UUID) -> bool:
-        """Returns whether `withdraw` would keep this copy."""
+    async def is_pinned(self, image_id: UUID) -> bool:
+        """Returns whether `discard_copy` would keep this copy."""
 
-    async def withdraw(self, image_id: UUID) -> Image | None:
+    async def discard_copy(self, image_id: UUID) -> Image | None:
         """Marks a copy as deleted, due now, and returns it. Returns None if the image is gone, or isn't a copy.
 
         A copy with tags, metadata, a focus, a named rendition, or a link that was issued or served only gets HIDDEN_VALIDATOR.

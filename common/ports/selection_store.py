@@ -6,7 +6,7 @@ from typing import Protocol
 HANDOVER_BYTES = 16 * 1024 * 1024
 
 
-class Handover(Protocol):
+class SelectionStore(Protocol):
     """Short-lived bytes that every process can read. It may lose entries at any time."""
 
     async def put(self, key: str, content: bytes, seconds: float) -> bool:

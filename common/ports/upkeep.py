@@ -32,7 +32,7 @@ class Upkeep(Protocol):
     async def scan_variants(self, after: VariantId | None, limit: int) -> Sequence[VariantId]:
         """Returns up to `limit` recorded variants in the order of their ids, also of images that are gone."""
 
-    async def with_owners_work(self, image_ids: Collection[UUID]) -> set[UUID]:
+    async def pinned(self, image_ids: Collection[UUID]) -> set[UUID]:
         """Returns which of these images have the owner's work on them."""
 
     async def trashed_before(self, before: datetime, limit: int) -> Sequence[UUID]:

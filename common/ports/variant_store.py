@@ -35,7 +35,7 @@ class Freed:
 
     size_bytes: int
     variants: list[VariantId]
-    earlier_sizes: int
+    legacy_variants: int
     copies: list[list[Job]]
 
 
@@ -70,11 +70,11 @@ class VariantStore(Protocol):
     async def remove(self, variants: Collection[VariantId]) -> None:
         """Forgets these variants."""
 
-    async def evict_earlier_size(self, job_id: UUID) -> None:
+    async def evict_legacy_variant(self, job_id: UUID) -> None:
         """Detaches an earlier size from its image, and marks it as deleted. Does nothing for any other job."""
 
-    async def evict_earlier_sizes_of(self, image_id: UUID) -> None:
-        """Evicts all earlier sizes of an image, like `evict_earlier_size`."""
+    async def evict_legacy_variants_of(self, image_id: UUID) -> None:
+        """Evicts all earlier sizes of an image, like `evict_legacy_variant`."""
 
     async def note_purge(self, key_digest: str) -> None:
         """Records that the path with this `key_digest` is purged now, and forgets purges that are older than PURGES_KEPT."""

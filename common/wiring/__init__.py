@@ -58,7 +58,7 @@ async def open_ports(
 
 def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStack, shares_keys: bool = False) -> Ports:
     from common.adapters.disk_reserve import ReservingBlobStore
-    from common.adapters.memory import MemoryHandover, MemoryQueue, MemoryRenderCalls, MemoryStatusCache, MemoryStatusNotifier
+    from common.adapters.memory import MemoryQueue, MemoryRenderCalls, MemorySelectionStore, MemoryStatusCache, MemoryStatusNotifier
     from common.adapters.shared_bucket import SharedBlobStore
     from common.adapters.sql.database import Database
     from common.adapters.sql.issuer_keys import SqlIssuerKeyStore
@@ -83,7 +83,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         **vars(sql_stores(database)),
         blobs=cast(BlobStore, SharedBlobStore(blobs)) if is_shared else blobs,
         shares_blobs=is_shared,
-        check_room=reserving.check_room,
+        check_free_space=reserving.check_free_space,
         queue=queue,
         messages=queue,
         gauge=queue,
@@ -91,7 +91,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         cache=MemoryStatusCache(),
         notifier=MemoryStatusNotifier(),
         renders=MemoryRenderCalls(),
-        handover=MemoryHandover(),
+        selections=MemorySelectionStore(),
         tokens=verifier,
         known_keys=verifier,
         discovery=discovery,
@@ -106,7 +106,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
 
 def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, for_worker: bool) -> Ports:
     with without_extras("redis"):
-        from common.adapters.redis import RedisClient, RedisHandover, RedisStatusCache, RedisStatusNotifier
+        from common.adapters.redis import RedisClient, RedisSelectionStore, RedisStatusCache, RedisStatusNotifier
     from common.adapters.redis.render_queue import RedisCallQueue
     from common.adapters.render_calls.gateway_side import RemoteRenderCalls
     from common.adapters.sql.database import Database
@@ -141,7 +141,7 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
         cache=RedisStatusCache(redis),
         notifier=notifier,
         renders=renders,
-        handover=RedisHandover(redis_for_files),
+        selections=RedisSelectionStore(redis_for_files),
         tokens=verifier,
         known_keys=verifier,
         discovery=discovery,

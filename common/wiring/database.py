@@ -37,7 +37,7 @@ def sql_stores(database: Database) -> Stores:
         images=images.SqlImageStore(database, limiter, published),
         renditions=renditions.SqlRenditionStore(database, limiter),
         variants=SqlVariantStore(database),
-        keys=image_keys.SqlKeyStore(database),
+        keys=image_keys.SqlImageKeyStore(database),
         catalog=catalog.SqlCatalog(database, published),
         jobs=jobs.SqlJobStore(database),
         dispatch=dispatch.SqlDispatchStore(database, published),

@@ -57,7 +57,7 @@ class Selections:
         self._charge(selection.principal.subject, max(len(content), MIN_BYTES) + MIN_BYTES)
         conditions = json.dumps([selection.key_hash, selection.trashed_until]).encode()
         for suffix, entry in (("", content), (_CONDITIONS, conditions)):
-            if not await self._ports.handover.put(_key_of(secret) + suffix, entry, ARCHIVE_SECONDS):
+            if not await self._ports.selections.put(_key_of(secret) + suffix, entry, ARCHIVE_SECONDS):
                 raise Unavailable("cache", "the handover took no archive", "The download can't be prepared now; try again soon.")
         return secret, expires_at
 
@@ -67,8 +67,8 @@ class Selections:
         Raises ImageNotFound if the secret is unknown or has expired, or the API key that asked for it no longer works.
         Raises Unavailable."""
         # The conditions expire last. So if they have expired, the selection has too.
-        conditions = await self._ports.handover.read(_key_of(secret) + _CONDITIONS)
-        if (content := await self._ports.handover.read(_key_of(secret))) is None:
+        conditions = await self._ports.selections.read(_key_of(secret) + _CONDITIONS)
+        if (content := await self._ports.selections.read(_key_of(secret))) is None:
             raise ImageNotFound(_EXPIRED)
         selection = _decoded(content, conditions)
         await self._check_key(selection)

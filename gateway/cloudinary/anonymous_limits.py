@@ -21,7 +21,7 @@ from gateway.tickets.check_ticket import check_owners_rate, hiding_the_owner, ho
 MIN_COUNTED_BYTES = 16 * 1024
 
 
-class Strangers:
+class AnonymousLimits:
     def __init__(self, ports: Ports, limits: WorkLimits, source: Source) -> None:
         self._ports, self._limits, self._source = ports, limits, source
         self.account = holders_of(source.owner)

@@ -21,7 +21,7 @@ from common.formats import Format
 from common.ports import Ports
 from common.ports.renderer import Measured
 from common.ports.work_limits import Client, ReceivedFile, WorkLimits
-from gateway.cloudinary.anonymous_limits import Strangers
+from gateway.cloudinary.anonymous_limits import AnonymousLimits
 from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.cloudinary.signatures import is_signed
@@ -35,7 +35,7 @@ from gateway.tickets.check_ticket import count_for_owner
 from gateway.uploads.accept_upload import UploadPolicy, check_upload, count_accepted
 from gateway.uploads.import_image import downloaded
 from gateway.uploads.measure_pdf import measure_pdf
-from gateway.uploads.store_upload import submit_upload
+from gateway.uploads.store_upload import store_upload
 
 # How long an overwrite waits for a worker to read the new file. The SDKs give up after a minute.
 OVERWRITE_SECONDS = 30.0
@@ -77,7 +77,7 @@ class CloudUploads:
     ) -> None:
         self._ports, self._limits, self._policy = ports, limits, policy
         self._pictures, self._transformer = pictures, transformer
-        self._strangers, self._owner = Strangers(ports, limits, pictures.source), pictures.source.owner
+        self._anonymous, self._owner = AnonymousLimits(ports, limits, pictures.source), pictures.source.owner
 
     async def upload(self, client: Client, body: UploadBody, request_id: str) -> Uploaded:
         """Stores the picture, and returns once its URL shows it.
@@ -122,13 +122,13 @@ class CloudUploads:
         if is_proven := is_signed(self._pictures.cloud, body.fields, SIGNED_NAMES):
             await check_rate(self._ports, self._limits, self._owner)
         await stack.enter_async_context(
-            self._limits.uploads.slot(self._owner) if is_proven else self._strangers.slot(client.address)
+            self._limits.uploads.slot(self._owner) if is_proven else self._anonymous.slot(client.address)
         )
-        await stack.enter_async_context(body.receive(self._owner if is_proven else self._strangers.account))
+        await stack.enter_async_context(body.receive(self._owner if is_proven else self._anonymous.account))
         preset = unsigned_preset(self._pictures.cloud, body.fields)
         check_supported(body.fields, is_signed=preset is None)
         if preset:
-            await self._strangers.count_upload(preset, client.address)
+            await self._anonymous.count_upload(preset, client.address)
         elif not is_proven:
             await check_rate(self._ports, self._limits, self._owner)
         return preset
@@ -164,7 +164,7 @@ class CloudUploads:
 
     def _sender(self, preset: UploadPreset | None) -> str:
         """Returns the account whose slots the upload's work takes."""
-        return self._strangers.account if preset else self._owner
+        return self._anonymous.account if preset else self._owner
 
     async def _measure(self, file: ReceivedFile, preset: UploadPreset | None, _: UUID) -> Measured:
         if preset or not self._pictures.source.pdf:
@@ -193,8 +193,8 @@ class CloudUploads:
     async def _store(self, new: Image, file: ReceivedFile, preset: UploadPreset | None, key: str | None = None) -> Image:
         rules = self._policy.renditions
         slot = self._limits.transfers.slot(self._sender(preset))
-        async with self._strangers.room_for(preset, new.size_bytes) if preset else nullcontext():
-            image = await submit_upload(self._ports, new, file.content, rules.stale_after, key, rules.max_stored_bytes, slot)
+        async with self._anonymous.room_for(preset, new.size_bytes) if preset else nullcontext():
+            image = await store_upload(self._ports, new, file.content, rules.stale_after, key, rules.max_stored_bytes, slot)
         if preset:
             await count_for_owner(self._ports, self._limits, self._owner)
         count_accepted(image)

@@ -78,8 +78,8 @@ async def render_on_worker(
     if policy:
         kind, size = Format(image.content_type), (image.width, image.height)
         size_bytes = expected_bytes(steps, kind, size, image.frames, policy, sizes_of(marks), pages=image.pages)
-        if ports.check_room:
-            ports.check_room()  # the rest of the disk is for the results of accepted uploads
+        if ports.check_free_space:
+            ports.check_free_space()  # the rest of the disk is for the results of accepted uploads
         if admit:
             await admit(size_bytes)
     unpinned = await _store_marks(ports, limits, call.sender, marks)
@@ -141,7 +141,7 @@ async def _store_marks(ports: Ports, limits: WorkLimits, sender: str, marks: lis
     unpinned = []
     for mark in (each for each in marks if each.copy):
         async with limits.changes.slot(sender):
-            if not await ports.keys.has_owners_work(mark.id):
+            if not await ports.keys.is_pinned(mark.id):
                 try:
                     await keep_original(ports, mark)
                 except FileLost:

@@ -12,7 +12,7 @@ from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from common.usecases.announce import announce_images
 from gateway.images.call_worker import WorkerCall, read_on_worker
-from gateway.images.copy_files import displaces_copy_unproven, keep_original
+from gateway.images.copy_files import keep_original, needs_decode_check
 
 WAIT_SECONDS = 10.0
 
@@ -22,7 +22,7 @@ async def change_image(ports: Ports, limits: WorkLimits, principal: Principal, f
 
     Raises ImageNotFound if the caller can't see it, and what `keep_original`, `read_on_worker` and `ImageStore.change` do."""
     async with limits.changes.slot(principal.subject):
-        if not await displaces_copy_unproven(ports, found, change):
+        if not await needs_decode_check(ports, found, change):
             return await _apply(ports, principal, found, change)
     # Only a readable file may take the key of a source's copy. Other changes go on while a worker reads it.
     failure = await read_on_worker(ports, limits, WorkerCall(principal.subject, Account(found.owner), WAIT_SECONDS), found)

@@ -32,21 +32,21 @@ LOST = f"This copy's file is gone or has changed. {_ADVICE}"
 NO_SOURCE = f"This copy's file isn't stored, and no source in this program's settings has it. {_ADVICE}"
 
 
-async def withdraw_copy(ports: Ports, image_id: UUID) -> None:
+async def discard_copy(ports: Ports, image_id: UUID) -> None:
     """Deletes a copy, or hides it if it has the owner's work on it. The next request for its path fetches the file again."""
-    if image := await ports.keys.withdraw(image_id):
+    if image := await ports.keys.discard_copy(image_id):
         log.info("image deleted" if image.deleted else "copy hidden", image_id=str(image.id), status=image.status)
         await announce_images(ports, [image])
 
 
-async def displaces_copy_unproven(ports: Ports, image: Image, change: Change) -> bool:
+async def needs_decode_check(ports: Ports, image: Image, change: Change) -> bool:
     """Returns whether the change would displace a source's copy with a file that no worker has read."""
     stays_out_of_trash = change.trashed is False or not (change.trashed or image.is_trashed)
     if not (change.may_change_key and stays_out_of_trash) or image.is_copy or image_keys.has_been_read(image):
         return False
     key = change.key if change.sets_key else image_keys.own_key(image)
     holder = await ports.keys.by_key(image.owner, key) if key and key != image.wanted_key else None
-    return holder is not None and holder.is_copy and not await ports.keys.has_owners_work(holder.id)
+    return holder is not None and holder.is_copy and not await ports.keys.is_pinned(holder.id)
 
 
 @asynccontextmanager
@@ -97,7 +97,7 @@ async def prepare_download(ports: Ports, upload: Upload) -> bool:
     if not upload.is_copy or await _is_whole(ports, upload):
         return False
     source_path = path_of_copy(ports.sources.values(), upload)
-    if source_path and source_path.source.is_folder and not await ports.keys.has_owners_work(upload.id):
+    if source_path and source_path.source.is_folder and not await ports.keys.is_pinned(upload.id):
         async with _in_folder(ports, upload):
             return True
     await _fetch_again(ports, upload)
@@ -135,7 +135,7 @@ async def _in_folder(ports: Ports, copy: Upload) -> AsyncIterator[Path]:
                 raise OriginFailed("the folder is unavailable, and the stored copy is damaged")
             yield file
     except FileLost:
-        await withdraw_copy(ports, copy.id)
+        await discard_copy(ports, copy.id)
         raise
 
 
@@ -164,7 +164,7 @@ async def _is_whole(ports: Ports, copy: Upload) -> bool:
     """Reads the file only until the owner's work has made it durable. Before, a power loss may have left zeros anywhere."""
     if not await is_stored(ports, copy):
         return False
-    if await ports.keys.has_owners_work(copy.id):
+    if await ports.keys.is_pinned(copy.id):
         return True
     digest = hashlib.sha256()
     with suppress(BlobNotFound):
@@ -183,7 +183,7 @@ async def _fetch_again(ports: Ports, copy: Upload) -> bytes:
     content = await _read_at_origin(ports, source_path, copy.size_bytes) if source_path else b""
     if hashlib.sha256(content).hexdigest() != copy.sha256:
         log.warning("a copy has lost its file", image_id=str(copy.id))
-        await withdraw_copy(ports, copy.id)
+        await discard_copy(ports, copy.id)
         raise FileLost(LOST)
     await ports.blobs.put(Bucket.RAW, copy.raw_key, content, copy.content_type)
     return content

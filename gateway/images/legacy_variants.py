@@ -25,7 +25,7 @@ async def owners_rendition(ports: Ports, image_id: UUID, processing: str) -> Ren
         with suppress(BlobNotFound):  # it was deleted just now
             await ports.blobs.sync(Bucket.PROCESSED, variant.key)
     elif rendition.failure:
-        await ports.variants.evict_earlier_size(rendition.id)
+        await ports.variants.evict_legacy_variant(rendition.id)
     return None
 
 
@@ -39,5 +39,5 @@ async def as_variant(ports: Ports, rendition: Rendition) -> Variant | None:
         head = await ports.blobs.head(Bucket.PROCESSED, result.key, result.size_bytes if is_small else 16)
         if head.size_bytes == result.size_bytes and variant.begins_with(head.content):
             return replace(variant, body=head.content) if is_small else variant
-    await ports.variants.evict_earlier_size(rendition.id)
+    await ports.variants.evict_legacy_variant(rendition.id)
     return None

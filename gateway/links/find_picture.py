@@ -122,8 +122,8 @@ class LinkedPictures:
     async def _add(self, upload: Upload, steps: Processing) -> Rendition:
         if any(isinstance(step, AbsentStep) for step in steps.steps):
             parse(steps.canonical)  # raises the error that names the unknown step
-        if self._ports.check_room:
-            self._ports.check_room()  # the visitor would otherwise wait for a picture that can't be stored
+        if self._ports.check_free_space:
+            self._ports.check_free_space()  # the visitor would otherwise wait for a picture that can't be stored
         job = further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK)
         try:
             # This can take seconds while the broker is unavailable, so it must not hold a slot that stored pictures need.

@@ -27,7 +27,7 @@ from gateway.sources.choose_processing import ProcessingChooser
 from gateway.sources.fetch_copy import is_shown
 from gateway.sources.pdf_policy import check_shown
 from gateway.sources.resolve_path import PathResolver
-from gateway.sources.unsigned_budget import Requester
+from gateway.sources.unsigned_budget import Visitor
 
 NOT_YOURS = (
     "You have no image at this URL. Log in as the source's owner or as an admin. "
@@ -57,11 +57,11 @@ class UrlTranslator:
             raise ImageNotFound(NOT_YOURS)
         upload = await self._image_at(caller, request.source_path)
         marks = tuple([await self._image_at(caller, each) for each in request.mark_paths])
-        options, requester = request.options, Requester(request.source, True)
+        options, visitor = request.options, Visitor(request.source, True)
         if options.auto_formats and not options.as_stored:
-            steps = request.processing(Original.of(await self._pages.at_page(upload, options.page, requester)), marks)
+            steps = request.processing(Original.of(await self._pages.at_page(upload, options.page, visitor)), marks)
         else:  # the steps may depend on what only the file tells, such as its orientation
-            steps = (await self._chooser.choose(request, upload, marks, "", requester))[0]
+            steps = (await self._chooser.choose(request, upload, marks, "", visitor))[0]
         picks_format = bool(options.auto_formats) and steps != CLEANED
         return upload.id, link.linked_text(replace(steps, format=None) if picks_format else steps, picks_format=picks_format)
 
@@ -74,7 +74,7 @@ class UrlTranslator:
             await check_with_marks(self._ports, upload, steps, self._policy)
         if not (paths := [*_paths_of(parser, upload)]):
             return None
-        original = Original.of(await self._pages.at_page(upload, steps.page or 1, Requester(paths[0][0], True)))
+        original = Original.of(await self._pages.at_page(upload, steps.page or 1, Visitor(paths[0][0], True)))
         wanted = canonical(drawn(steps) if original.kind.is_drawn else steps, original, picks_format=picks_format)
         for is_signed in (False,) if caller.role is Role.READER else (False, True):
             for source, path in paths:

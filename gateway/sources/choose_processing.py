@@ -22,7 +22,7 @@ from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.copy_files import located_original
 from gateway.links.auto_format import MODERN, Choice, choices, is_photo
 from gateway.sources.measure_pdf_page import PageSizes
-from gateway.sources.unsigned_budget import Requester
+from gateway.sources.unsigned_budget import Visitor
 
 MAX_FACTS = 20_000
 # In HEIC and AVIF, a rotation is part of the picture, and imgproxy always applies it.
@@ -41,12 +41,12 @@ class ProcessingChooser:
         self.pages = PageSizes(ports, limits)
 
     async def choose(
-        self, request: ParsedRequest, upload: Upload, marks: tuple[Upload, ...], accept: str, requester: Requester
+        self, request: ParsedRequest, upload: Upload, marks: tuple[Upload, ...], accept: str, visitor: Visitor
     ) -> list[Processing]:
         """Returns the canonical processings that may serve a request, the best first. `accept`: the client's header.
 
         Raises InvalidProcessing, InvalidParameter, and what `PageSizes.at_page` does."""
-        upload = await self.pages.at_page(upload, request.options.page, requester)
+        upload = await self.pages.at_page(upload, request.options.page, visitor)
         orientation = await self.orientation(upload) if request.options.as_stored else 1
         options = _options(request, upload, marks, orientation, accept if request.options.auto_formats else "", self._policy)
         return [each if isinstance(each, Processing) else await self._decide(upload, each) for each in options]

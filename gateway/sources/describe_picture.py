@@ -15,7 +15,7 @@ from common.domain.variant import Variant
 from common.formats import Size
 from common.ports.work_limits import Client
 from gateway.sources.find_variant import VariantRequest, Variants
-from gateway.sources.unsigned_budget import Requester
+from gateway.sources.unsigned_budget import Visitor
 
 # The image's own placeholder may be that of a crop or a marked picture, so a description has a small variant made for it.
 _WHOLE = parse("resize:100x100:down|frame:1|format:png")
@@ -26,7 +26,7 @@ async def describe_picture(
     variants: Variants,
     client: Client,
     request: ParsedRequest,
-    requester: Requester,
+    visitor: Visitor,
     upload: Upload,
     description: Description,
     *,
@@ -38,7 +38,7 @@ async def describe_picture(
     if description.needs_placeholder:
         steps = replace(request, options=_FOR_PLACEHOLDER).processing(original)
         placeholder = (
-            await variants.find(client, VariantRequest(upload, steps, requester, is_first=is_first, for_placeholder=True))
+            await variants.find(client, VariantRequest(upload, steps, visitor, is_first=is_first, for_placeholder=True))
         ).placeholder
 
     def result_size() -> Size:

@@ -50,7 +50,7 @@ class _Batch:
     new_bytes: dict[VariantId | UUID, int] = field(default_factory=dict)
 
 
-class SourceRoom:
+class SourceStorage:
     """Keeps each source within its `max_bytes`, for one process. An image keeps about `max_per_image` variants."""
 
     def __init__(self, ports: Ports, max_per_image: int) -> None:
@@ -149,7 +149,7 @@ class SourceRoom:
         for _ in range(MAX_BATCHES):
             freed = await self._ports.variants.free_bytes(source.name, wanted_bytes - freed_bytes, BATCH_ROWS)
             freed_bytes += freed.size_bytes
-            SOURCE_EVICTIONS.labels(source.name).inc(len(freed.variants) + freed.earlier_sizes + len(freed.copies))
+            SOURCE_EVICTIONS.labels(source.name).inc(len(freed.variants) + freed.legacy_variants + len(freed.copies))
             await announce_images(self._ports, [image_of(jobs) for jobs in freed.copies])
             await self._delete(freed.variants)
             if freed_bytes >= wanted_bytes or not freed.size_bytes:

@@ -23,7 +23,7 @@ from common.observability.telemetry import REPLAYED, SOURCE_FETCHES, SOURCE_REVA
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import ReceivedFile, WorkLimits
-from gateway.images.copy_files import withdraw_copy
+from gateway.images.copy_files import discard_copy
 from gateway.images.get_image import wait_until_final
 from gateway.sources.pdf_policy import measure_for_source
 from gateway.sources.recent_failures import was_purged
@@ -90,8 +90,8 @@ class CopyFetcher:
 
     async def _add(self, image: Image) -> Upload:
         ports = self._ports
-        if ports.check_room:
-            ports.check_room()
+        if ports.check_free_space:
+            ports.check_free_space()
         try:
             is_added = await ports.images.add_copy(image)
         except Unavailable:
@@ -131,7 +131,7 @@ class CopyFetcher:
             if needs_file or isinstance(error, ImageNotFound | OriginFailed):
                 SOURCE_REVALIDATIONS.labels(source_path.source.name, result).inc()
                 if isinstance(error, ImageNotFound):
-                    await withdraw_copy(ports, upload.id)
+                    await discard_copy(ports, upload.id)
                 raise
         SOURCE_REVALIDATIONS.labels(source_path.source.name, result).inc()
         if not (new and needs_file):
@@ -143,7 +143,7 @@ class CopyFetcher:
         return new is not None
 
     async def _store_again(self, source_path: SourcePath, upload: Upload, content: bytes | Path) -> None:
-        if not source_path.source.is_folder or await self._ports.keys.has_owners_work(upload.id):
+        if not source_path.source.is_folder or await self._ports.keys.is_pinned(upload.id):
             async with self._limits.transfers.slot(_account_of(source_path)):
                 await self._ports.blobs.put(Bucket.RAW, upload.raw_key, content, upload.content_type)
 

@@ -22,11 +22,11 @@ from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
-from gateway.images.copy_files import is_stored, withdraw_copy
+from gateway.images.copy_files import discard_copy, is_stored
 from gateway.sources.fetch_copy import REFUSALS, CopyFetcher, is_shown, keeps_changing
 from gateway.sources.recent_failures import FAILURE_SECONDS, MAX_PATHS, RecentFailures
 from gateway.sources.resolve_path import PathResolver
-from gateway.sources.unsigned_budget import Requester, spending_on_fetch, wait_on_own_budget
+from gateway.sources.unsigned_budget import Visitor, spending_on_fetch, wait_on_own_budget
 from gateway.uploads.accept_upload import UploadPolicy
 
 # How long requests wait for a revalidation. Then they get the copy, and the revalidation goes on.
@@ -50,7 +50,7 @@ class PathImages:
         self._paused_until: Cache[tuple[SourcePath, datetime | None], float] = Cache(MAX_PATHS, PAUSE_SECONDS)
         self._failures = RecentFailures(ports, limits)
         # The copies whose files were fetched again just now. No budget pays for that, so it isn't repeated at once.
-        self._mended: Cache[UUID, bool] = Cache(MAX_PATHS, FAILURE_SECONDS)
+        self._refetched: Cache[UUID, bool] = Cache(MAX_PATHS, FAILURE_SECONDS)
         # The hashes of the paths and versions for which the origin was asked, oldest first.
         self._versions: OrderedDict[int, None] = OrderedDict()
         self._resolver, self._fetcher = PathResolver(ports, limits), CopyFetcher(ports, limits, policy)
@@ -58,7 +58,7 @@ class PathImages:
         self._fetches = Coalescer(self._fetch)
         self._revalidations = Coalescer(self._revalidate)
 
-    async def find(self, client: Client, asked: SourcePath, requester: Requester, version: str = "") -> tuple[SourcePath, Upload]:
+    async def find(self, client: Client, asked: SourcePath, visitor: Visitor, version: str = "") -> tuple[SourcePath, Upload]:
         """Returns the first file that the path may mean and that is there, and its image.
 
         A `version` that is new to this gateway asks the origin again, within the budget.
@@ -73,33 +73,33 @@ class PathImages:
             try:
                 async with waiting_client(client, self._stopping, self._timeout_seconds) as waiting:
                     # Signed requests have their own task, so they don't share the refusal of an unsigned one.
-                    key = source_path, requester, version
-                    return source_path, await wait_on_own_budget(waiting, requester, self._lookups, key)
+                    key = source_path, visitor, version
+                    return source_path, await wait_on_own_budget(waiting, visitor, self._lookups, key)
             except (ImageNotFound, OriginFailed, RateLimited) as error:
                 errors.append(error)
         # The picture is missing only if every candidate is.
         raise next((error for error in errors if not isinstance(error, ImageNotFound)), errors[0])
 
-    async def _look_up(self, key: tuple[SourcePath, Requester, str]) -> Upload:
+    async def _look_up(self, key: tuple[SourcePath, Visitor, str]) -> Upload:
         upload = await self._look_up_once(*key)
         # A purge came while the origin was responding, and a request that followed it may have joined this task.
         return await self._look_up_once(*key) if purged_at(upload) and self._is_due(key[0], upload, "") else upload
 
-    async def _look_up_once(self, source_path: SourcePath, requester: Requester, version: str) -> Upload:
-        upload = await self._query(source_path, requester.account)
+    async def _look_up_once(self, source_path: SourcePath, visitor: Visitor, version: str) -> Upload:
+        upload = await self._query(source_path, visitor.account)
         if upload and is_shown(source_path, upload) and self._is_due(source_path, upload, version):
-            upload = await self._refresh(source_path, upload, requester, version)
+            upload = await self._refresh(source_path, upload, visitor, version)
         if upload and is_shown(source_path, upload):
             return upload
         if source_path.source.origin is None:
             raise ImageNotFound(NO_PICTURE)
         # A new version says that the file has changed, but not that a failing origin is back.
-        failure = await self._failures.of(source_path, requester.account)
+        failure = await self._failures.of(source_path, visitor.account)
         if failure and (isinstance(failure, OriginFailed) or not self.is_new(source_path, version)):
             raise failure
-        slot = nullcontext() if requester.is_signed else self._limits.unsigned_fetches.slot(requester.source.name)
+        slot = nullcontext() if visitor.is_signed else self._limits.unsigned_fetches.slot(visitor.source.name)
         try:
-            async with spending_on_fetch(self._ports, requester), slot:
+            async with spending_on_fetch(self._ports, visitor), slot:
                 upload = await self._fetches.run((source_path, None))
         except RateLimited as error:
             raise failure or error from None
@@ -141,7 +141,7 @@ class PathImages:
             if holder and holder.id == upload.id and has_changed:
                 raise UnsupportedMedia("The origin's file is damaged.")
             if lost:
-                self._mended.put(lost.id, True)
+                self._refetched.put(lost.id, True)
             if holder and is_shown(source_path, holder):
                 return holder
             raise keeps_changing()
@@ -149,7 +149,7 @@ class PathImages:
             # A fresh copy's file may be gone only for a moment, while a folder is being updated.
             raise self._failures.remember(source_path, error, began, is_brief=lost is not None) from None
 
-    async def mend(self, client: Client, source_path: SourcePath, upload: Upload) -> bool:
+    async def refetch(self, client: Client, source_path: SourcePath, upload: Upload) -> bool:
         """Asks the origin for a file that the store has lost, or that has changed in its folder. Raises what `find` does.
 
         Returns False if the new bytes can't be used, but the store has the copy's own."""
@@ -159,7 +159,7 @@ class PathImages:
         try:
             if failure := await self._failures.of(source_path, VISITORS):
                 raise failure
-            if not self._mended.get(upload.id):
+            if not self._refetched.get(upload.id):
                 async with waiting_client(client, self._stopping, self._timeout_seconds) as waiting:
                     await waiting.wait_for(self._fetches, (source_path, holder))
         except (UnsupportedMedia, TooLarge):
@@ -172,7 +172,7 @@ class PathImages:
         """Withdraws a copy that a worker couldn't decode, so that its file is fetched again. Leaves an upload alone."""
         if upload.copy:
             self._failures.remember(source_path, error, time.monotonic())
-            await withdraw_copy(self._ports, upload.id)
+            await discard_copy(self._ports, upload.id)
             self._uploads.discard(source_path)
 
     def forget(self, paths: Collection[SourcePath]) -> None:
@@ -200,11 +200,11 @@ class PathImages:
             return False
         return time.monotonic() >= (self._paused_until.get((source_path, purged_at(upload))) or 0)
 
-    async def _refresh(self, source_path: SourcePath, upload: Upload, requester: Requester, version: str) -> Upload | None:
+    async def _refresh(self, source_path: SourcePath, upload: Upload, visitor: Visitor, version: str) -> Upload | None:
         """Returns the key's holder after a revalidation. Over the budget, a new version counts as none."""
         if self.is_new(source_path, version):
             with suppress(RateLimited):
-                async with spending_on_fetch(self._ports, requester):
+                async with spending_on_fetch(self._ports, visitor):
                     return await self._wait_for_revalidation(source_path, upload, version)
         return await self._wait_for_revalidation(source_path, upload, "") if self._is_due(source_path, upload, "") else upload
 
@@ -232,7 +232,7 @@ class PathImages:
                     raise UnsupportedMedia("The origin's file is damaged.")
             self._note_version(source_path, version)
         except (UnsupportedMedia, TooLarge) as error:
-            await withdraw_copy(self._ports, upload.id)
+            await discard_copy(self._ports, upload.id)
             raise self._failures.remember(source_path, error, began) from None
         except ImageNotFound as error:
             self._failures.remember(source_path, error, began)

@@ -30,9 +30,9 @@ from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import Render, WorkerCall, render_on_worker
 from gateway.images.legacy_variants import as_variant
-from gateway.sources.eviction import SourceRoom
+from gateway.sources.eviction import SourceStorage
 from gateway.sources.recent_failures import RenderFailures
-from gateway.sources.unsigned_budget import Requester, spend_on_variant, wait_on_own_budget
+from gateway.sources.unsigned_budget import Visitor, spend_on_variant, wait_on_own_budget
 
 CACHE_BYTES, OVERHEAD_BYTES = 32 * 1024 * 1024, 4096
 # While this many pictures wait to be stored, further ones aren't stored.
@@ -54,7 +54,7 @@ class VariantRequest:
 
     upload: Upload = field(compare=False)
     steps: Processing = field(compare=False)
-    requester: Requester
+    visitor: Visitor
     operators_marks: frozenset[UUID] = frozenset()
     is_first: bool = field(default=False, compare=False)
     for_placeholder: bool = False
@@ -87,7 +87,7 @@ class Variants:
         self._failures = RenderFailures(ports, limits)
         self._reads, self._renders = Coalescer(self._read), Coalescer(self._render)
         self._storing: set[asyncio.Task[None]] = set()
-        self.room = SourceRoom(ports, policy.max_renditions)
+        self.room = SourceStorage(ports, policy.max_renditions)
 
     async def find(self, client: Client, request: VariantRequest) -> Variant:
         """Returns the variant, and makes it if it isn't stored.
@@ -98,8 +98,8 @@ class Variants:
         async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
             if not request.is_first and (variant := await waiting.wait_for(self._reads, request)):
                 return variant
-            async with self._limits.waits.slot(request.requester.account):
-                return await wait_on_own_budget(waiting, request.requester, self._renders, request)
+            async with self._limits.waits.slot(request.visitor.account):
+                return await wait_on_own_budget(waiting, request.visitor, self._renders, request)
 
     def forget(self, image_ids: Collection[UUID]) -> None:
         """Drops these images' pictures and failures from memory."""
@@ -114,9 +114,9 @@ class Variants:
 
     async def _read(self, request: VariantRequest) -> Variant | None:
         """Returns the stored variant, or else a rendition with the same processing."""
-        ports, requester = self._ports, request.requester
+        ports, visitor = self._ports, request.visitor
         try:
-            async with self._limits.transfers.slot(requester.account):
+            async with self._limits.transfers.slot(visitor.account):
                 # A large one is sent from the store, where any gateway may have evicted it.
                 if (known := self._memory.get(request.id)) and (known.body or await _is_stored(ports, known)):
                     return known
@@ -130,15 +130,15 @@ class Variants:
         if request.for_placeholder and not (variant and variant.placeholder):
             return None
         if variant:
-            self.room.count_variant(requester.source, request.id, variant, is_new=False)
+            self.room.count_variant(visitor.source, request.id, variant, is_new=False)
         # Earlier releases drew an SVG wrongly, and left metadata in its cleaned file.
         elif request.upload.content_type != Format.SVG:
-            async with self._limits.reads.slot(requester.account):
+            async with self._limits.reads.slot(visitor.account):
                 rendition = await ports.renditions.rendition(request.upload.id, request.steps.canonical)
             if rendition:
-                async with self._limits.transfers.slot(requester.account):
+                async with self._limits.transfers.slot(visitor.account):
                     variant = await as_variant(ports, rendition)
-                self.room.count_row(requester.source, rendition.id)
+                self.room.count_row(visitor.source, rendition.id)
         if variant:
             self._memory.put(request.id, variant)
         return variant
@@ -146,14 +146,14 @@ class Variants:
     async def _render(self, request: VariantRequest) -> Variant:
         if variant := self._memory.get(request.id):  # another render has ended since the read
             return variant
-        if failure := await self._failures.of(request.upload, request.requester, request):
+        if failure := await self._failures.of(request.upload, request.visitor, request):
             raise VariantFailed(failure)
         began = time.monotonic()
         reply, steps, key, _ = await self._call(request)
         if isinstance(reply, Failure):
             # The caller fetches a lost file again.
             if reply.code is not FailureCode.SOURCE_MISSING or not (request.upload.copy or request.steps.marks):
-                self._failures.remember(request.upload, request.requester, request, reply, began)
+                self._failures.remember(request.upload, request.visitor, request, reply, began)
             raise VariantFailed(reply)
         SOURCE_HANDOVERS.labels("taken" if reply.content else "missed").inc()
         # A large picture has to pass through the store. It gets the key of what it shows, so it is never found as `fill:face`.
@@ -171,19 +171,19 @@ class Variants:
 
     async def _call(self, request: VariantRequest) -> Render:
         """Has a worker render the variant, and pays for that from the budget."""
-        ports, upload, steps, requester = self._ports, request.upload, request.steps, request.requester
-        kind, source = Format(upload.content_type), requester.source
+        ports, upload, steps, visitor = self._ports, request.upload, request.steps, request.visitor
+        kind, source = Format(upload.content_type), visitor.source
         seconds = render_seconds(steps, kind, (upload.width, upload.height), max(1, upload.frames))
-        cpu_seconds = DRAWING_SECONDS + DRAWING_FACTOR * seconds if kind.is_drawn and not requester.is_signed else None
+        cpu_seconds = DRAWING_SECONDS + DRAWING_FACTOR * seconds if kind.is_drawn and not visitor.is_signed else None
 
         async def pay(size_bytes: int) -> None:
             if not (source.cloud and is_free(source.cloud, (upload.key or "").removeprefix(source.key_prefix), upload, steps)):
-                await spend_on_variant(ports, requester, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND, size_bytes)
+                await spend_on_variant(ports, visitor, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND, size_bytes)
 
         made = await render_on_worker(
             ports,
             self._limits,
-            WorkerCall(requester.account, requester.workers_account(upload.owner), is_quick=True, cpu_seconds=cpu_seconds),
+            WorkerCall(visitor.account, visitor.workers_account(upload.owner), is_quick=True, cpu_seconds=cpu_seconds),
             upload,
             steps,
             self._policy,
@@ -194,22 +194,22 @@ class Variants:
         if isinstance(made.reply, RenderedPicture):
             # Pins the watermarks, so that a 404 at the origin doesn't delete them. A new id would outdate every variant.
             for mark_id in made.unpinned_marks:
-                async with self._limits.changes.slot(requester.account):
+                async with self._limits.changes.slot(visitor.account):
                     await ports.keys.mark_linked(mark_id)
         elif made.reply.code is FailureCode.TIME_LIMIT:
             with suppress(RateLimited):
-                await spend_on_variant(ports, requester, cpu_seconds or self._policy.render_seconds)
+                await spend_on_variant(ports, visitor, cpu_seconds or self._policy.render_seconds)
         return made
 
     async def _store(self, request: VariantRequest, variant: Variant) -> None:
         """Stores a small picture, and counts a picture of any size. The worker has already stored a large one."""
         try:
             if variant.body:
-                async with self._limits.transfers.slot(request.requester.account):
+                async with self._limits.transfers.slot(request.visitor.account):
                     with stage("put"):
                         whole = variant.body + variant.trailer
                         await self._ports.blobs.put(Bucket.PROCESSED, variant.key, whole, variant.content_type, durable=False)
-            self.room.count_variant(request.requester.source, request.id, variant, is_new=True)
+            self.room.count_variant(request.visitor.source, request.id, variant, is_new=True)
         except Unavailable as error:
             log.warning("variant not stored", image_id=str(request.upload.id), service=error.service, reason=error.reason)
 

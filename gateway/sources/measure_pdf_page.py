@@ -21,7 +21,7 @@ from gateway.client_wait import LONGEST_WAIT_SECONDS
 from gateway.images.call_worker import WorkerCall, measure_on_worker
 from gateway.images.fetch_content import processing_failed
 from gateway.sources.recent_failures import RenderFailures
-from gateway.sources.unsigned_budget import Requester, spend_on_variant
+from gateway.sources.unsigned_budget import Visitor, spend_on_variant
 
 MAX_PAGES = 20_000
 
@@ -36,18 +36,18 @@ class PageSizes:
         self._failures = RenderFailures(ports, limits)
         self._calls = Coalescer(self._measure)
 
-    async def at_page(self, upload: Upload, page: int, requester: Requester) -> Upload:
+    async def at_page(self, upload: Upload, page: int, visitor: Visitor) -> Upload:
         """Returns a PDF with the size of that page, and any other upload as it is. Measuring counts as a new variant.
 
         Raises InvalidProcessing if the page isn't there, ProcessingFailed, RateLimited, and what `measure_on_worker` does."""
         if page == 1 or upload.content_type != Format.PDF:
             return upload
         Processing(page=page).check_page(Format.PDF, upload.pages)
-        reply = self._known.get((upload.sha256, page)) or await self._failures.of(upload, requester, page)
+        reply = self._known.get((upload.sha256, page)) or await self._failures.of(upload, visitor, page)
         if reply is None:
-            await spend_on_variant(self._ports, requester, 0)
-            async with self._limits.waits.slot(requester.account):
-                reply = await self._calls.run((upload, page, requester))
+            await spend_on_variant(self._ports, visitor, 0)
+            async with self._limits.waits.slot(visitor.account):
+                reply = await self._calls.run((upload, page, visitor))
         if isinstance(reply, Failure):
             raise processing_failed(reply.code, reply.detail)
         return replace(upload, width=reply.width, height=reply.height)
@@ -56,17 +56,17 @@ class PageSizes:
         """Drops these images' failures."""
         self._failures.forget(image_ids)
 
-    async def _measure(self, key: tuple[Upload, int, Requester]) -> Measured | Failure:
-        upload, page, requester = key
-        call, began = WorkerCall(requester.account, requester.workers_account(upload.owner), LONGEST_WAIT_SECONDS), time.monotonic()
+    async def _measure(self, key: tuple[Upload, int, Visitor]) -> Measured | Failure:
+        upload, page, visitor = key
+        call, began = WorkerCall(visitor.account, visitor.workers_account(upload.owner), LONGEST_WAIT_SECONDS), time.monotonic()
         reply = await measure_on_worker(self._ports, self._limits, call, upload, page)
         if isinstance(reply, Measured):
             self._known.put((upload.sha256, page), reply)
             return reply
         if reply.code is FailureCode.SOURCE_MISSING:
             raise FileLost
-        self._failures.remember(upload, requester, page, reply, began)
+        self._failures.remember(upload, visitor, page, reply, began)
         if reply.code is FailureCode.TIME_LIMIT:
             with suppress(RateLimited):
-                await spend_on_variant(self._ports, requester, MEASURE_SECONDS)
+                await spend_on_variant(self._ports, visitor, MEASURE_SECONDS)
         return reply

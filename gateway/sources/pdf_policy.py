@@ -19,7 +19,7 @@ from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
 from common.usecases.fetch_file import find_mark
 from gateway.sources.recent_failures import MAX_PATHS
-from gateway.sources.unsigned_budget import Requester, spend_on_variant
+from gateway.sources.unsigned_budget import Visitor, spend_on_variant
 from gateway.uploads.measure_pdf import measure_pdf
 
 NO_PDF = "This is a PDF, and the source shows only pictures. Its operator can set `pdf: true` for it."
@@ -39,13 +39,13 @@ async def measure_for_source(ports: Ports, limits: WorkLimits, source: Source, c
     All visitors share a fetch, so in a public source this is unsigned work."""
     if not source.pdf:
         raise UnsupportedMedia(NO_PDF)
-    requester = Requester(source, is_signed=not source.public)
+    visitor = Visitor(source, is_signed=not source.public)
     try:
-        return await measure_pdf(ports, limits, content, requester.account, requester.workers_account(source.owner))
+        return await measure_pdf(ports, limits, content, visitor.account, visitor.workers_account(source.owner))
     except (UnsupportedMedia, TooLarge) as error:
         # The budget was checked before the fetch.
         with suppress(RateLimited):
-            await spend_on_variant(ports, requester, MEASURE_SECONDS if isinstance(error, TooLarge) else 0)
+            await spend_on_variant(ports, visitor, MEASURE_SECONDS if isinstance(error, TooLarge) else 0)
         raise
 
 
@@ -56,18 +56,18 @@ class MarkCheck:
         self._ports, self._limits = ports, limits
         self._is_pdf: Cache[UUID, bool] = Cache(MAX_PATHS, math.inf)
 
-    async def check(self, requester: Requester, mark_ids: Iterable[UUID], known: Iterable[Upload]) -> None:
+    async def check(self, visitor: Visitor, mark_ids: Iterable[UUID], known: Iterable[Upload]) -> None:
         """Checks that no watermark is a PDF, unless the source has `pdf`.
 
         Raises InvalidParameter. `known`: watermarks that need no query."""
-        if requester.source.pdf:
+        if visitor.source.pdf:
             return
         for each in known:
             self._is_pdf.put(each.id, each.pages is not None)
         for mark_id in mark_ids:
             if (is_pdf := self._is_pdf.get(mark_id)) is None:
-                async with self._limits.reads.slot(requester.account):
-                    mark = await find_mark(self._ports, requester.source.owner, mark_id)
+                async with self._limits.reads.slot(visitor.account):
+                    mark = await find_mark(self._ports, visitor.source.owner, mark_id)
                 self._is_pdf.put(mark_id, is_pdf := bool(mark and mark.pages))
             if is_pdf:
                 raise InvalidParameter("watermark", f"its file can't be used. {NO_PDF}")

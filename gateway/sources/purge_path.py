@@ -142,7 +142,7 @@ async def _outdate(ports: Ports, image: Upload, *, keeps_variants: bool) -> None
     await notify(ports, image.id)
     if keeps_variants:
         return
-    await ports.variants.evict_earlier_sizes_of(image.id)
+    await ports.variants.evict_legacy_variants_of(image.id)
     variants = await ports.variants.of_image(image.id)
     for start in range(0, len(variants), CALLS_AT_ONCE):
         await asyncio.gather(*(ports.blobs.delete(Bucket.PROCESSED, each.key) for each in variants[start : start + CALLS_AT_ONCE]))

@@ -15,7 +15,7 @@ from common.ports import Ports
 from common.ports.variant_store import PURGES_KEPT
 from common.ports.work_limits import WorkLimits
 from common.runtime.cache import Cache
-from gateway.sources.unsigned_budget import Requester
+from gateway.sources.unsigned_budget import Visitor
 
 # How long the gateway remembers that the origin has no picture at a path, unless `max_age` is less.
 MISSING_SECONDS = 60
@@ -108,14 +108,14 @@ class RenderFailures:
         # Each with the times from which and until which it counts, by the monotonic clock.
         self._failures: Cache[tuple[UUID, Hashable], tuple[Failure, float, float]] = Cache(MAX_PATHS, math.inf)
 
-    def remember(self, upload: Upload, requester: Requester, task: Hashable, failure: Failure, since: float) -> None:
-        seconds = max(FAILURE_SECONDS, requester.source.max_age_seconds if failure.code is FailureCode.TIME_LIMIT else 0)
+    def remember(self, upload: Upload, visitor: Visitor, task: Hashable, failure: Failure, since: float) -> None:
+        seconds = max(FAILURE_SECONDS, visitor.source.max_age_seconds if failure.code is FailureCode.TIME_LIMIT else 0)
         self._failures.put((upload.id, task), (failure, since, time.monotonic() + seconds))
 
-    async def of(self, upload: Upload, requester: Requester, task: Hashable) -> Failure | None:
+    async def of(self, upload: Upload, visitor: Visitor, task: Hashable) -> Failure | None:
         """Returns the task's recent failure, unless the image was purged since."""
         failure, since, until = self._failures.get((upload.id, task)) or (None, 0, 0)
-        if time.monotonic() < until and not await self._purges.has_any(upload.owner, upload.key or "", since, requester.account):
+        if time.monotonic() < until and not await self._purges.has_any(upload.owner, upload.key or "", since, visitor.account):
             return failure
         self._failures.discard((upload.id, task))
         return None

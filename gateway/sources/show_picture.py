@@ -45,7 +45,7 @@ from gateway.sources.find_image import PAUSE_SECONDS, PathImages
 from gateway.sources.find_variant import VariantFailed, VariantRequest, Variants
 from gateway.sources.pdf_policy import MarkCheck, check_shown
 from gateway.sources.recent_failures import MAX_PATHS, MISSING_SECONDS, was_purged
-from gateway.sources.unsigned_budget import Requester
+from gateway.sources.unsigned_budget import Visitor
 from gateway.uploads.accept_upload import UploadPolicy
 
 # The picture and a watermark may each have lost its file.
@@ -89,12 +89,10 @@ class SourcePictures:
     async def find(self, client: Client, request: ParsedRequest) -> ShownPicture:
         """Returns the picture. Raises LinkExpired, and what `PathImages.find` and `Variants.find` do."""
         source, max_age_seconds, is_fallback = request.source, request.max_age_seconds, False
-        requester = Requester(source, request.is_signed, client.address)
+        visitor = Visitor(source, request.is_signed, client.address)
         seconds_left(request.options.expires_at)
         try:
-            (path, upload), variant, mark_ids = await self._at_path(
-                client, request, requester, request.source_path, request.version
-            )
+            (path, upload), variant, mark_ids = await self._at_path(client, request, visitor, request.source_path, request.version)
             # The origin couldn't be asked.
             if upload.copy and (purged_at(upload) or self._images.is_new(path, request.version)):
                 max_age_seconds = min(max_age_seconds, PAUSE_SECONDS)
@@ -102,20 +100,20 @@ class SourcePictures:
             found = None
             if request.fallback_path:
                 with suppress(ImageNotFound):
-                    found = await self._at_path(client, request, requester, request.fallback_path, "")
+                    found = await self._at_path(client, request, visitor, request.fallback_path, "")
             # The URL has asked for its own fallback, so that doesn't count as a missing picture.
             is_fallback = found is None
             if found is None:
                 if source.fallback is None:
                     raise
-                found = await self._at_path(client, request, requester, SourcePath(source, source.fallback), "")
+                found = await self._at_path(client, request, visitor, SourcePath(source, source.fallback), "")
             (_, upload), variant, mark_ids = found
             max_age_seconds = min(max_age_seconds, MISSING_SECONDS)
         if variant.is_provisional:
             max_age_seconds = min(max_age_seconds, MISSING_SECONDS)
         content = _content_of(upload, variant)
         return ShownPicture(
-            content, variant.body, variant.made_at, max_age_seconds, is_fallback, requester.account, (upload.id, *mark_ids)
+            content, variant.body, variant.made_at, max_age_seconds, is_fallback, visitor.account, (upload.id, *mark_ids)
         )
 
     def forget(self, paths: Collection[SourcePath], image_ids: Collection[UUID]) -> None:
@@ -129,17 +127,17 @@ class SourcePictures:
         await self._variants.flush()
 
     async def _at_path(
-        self, client: Client, request: ParsedRequest, requester: Requester, asked: SourcePath, version: str
+        self, client: Client, request: ParsedRequest, visitor: Visitor, asked: SourcePath, version: str
     ) -> tuple[File, Variant, list[UUID]]:
         """Finds the picture at the URL's path.
 
         Tries again if a file is lost or has changed, or if its image is deleted
         meanwhile."""
-        mended: set[UUID] = set()
+        refetched: set[UUID] = set()
         from_store: set[UUID] = set()
         began = time.time()
         for _ in range(MAX_ATTEMPTS):
-            file = path, upload = await self._images.find(client, asked, requester, version)
+            file = path, upload = await self._images.find(client, asked, visitor, version)
             check_shown(path.source, upload)
             if upload.id in from_store:
                 upload = replace(upload, key=None)  # only its key leads to a folder
@@ -147,37 +145,37 @@ class SourcePictures:
             if path.target:
                 self._variants.room.count_copy(path.source, upload)
             try:
-                return file, *await self._variant(client, request, requester, upload, tuple(mark for _, mark in marks), began)
+                return file, *await self._variant(client, request, visitor, upload, tuple(mark for _, mark in marks), began)
             except (FileLost, VariantFailed) as error:
                 cause_id = (error.failure.mark_id if isinstance(error, VariantFailed) else None) or upload.id
                 # A watermark by id has no path.
                 cause = next((each for each in (file, *marks) if each[1].id == cause_id), None)
-                if cause is None or cause_id in mended or not _is_lost(error):
+                if cause is None or cause_id in refetched or not _is_lost(error):
                     raise await self._final_error(error, cause) from None
-            mended.add(cause_id)
+            refetched.add(cause_id)
             with nullcontext() if cause is file else _for_a_watermark():
-                if not await self._images.mend(client, *cause):
+                if not await self._images.refetch(client, *cause):
                     from_store.add(cause_id)
         raise keeps_changing()
 
     async def _variant(
-        self, client: Client, request: ParsedRequest, requester: Requester, upload: Upload, marks: tuple[Upload, ...], began: float
+        self, client: Client, request: ParsedRequest, visitor: Visitor, upload: Upload, marks: tuple[Upload, ...], began: float
     ) -> tuple[Variant, list[UUID]]:
         """Returns the variant, and the ids of its watermarks."""
         is_first = began <= time_of(upload.id) <= time.time()
         if description := request.options.description:
             orientation = await self._chooser.orientation(upload) if description.needs_orientation else 1
             return await describe_picture(
-                self._variants, client, request, requester, upload, description, is_first=is_first, orientation=orientation
+                self._variants, client, request, visitor, upload, description, is_first=is_first, orientation=orientation
             ), []
-        *better, last = await self._chooser.choose(request, upload, marks, client.accept, requester)
+        *better, last = await self._chooser.choose(request, upload, marks, client.accept, visitor)
         if last.marks:
-            await self._mark_check.check(requester, last.marks, marks)
+            await self._mark_check.check(visitor, last.marks, marks)
         operators = frozenset(image.id for mark, image in zip(request.options.marks, marks, strict=True) if mark.is_operators)
         for steps in better:
             with suppress(InvalidProcessing):  # its watermark is deleted, and this format isn't stored
-                return await self._variants.find(client, VariantRequest(upload, steps, requester, operators, is_first)), steps.marks
-        return await self._variants.find(client, VariantRequest(upload, last, requester, operators, is_first)), last.marks
+                return await self._variants.find(client, VariantRequest(upload, steps, visitor, operators, is_first)), steps.marks
+        return await self._variants.find(client, VariantRequest(upload, last, visitor, operators, is_first)), last.marks
 
     async def _final_error(self, error: FileLost | VariantFailed, cause: File | None) -> ImageProcessorError:
         """Returns the error that the visitor gets. Drops a copy that is corrupt."""
@@ -196,7 +194,7 @@ class SourcePictures:
         with _for_a_watermark():
             try:
                 # A visitor can't choose the watermark, so a spent budget must not keep it from all pictures.
-                mark = await self._images.find(client, asked, Requester(asked.source, True, client.address))
+                mark = await self._images.find(client, asked, Visitor(asked.source, True, client.address))
                 check_shown(asked.source, mark[1])
             except (ImageNotFound, OriginRefused):
                 if (last := self._last_marks.get(asked)) and await self._is_lost_by_origin(asked, *last):

@@ -23,10 +23,10 @@ _STORED, _PATHS = "source", "paths of"
 
 
 @dataclass(frozen=True, slots=True)
-class Requester:
+class Visitor:
     """Who asks a source for a picture. `address`: the client's, or "" if it is unknown.
 
-    Requesters that differ only in the address are equal, so they share tasks."""
+    Visitors that differ only in the address are equal, so they share tasks."""
 
     source: Source
     is_signed: bool
@@ -43,40 +43,40 @@ class Requester:
 
 
 @asynccontextmanager
-async def spending_on_fetch(ports: Ports, requester: Requester) -> AsyncIterator[None]:
+async def spending_on_fetch(ports: Ports, visitor: Visitor) -> AsyncIterator[None]:
     """Wraps a request to the origin. If the block raises an error, it counts only as a missing path. Raises RateLimited."""
-    await _spend(ports, requester, _STORED, 0)
-    await _spend(ports, requester, _PATHS, 1)
+    await _spend(ports, visitor, _STORED, 0)
+    await _spend(ports, visitor, _PATHS, 1)
     yield
     with suppress(RateLimited):
-        await _spend(ports, requester, _STORED, 1)
+        await _spend(ports, visitor, _STORED, 1)
 
 
-async def spend_on_variant(ports: Ports, requester: Requester, seconds: float, size_bytes: int = 0) -> None:
+async def spend_on_variant(ports: Ports, visitor: Visitor, seconds: float, size_bytes: int = 0) -> None:
     """Counts a new variant, and a costly or large one as several. Raises RateLimited."""
     units = 1 + int(max(seconds / UNIT_SECONDS, size_bytes / UNIT_BYTES))
     # Any variant must fit into an address's half, even after its fetch.
-    await _spend(ports, requester, _STORED, min(units, max(1, requester.source.new_per_minute // 4)))
+    await _spend(ports, visitor, _STORED, min(units, max(1, visitor.source.new_per_minute // 4)))
 
 
-async def wait_on_own_budget(waiting: WaitingClient, requester: Requester, tasks: Coalescer[Key, Value], key: Key) -> Value:
-    """Waits for a task that requesters share. Starts it again if it was refused only because of another client's address."""
+async def wait_on_own_budget(waiting: WaitingClient, visitor: Visitor, tasks: Coalescer[Key, Value], key: Key) -> Value:
+    """Waits for a task that visitors share. Starts it again if it was refused only because of another client's address."""
     while True:
         try:
             return await waiting.wait_for(tasks, key)
         except RateLimited as error:
-            if error.address in ("", requester.address):
+            if error.address in ("", visitor.address):
                 raise
 
 
-async def _spend(ports: Ports, requester: Requester, budget: str, units: int) -> None:
+async def _spend(ports: Ports, visitor: Visitor, budget: str, units: int) -> None:
     """With 0 units, only checks that one is left."""
-    if requester.is_signed:
+    if visitor.is_signed:
         return
-    name, address = requester.source.name, requester.address
+    name, address = visitor.source.name, visitor.address
     limiter, whole, own = ports.budgets[name], f"{budget} {name}", f"{budget} {name} for {address}"
     # An address pays double from a budget of the same size, which makes it half.
-    doubled = min(2 * max(1, units), requester.source.new_per_minute)
+    doubled = min(2 * max(1, units), visitor.source.new_per_minute)
     try:
         if address:
             # Neither may pay for a request that the other refuses.

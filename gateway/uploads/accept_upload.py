@@ -26,7 +26,7 @@ from common.ports.work_limits import ReceivedFile, Spool, WorkLimits
 from gateway.images.add_rendition import RenditionPolicy, check_models, expected_bytes
 from gateway.images.check_watermarks import check_marks, keep_marks, sizes_of
 from gateway.uploads.measure_pdf import Measure, is_pdf, measure_pdf
-from gateway.uploads.store_upload import submit_upload
+from gateway.uploads.store_upload import store_upload
 
 # Checking this many steps of all renditions takes about a millisecond. More are checked in a thread.
 QUICK_PROCESSING_STEPS = 40
@@ -68,16 +68,16 @@ async def accept_upload(
     measure: Measure | None = None,
 ) -> Image:
     """Checks the picture against the limits and the options, and stores it. `key`: the Idempotency-Key.
-    `submit_upload` explains `ticket_id`. `sender`: whose slots the work takes, if not the owner's. `on_new` is called if the
+    `store_upload` explains `ticket_id`. `sender`: whose slots the work takes, if not the owner's. `on_new` is called if the
     image is stored, and isn't an earlier one that the upload repeats. `measure`: for a PDF, if the owner doesn't pay for that.
 
-    Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `submit_upload` does."""
+    Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `store_upload` does."""
     rules, sender = policy.renditions, sender or owner
     new = await check_upload(ports, limits, rules, owner, file, options, request_id, sender, measure)
     await keep_marks(ports, owner, options.renditions.values())
     slot = limits.transfers.slot(sender)
     source = file.key if isinstance(file, StoredFile) else file.content
-    image = await submit_upload(ports, new, source, rules.stale_after, key, rules.max_stored_bytes, slot, ticket_id)
+    image = await store_upload(ports, new, source, rules.stale_after, key, rules.max_stored_bytes, slot, ticket_id)
     if on_new and image.id == new.id:
         await on_new()
     count_accepted(image)

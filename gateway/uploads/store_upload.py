@@ -24,7 +24,7 @@ from common.usecases.publish_job import FIRST_DISPATCH, publish
 LONGEST_STATEMENT = timedelta(minutes=10)
 
 
-async def submit_upload(
+async def store_upload(
     ports: Ports,
     image: Image,
     source: Path | bytes | str,

@@ -1,12 +1,12 @@
-"""The promises of Handover, over every adapter."""
+"""The promises of SelectionStore, over every adapter."""
 
 import os
 from contextlib import AsyncExitStack
 
 import pytest
 
-from common.adapters.memory import MemoryHandover
-from common.adapters.redis import RedisClient, RedisHandover
+from common.adapters.memory import MemorySelectionStore
+from common.adapters.redis import RedisClient, RedisSelectionStore
 from common.ports.blob_store import IN_MEMORY_BYTES
 from tests.support.polling import eventually
 
@@ -19,9 +19,11 @@ async def open_pair(request):
         def open_one(**limits):
             client = RedisClient(request.getfixturevalue("redis_url"), 5)
             stack.push_async_callback(client.aclose, close_connection_pool=True)
-            return RedisHandover(client, **limits)
+            return RedisSelectionStore(client, **limits)
 
-        yield lambda **limits: [MemoryHandover(**limits)] * 2 if request.param == "memory" else (open_one(**limits), open_one())
+        yield (
+            lambda **limits: [MemorySelectionStore(**limits)] * 2 if request.param == "memory" else (open_one(**limits), open_one())
+        )
 
 
 async def test_others_read_an_entry(open_pair):

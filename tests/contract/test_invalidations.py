@@ -73,7 +73,7 @@ async def test_a_withdrawn_or_hidden_copy_is_invalidated_once(images, is_kept):
     if is_kept:
         await WORK["tags"](images, copy)
     for _ in range(2):
-        await images.withdraw(copy.id)
+        await images.discard_copy(copy.id)
     assert await invalidated(images) == [(copy.id, KEY)]
 
 

@@ -100,4 +100,4 @@ async def test_a_copy_stays_the_owners_work(images):
     await named(images, copy, "thumb", "resize:7")
     await images.remove_name(copy.id, "thumb")
 
-    assert await images.has_owners_work(copy.id)
+    assert await images.is_pinned(copy.id)

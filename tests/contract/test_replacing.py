@@ -139,8 +139,8 @@ async def test_an_upload_that_waits_for_a_copys_key_counts_as_its_holder(images)
 async def test_withdrawing_deletes_only_a_copy_without_the_owners_work(images, work):
     copy = await add(images, "a", copy=COPY)
     await WORK[work](images, copy)
-    assert await images.has_owners_work(copy.id) == (work != "a source's size")
-    assert (await images.withdraw(copy.id)).deleted == (work == "a source's size")
+    assert await images.is_pinned(copy.id) == (work != "a source's size")
+    assert (await images.discard_copy(copy.id)).deleted == (work == "a source's size")
     found = await images.by_key("alice", KEY)
     assert (found and found.copy.validator) == (None if work == "a source's size" else HIDDEN_VALIDATOR)
 
@@ -157,7 +157,7 @@ async def test_a_copy_is_found_while_it_waits_for_its_key(images):
 
 async def test_withdrawing_leaves_an_upload_alone(images):
     upload = await add(images, "a")
-    assert (await images.withdraw(upload.id), await holder(images)) == (None, upload.id)
+    assert (await images.discard_copy(upload.id), await holder(images)) == (None, upload.id)
 
 
 @pytest.mark.parametrize("work", WORK)
@@ -182,7 +182,7 @@ async def test_a_copy_stays_if_the_upload_has_other_labels(images):
 async def test_work_that_races_with_a_withdrawal_is_kept_or_refused(images, work):
     for number in range(6):
         copy = await add(images, "a", copy=COPY)
-        racers = [WORK[work](images, copy), images.withdraw(copy.id)]
+        racers = [WORK[work](images, copy), images.discard_copy(copy.id)]
         order = -1 if number % 2 else 1
         accepted, _ = (await asyncio.gather(*racers[::order]))[::order]
         assert bool(accepted) == bool(await images.mark_deleted(copy.id, None, HOUR))

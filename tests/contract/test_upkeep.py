@@ -55,7 +55,7 @@ async def test_images_with_the_owners_work_are_found_together(images, upkeep):
     for each in (tagged, not_asked_for):
         await images.change(each, None, Change(tags=("cat",)))
 
-    assert await upkeep.with_owners_work([plain, tagged, uuid7()]) == {tagged}
+    assert await upkeep.pinned([plain, tagged, uuid7()]) == {tagged}
 
 
 async def test_a_scan_goes_through_every_row_in_the_order_of_ids(images: AllStores, upkeep: Upkeep) -> None:

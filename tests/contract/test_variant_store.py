@@ -135,7 +135,7 @@ async def test_earlier_sizes_count_and_go_first(images):
 
     freed = await images.free_bytes("shop", 201, 10)
 
-    assert (freed.size_bytes, freed.earlier_sizes, freed.variants, await widths(images, image)) == (300, 2, [], [1])
+    assert (freed.size_bytes, freed.legacy_variants, freed.variants, await widths(images, image)) == (300, 2, [], [1])
     assert await images.complete(held.id, held.fence, RESULT) is None
     assert await due(images, deleted=True) == []  # downloads may be under way
     assert [(await images.free_bytes("shop", 10_000, 9)).variants for _ in range(2)] == [[], [variant]]
@@ -145,7 +145,7 @@ async def test_only_an_earlier_size_is_evicted_by_its_id(images):
     image = await added(images, copy=COPY)
     size, linked = await earlier_size(images, image, 1), await ask(images, image, 2)
     for job in (size, size, linked, image):
-        await images.evict_earlier_size(job.id)
+        await images.evict_legacy_variant(job.id)
     assert await widths(images, image) == [2]
     assert (await ask(images, image, 1)).id != size.id
 
@@ -154,11 +154,11 @@ async def test_earlier_sizes_are_neither_quota_nor_renditions_nor_the_owners_wor
     image = await added(images, copy=COPY)
     for width in (1, 2, 3):
         await earlier_size(images, image, width)
-    assert ((await images.usage("alice")).stored_bytes, await images.has_owners_work(image.id)) == (0, False)
+    assert ((await images.usage("alice")).stored_bytes, await images.is_pinned(image.id)) == (0, False)
 
     await ask(images, image, 4, most=2, quota=100)
 
-    assert (await widths(images, image), await images.has_owners_work(image.id)) == ([1, 2, 3, 4], True)
+    assert (await widths(images, image), await images.is_pinned(image.id)) == ([1, 2, 3, 4], True)
     for width in (1, 5):
         with pytest.raises(TooManyRenditions):
             await ask(images, image, width, most=2)
@@ -175,7 +175,7 @@ async def test_a_link_or_a_name_takes_an_earlier_size_over(images, name):
     taken = await ask(images, image, 1, name, quota=1100)
 
     await images.mark_used("shop", [size.id], TODAY)
-    await images.evict_earlier_size(size.id)
+    await images.evict_legacy_variant(size.id)
     assert (taken.id, taken.by_source, (await images.usage("alice")).stored_bytes) == (size.id, False, 1100)
     assert (await images.charged_bytes("shop"), (await images.free_bytes("shop", 999, 9)).size_bytes) == (0, 0)
     assert await widths(images, image) == [1]
@@ -214,7 +214,7 @@ async def test_a_purge_evicts_only_that_images_earlier_sizes(images):
     await ask(images, image, 3)
     await ask(images, image, 4, "named")
 
-    await images.evict_earlier_sizes_of(image.id)
+    await images.evict_legacy_variants_of(image.id)
 
     assert (await widths(images, image), await widths(images, other)) == ([3, 4], [1])
 

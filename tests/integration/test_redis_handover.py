@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
-from common.adapters.redis import RedisClient, RedisHandover
+from common.adapters.redis import RedisClient, RedisSelectionStore
 from common.errors import Unavailable
 from tests.support.brokers import running_valkey
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.slow
 async def opened(url):
     client = RedisClient(url, 5)
     try:
-        yield RedisHandover(client, max_bytes=100_000)
+        yield RedisSelectionStore(client, max_bytes=100_000)
     finally:
         await client.aclose(close_connection_pool=True)
 

@@ -106,7 +106,7 @@ class FakeDatabase:
         owners = [row for row in further if not row.job.by_source and row.job.asked_by is not AskedBy.UPLOAD]
         return bool(first.job.upload.names or owners or image_id in self.linked)
 
-    def has_owners_work(self, image_id):
+    def is_pinned(self, image_id):
         upload = self.rows[image_id].job.upload
         return bool(upload.tags or upload.metadata or upload.focus or self.is_in_use(image_id))
 
@@ -117,7 +117,7 @@ class FakeDatabase:
         return self.set_upload(row, replace(row.job.upload, key=None, wanted_key=None, former_key=image.key or image.wanted_key))
 
     def lend(self, first, picture, *, is_whole, is_own=False):
-        if not (first.job.is_stand_in and first.job.status is ImageStatus.COMPLETED):
+        if not (first.job.is_original_only and first.job.status is ImageStatus.COMPLETED):
             return False
         if first.job.kept_placeholder is not None and (first.has_whole_placeholder or not is_whole):
             return False
@@ -136,7 +136,7 @@ class FakeDatabase:
     def add_rows(self, jobs, due_in):
         for job, cost in zip(jobs, turn_costs(jobs), strict=True):
             row = self.rows[job.id] = Row(
-                job, None if job.is_stand_in and job.status.is_final else self.clock() + due_in, cost=cost
+                job, None if job.is_original_only and job.status.is_final else self.clock() + due_in, cost=cost
             )
             if job is jobs[0]:
                 row.turn = self.new_turn(row)
@@ -289,8 +289,8 @@ class FakeImageStore:
             if holder and holder.copy:
                 holder = self._db.waiting_upload(image.owner, changed.key) or holder
             if holder and not change.replaces(holder):
-                has_work = self._db.has_owners_work(holder.id)
-                moving.check_arrival(changed, holder, is_move=is_move, has_owners_work=has_work, is_readable=change.is_readable)
+                has_work = self._db.is_pinned(holder.id)
+                moving.check_arrival(changed, holder, is_move=is_move, is_pinned=has_work, is_readable=change.is_readable)
             if holder:
                 affected.append(self._db.leave_without_key(holder, changed))
         if is_move:
@@ -365,7 +365,7 @@ class FakeRenditionStore:
             raise TooManyRenditions(f"An image may have {max_renditions} renditions.")
         found = self._job_for(upload.job.id, new.processing)
         owners = [row for row in self._db.rows_of(upload.job.id) if not row.job.by_source]
-        if (found is None or found.by_source) and len(owners) - upload.job.is_stand_in >= max_renditions:
+        if (found is None or found.by_source) and len(owners) - upload.job.is_original_only >= max_renditions:
             raise TooManyRenditions(f"An image may have {max_renditions} renditions.")
         if found is None:
             await self._db.check_quota(new.owner, new.expected_bytes, max_stored_bytes)
@@ -461,9 +461,9 @@ class FakeVariantStore:
             if isinstance(what, VariantId):
                 variants.append(what)
             elif earlier:
-                await self.evict_earlier_size(what.job.id)
+                await self.evict_legacy_variant(what.job.id)
                 sizes += 1
-            elif self._db.has_owners_work(what.job.id):
+            elif self._db.is_pinned(what.job.id):
                 what.charged_to = None
             else:
                 copies.append(self._db.delete(what.job.id, DELETION_GRACE))
@@ -477,14 +477,14 @@ class FakeVariantStore:
         for each in variants:
             self._db.variants.pop(each, None)
 
-    async def evict_earlier_size(self, job_id):
+    async def evict_legacy_variant(self, job_id):
         if (row := self._db.seen(job_id)) and row.job.by_source:
             nobody = replace(row.job.upload, id=uuid7())
             self._db.update(row, DELETION_GRACE, deleted=True, image_id=nobody.id, upload=nobody)
 
-    async def evict_earlier_sizes_of(self, image_id):
+    async def evict_legacy_variants_of(self, image_id):
         for row in self._db.rows_of(image_id):
-            await self.evict_earlier_size(row.job.id)
+            await self.evict_legacy_variant(row.job.id)
 
     async def note_purge(self, key_digest):
         self._db.purges[key_digest] = self._db.clock()
@@ -523,13 +523,13 @@ class FakeKeyStore:
         self._db.linked.add(image_id)
         return self._db.seen(image_id) is not None
 
-    async def has_owners_work(self, image_id):
-        return self._db.seen(image_id) is not None and bool(self._db.has_owners_work(image_id))
+    async def is_pinned(self, image_id):
+        return self._db.seen(image_id) is not None and bool(self._db.is_pinned(image_id))
 
-    async def withdraw(self, image_id):
+    async def discard_copy(self, image_id):
         if (row := self._db.seen(image_id)) is None or row.job.upload.copy is None:
             return None
-        if not self._db.has_owners_work(image_id):
+        if not self._db.is_pinned(image_id):
             return image_of(self._db.delete(image_id, timedelta(0)))
         await self.mark_checked(image_id, replace(row.job.upload.copy, validator=HIDDEN_VALIDATOR))
         return self._db.whole(row.job)
@@ -666,7 +666,7 @@ class FakeJobStore:
         row = self._db.fenced(job_id, fence)
         if row is None:
             return None
-        kept = None if row.job.is_stand_in else result
+        kept = None if row.job.is_original_only else result
         self._db.update(row, None, status=ImageStatus.COMPLETED, result=kept, completed_at=self._db.clock())
         affected = self._keep_placeholder(row.job, result) if result.color else []
         return self._ended(row, affected)
@@ -794,7 +794,7 @@ class FakeTicketStore:
         old = []
         if not _usage(own).has_room_for(ticket, max_stored_bytes):
             old = [each for each in own if each.expires_at <= self._db.clock()]
-            _usage([each for each in own if each not in old]).check_room_for(ticket, max_stored_bytes)
+            _usage([each for each in own if each not in old]).check_free_space_for(ticket, max_stored_bytes)
         elif _usage(own).is_crowded:
             old = [
                 each
@@ -832,8 +832,8 @@ class FakeUpkeep:
     async def scan_variants(self, after, limit):
         return sorted(each for each in self._db.variants if after is None or each > after)[:limit]
 
-    async def with_owners_work(self, image_ids):
-        return {each for each in image_ids if each in self._db.rows and self._db.has_owners_work(each)}
+    async def pinned(self, image_ids):
+        return {each for each in image_ids if each in self._db.rows and self._db.is_pinned(each)}
 
     async def trashed_before(self, before, limit):
         trashed = sorted((job.upload.trashed_at, job.id) for job in self._db.firsts(None) if job.upload.is_trashed)

@@ -11,7 +11,7 @@ import httpx
 from fastapi import FastAPI
 from starlette.datastructures import State
 
-from common.adapters.memory import MemoryHandover, MemoryQueue, MemoryRenderCalls, MemoryStatusCache, MemoryStatusNotifier
+from common.adapters.memory import MemoryQueue, MemoryRenderCalls, MemorySelectionStore, MemoryStatusCache, MemoryStatusNotifier
 from common.config.settings import Settings
 from common.domain.job import Job, image_of
 from common.domain.principal import Principal
@@ -75,7 +75,7 @@ class World:
             }
         )
         self.notifier, self.events = MemoryStatusNotifier(), FakeEventLog()
-        self.handover = MemoryHandover()
+        self.handover = MemorySelectionStore()
         self.ports = Ports(
             **self.images.ports,
             events=self.events,
@@ -85,7 +85,7 @@ class World:
             cache=self.cache,
             notifier=self.notifier,
             renders=MemoryRenderCalls(),
-            handover=self.handover,
+            selections=self.handover,
             tokens=self.tokens,
             webhooks=NO_WEBHOOKS,
             api_keys=FakeApiKeyStore(),

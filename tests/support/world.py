@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from common.adapters.memory import MemoryHandover, MemoryQueue, MemoryRenderCalls, MemoryStatusCache, MemoryStatusNotifier
+from common.adapters.memory import MemoryQueue, MemoryRenderCalls, MemorySelectionStore, MemoryStatusCache, MemoryStatusNotifier
 from common.domain import image as domain
 from common.domain.ids import uuid7
 from common.domain.image import Image, Priority
@@ -22,7 +22,7 @@ from common.domain.rendition import FailureCode, ImageStatus, Rendered
 from common.errors import PictureRefused, RenderInterrupted
 from common.observability.tracing import traceparent
 from common.ports import Ports
-from gateway.uploads.store_upload import FIRST_DISPATCH, submit_upload
+from gateway.uploads.store_upload import FIRST_DISPATCH, store_upload
 from tests.support.caches import known
 from tests.support.fake_api_keys import FakeApiKeyStore
 from tests.support.fake_stores import FakeDatabase, FakeStores, Row
@@ -136,7 +136,7 @@ async def submitted(
         traceparent=traceparent(),
     )
     image = Image.new(sent, dict.fromkeys(processings, 0), upload.priority, datetime.now(UTC))
-    return await submit_upload(
+    return await store_upload(
         ports, image, source_key or upload.path, stale_after, upload.idempotency_key, max_stored_bytes, **more
     )
 
@@ -152,7 +152,7 @@ class World:
         self.cache = MemoryStatusCache(lambda: self.now.timestamp())
         self.renderer = ScriptedRenderer()
         self.slots = JobSlots(1)
-        self.handover = MemoryHandover()
+        self.handover = MemorySelectionStore()
         self.ports = Ports(
             **self.images.ports,
             events=FakeEventLog(),
@@ -164,7 +164,7 @@ class World:
             cache=self.cache,
             notifier=self.notifier,
             renders=MemoryRenderCalls(),
-            handover=self.handover,
+            selections=self.handover,
             tokens=FakeTokenVerifier({}),
             webhooks=NO_WEBHOOKS,
             api_keys=FakeApiKeyStore(),

@@ -29,7 +29,7 @@ from common.ports.blob_store import IN_MEMORY_BYTES, BlobStore, Bucket
 from common.ports.broker import DeadLetters, JobQueue, QueueGauge
 from common.ports.catalog import Catalog
 from common.ports.dispatch_store import DispatchStore
-from common.ports.image_key_store import KeyStore
+from common.ports.image_key_store import ImageKeyStore
 from common.ports.image_store import ImageStore
 from common.ports.job_store import JobStore
 from common.ports.rendition_store import RenditionStore
@@ -576,7 +576,7 @@ async def test_all_promises_are_kept(folder: Path, name: str, ending: type[Distu
 PORTS: dict[str, type] = {
     "images": ImageStore,
     "renditions": RenditionStore,
-    "keys": KeyStore,
+    "keys": ImageKeyStore,
     "catalog": Catalog,
     "jobs": JobStore,
     "dispatch": DispatchStore,
@@ -604,15 +604,15 @@ READ_ONLY = {
         "keys.waiting_copies",
         "catalog.bytes_under",
         "upkeep.was_transferred",
-        "keys.has_owners_work",
-        "upkeep.with_owners_work",
+        "keys.is_pinned",
+        "upkeep.pinned",
     ),
 }
 # The job goes on whatever becomes of the first, see test_process_job.py; the second is done at a start, before anything else.
 # The third only brings forward what is due later anyway, see test_dispatch_backlog.py. The last touches no image.
 APART = {"jobs.renew", "dispatch.make_all_due", "dispatch.make_waiting_due", "blobs.allow_uploads_from"}
 # If this is lost, the origin is only asked once more.
-APART |= {"keys.mark_checked", "keys.withdraw"}
+APART |= {"keys.mark_checked", "keys.discard_copy"}
 # A first request by path is swept in test_gateway_new_copies.py.
 APART |= {"images.add_copy"}
 # If this is lost, the caller gets no link.

@@ -9,7 +9,7 @@ from common.adapters.keycloak import KeycloakTokenVerifier
 from common.domain.principal import VISITORS
 from common.errors import Unauthorized
 from gateway.sources import fetch_copy
-from gateway.sources.unsigned_budget import Requester, visitors_of
+from gateway.sources.unsigned_budget import Visitor, visitors_of
 from gateway.tickets.check_ticket import holders_of, own_account
 from tests.support.token_table import CLIENT, ISSUER, KEYS, NOW, FixedKeys, with_claims
 
@@ -44,7 +44,7 @@ INTERNAL = [
     "source:shop",
     VISITORS,
     visitors_of("shop"),
-    Requester(SimpleNamespace(owner="shop"), is_signed=False).account,
+    Visitor(SimpleNamespace(owner="shop"), is_signed=False).account,
     holders_of("shop"),
     own_account(SimpleNamespace(id=uuid4())),
     fetch_copy._account_of(SimpleNamespace(source=SimpleNamespace(owner="shop"))),

@@ -17,7 +17,7 @@ from common.formats import Limits
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import GRACE, finish_due_deletions
 from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
-from gateway.uploads.store_upload import submit_upload
+from gateway.uploads.store_upload import store_upload
 from tests.support.builders import job
 from tests.support.world import STALE, World
 from worker.upkeep.sweep import sweep
@@ -33,7 +33,7 @@ def world(tmp_path):
 async def submit(world, content, *, is_copy=False, idempotency_key=None, **changes):
     copy = OriginCopy(validator="1", checked_at=world.now) if is_copy else None
     upload = job(key="a", sha256=hashlib.sha256(content).hexdigest(), size_bytes=len(content), copy=copy, **changes).upload
-    return await submit_upload(world.ports, Image.new(upload, {}, Priority.NORMAL, world.now), content, STALE, idempotency_key)
+    return await store_upload(world.ports, Image.new(upload, {}, Priority.NORMAL, world.now), content, STALE, idempotency_key)
 
 
 async def assert_nothing_to_sweep(world):
@@ -99,7 +99,7 @@ async def test_an_evicted_earlier_size_goes_after_the_grace_and_its_image_stays(
     row = world.images.rows[(await add_rendition(world.ports, requested, None, POLICY)).id]
     await world.work()
     row.job = replace(row.job, by_source=True)
-    await world.ports.variants.evict_earlier_size(row.job.id)
+    await world.ports.variants.evict_legacy_variant(row.job.id)
     await finish_due_deletions(world.ports)
     assert len(world.blobs.objects) == 2
     await assert_nothing_to_sweep(world)

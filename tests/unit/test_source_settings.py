@@ -10,7 +10,7 @@ from jose import jwt
 from common.adapters.dev_issuer import DevIssuer
 from common.config.origin_access import own_prefixes, store_of
 from common.config.settings import load
-from common.config.source_fields import OneSource
+from common.config.source_fields import SourceFields
 from common.dialects import Original
 from common.dialects.imgproxy import parse
 from common.errors import WrongConfiguration
@@ -143,7 +143,7 @@ def test_wrong_settings_are_named(values, said):
 def test_any_text_in_a_field_is_a_value_or_one_line_of_error():
     dice, lines = random.Random(3), set()
     parts = [*"19.,-[]{}\"'=:/~@%?\n\0é ", "\ud800", "http://", "s3://", "file://", "..", "inf"]
-    for name in [*OneSource.model_fields, *["origin"] * 40]:
+    for name in [*SourceFields.model_fields, *["origin"] * 40]:
         try:
             source(**{name: "".join(dice.choices(parts, k=dice.randrange(1, 6)))})
         except WrongConfiguration as error:

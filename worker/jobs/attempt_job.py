@@ -101,7 +101,7 @@ async def attempt_job(ports: Ports, renderer: Renderer, job: Job, files: SourceF
             result = await _render_and_store(ports, renderer, job, files, slots)
         finally:
             files.remove_attempt_files()
-    if job.is_stand_in:
+    if job.is_original_only:
         # Its picture isn't stored. Only the placeholder is worth keeping.
         result = replace(result, key=empty_result_key(job.id), size_bytes=0, sha256=placeholder_mark(is_final=True))
     with stage("complete"):
@@ -129,7 +129,7 @@ async def _render_and_store(ports: Ports, renderer: Renderer, job: Job, files: S
             await files.share(renderer, job)
             rendered = await renderer.render(source, target, steps, job.owner, marks, files.shared)
     result = Result(key=job.result_key, **{field.name: getattr(rendered, field.name) for field in fields(rendered)})
-    if job.is_stand_in:
+    if job.is_original_only:
         return result
     with stage("put"):
         content = target.content if isinstance(target, Spool) else target

@@ -4,7 +4,7 @@ The limiter is imported from its module, so that workers don't load its library.
 """
 
 from common.adapters.redis.client import RedisClient
-from common.adapters.redis.selections import RedisHandover
+from common.adapters.redis.selections import RedisSelectionStore
 from common.adapters.redis.status_cache import RedisStatusCache, RedisStatusNotifier
 
-__all__ = ["RedisClient", "RedisHandover", "RedisStatusCache", "RedisStatusNotifier"]
+__all__ = ["RedisClient", "RedisSelectionStore", "RedisStatusCache", "RedisStatusNotifier"]

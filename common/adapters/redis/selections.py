@@ -3,7 +3,7 @@
 It uses only keys and commands that the programs' account has in every release. Each key expires, so a full Redis may evict it.
 """
 
-from common.adapters.memory import HandoverRoom
+from common.adapters.memory import SelectionBudget
 from common.adapters.redis.client import RedisClient
 from common.errors import Unavailable
 from common.ports.selection_store import HANDOVER_BYTES
@@ -11,12 +11,12 @@ from common.ports.selection_store import HANDOVER_BYTES
 PREFIX = "image:handover:"
 
 
-class RedisHandover:
+class RedisSelectionStore:
     """Give it a client of its own: megabytes would delay other commands, and a timeout would pause them all."""
 
     def __init__(self, redis: RedisClient, max_bytes: int = HANDOVER_BYTES) -> None:
         self._redis = redis
-        self._room = HandoverRoom(max_bytes)
+        self._room = SelectionBudget(max_bytes)
 
     async def put(self, key: str, content: bytes, seconds: float) -> bool:
         if not content or not self._room.reserve(key, len(content), seconds):

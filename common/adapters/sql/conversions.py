@@ -54,7 +54,7 @@ def label_columns(upload: Upload) -> dict[str, str | None]:
     }
 
 
-def completed_stand_in(upload: Upload) -> dict[str, Any]:
+def completed_original_only(upload: Upload) -> dict[str, Any]:
     """Returns the columns that complete an upload without renditions."""
     return {
         "status": ImageStatus.COMPLETED,

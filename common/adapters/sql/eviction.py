@@ -12,7 +12,7 @@ from sqlalchemy.sql import literal_column, text
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import locked_image, mark_rows_deleted
-from common.adapters.sql.pins import has_owners_work
+from common.adapters.sql.pins import is_pinned
 from common.adapters.sql.rows import IMAGES, Row
 from common.adapters.sql.scheduler import account_name, new_turn
 from common.domain import sentinels
@@ -26,11 +26,11 @@ _C = IMAGES.c
 _CHARGED = text("charged_to IS NOT NULL AND by_source AND NOT deleted")
 _BYTES = literal_column("(CASE WHEN upload_id IS NULL THEN size_bytes ELSE coalesce(result_size_bytes, 0) END)", BigInteger)
 OUTSIDE_QUOTA = text("by_source AND asked_by <> 'name' AND NOT deleted")
-IS_EARLIER_SIZE = _C.by_source & (_C.asked_by == AskedBy.LINK) & ~_C.deleted
+IS_LEGACY_VARIANT = _C.by_source & (_C.asked_by == AskedBy.LINK) & ~_C.deleted
 TODAY = bindparam("today", type_=Integer)
 
 
-def is_earlier_size(row: Row) -> bool:
+def is_legacy_variant(row: Row) -> bool:
     return bool(row["by_source"] and row["asked_by"] == AskedBy.LINK)
 
 
@@ -71,7 +71,7 @@ async def evict_sizes(db: Database, job_ids: Collection[UUID], *, skip_locked: b
     Use `skip_locked` for the rows of several images, because waiting for them could deadlock."""
     nobody = case(*((_C.id == each, literal(sentinels.upload_id_of_evicted(), _C.id.type)) for each in job_ids))
     gone = {"deleted": True, "version": _C.version + 1, "updated_at": db.current_time(), "due_at": db.after(DELETION_GRACE)}
-    rows = select(_C.id).where(_C.id.in_(list(job_ids)), IS_EARLIER_SIZE).with_for_update(skip_locked=skip_locked).cte("sizes")
+    rows = select(_C.id).where(_C.id.in_(list(job_ids)), IS_LEGACY_VARIANT).with_for_update(skip_locked=skip_locked).cte("sizes")
     evicting = update(IMAGES).where(_C.id.in_(select(rows.c.id))).values(**gone, upload_id=nobody).returning(_C.id)
     return list((await db.execute(evicting)).scalars())
 
@@ -81,7 +81,7 @@ async def drop_copy(db: Database, image_id: UUID) -> list[Job]:
     is_it = _C.id == image_id
     async with db.transaction() as connection:
         image = await locked_image(connection, is_it)
-        if image and image.copy and not await has_owners_work(connection, image_id):
+        if image and image.copy and not await is_pinned(connection, image_id):
             return await mark_rows_deleted(db, connection, is_it, DELETION_GRACE)
         await connection.execute(update(IMAGES).where(is_it).values(charged_to=None))
         return []

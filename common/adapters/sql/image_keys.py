@@ -1,4 +1,4 @@
-"""The KeyStore, and the functions that pass a key on when a replacement's last job ends.
+"""The ImageKeyStore, and the functions that pass a key on when a replacement's last job ends.
 
 A transaction that gives a key to an image takes the key's lock first, then that image's first row, then the holder's.
 """
@@ -16,7 +16,7 @@ from common.adapters.sql.conversions import copy_columns, label_columns, to_job,
 from common.adapters.sql.database import Database
 from common.adapters.sql.events import write_invalidation
 from common.adapters.sql.image_rows import discard, locked_image, whole_images
-from common.adapters.sql.pins import HAS_OWNERS_WORK, has_owners_work, is_in_use
+from common.adapters.sql.pins import IS_PINNED, is_in_use, is_pinned
 from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.rows import IMAGES, IN_TRASH, LINKED_COPIES
 from common.adapters.sql.trash_and_versions import HAS_FORMER_KEY
@@ -46,7 +46,7 @@ _LOCKING_HOLDER = (
 _ACCEPTED_AT = func.coalesce(_C.accepted_at, _C.created_at)
 
 
-class SqlKeyStore:
+class SqlImageKeyStore:
     def __init__(self, database: Database) -> None:
         self._db = database
 
@@ -80,15 +80,15 @@ class SqlKeyStore:
             await connection.execute(self._db.insert(LINKED_COPIES).values(image_id=image_id).on_conflict_do_nothing())
         return True
 
-    async def has_owners_work(self, image_id: UUID) -> bool:
-        return (await self._db.execute(select(_C.id).where(_C.id == image_id, ~_C.deleted, HAS_OWNERS_WORK))).scalar() is not None
+    async def is_pinned(self, image_id: UUID) -> bool:
+        return (await self._db.execute(select(_C.id).where(_C.id == image_id, ~_C.deleted, IS_PINNED))).scalar() is not None
 
-    async def withdraw(self, image_id: UUID) -> Image | None:
+    async def discard_copy(self, image_id: UUID) -> Image | None:
         is_copy = (_C.id == image_id) & _C.copy_checked_at.is_not(None)
         async with self._db.transaction() as connection:
             if (copy := await locked_image(connection, is_copy)) is None:
                 return None
-            if not await has_owners_work(connection, image_id):
+            if not await is_pinned(connection, image_id):
                 return await discard(self._db, connection, image_id)
             hiding = update(IMAGES).where(is_copy, _C.copy_validator.is_distinct_from(HIDDEN_VALIDATOR))
             if (await connection.execute(hiding.values(copy_validator=HIDDEN_VALIDATOR).returning(_C.id))).first():

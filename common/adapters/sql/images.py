@@ -8,7 +8,7 @@ from sqlalchemy import Executable, bindparam, delete, select, text, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.changes import change_image
-from common.adapters.sql.conversions import completed_stand_in, new_row, to_job
+from common.adapters.sql.conversions import completed_original_only, new_row, to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_keys import leave_without_key, lock_holder, this_moment, waiting_upload
 from common.adapters.sql.image_rows import (
@@ -96,9 +96,9 @@ class SqlImageStore:
         jobs = jobs_of(image)
         adding = self._add_with_key if image.key or image.wanted_key else self._add.statement
         await connection.execute(adding, new_rows(self._db, jobs, due_in))
-        if jobs[0].is_stand_in and jobs[0].status.is_final:
+        if jobs[0].is_original_only and jobs[0].status.is_final:
             # A statement of its own, because only a change of the status writes the event.
-            await connection.execute(_SETTING, {"of_image": image.id} | completed_stand_in(image))
+            await connection.execute(_SETTING, {"of_image": image.id} | completed_original_only(image))
 
     async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
         return await change_image(self._db, first_row(image_id, owner), change)

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from sqlalchemy import update
 
-from common.adapters.sql.conversions import completed_stand_in
+from common.adapters.sql.conversions import completed_original_only
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_keys import LOCKING_KEYS, this_moment
 from common.adapters.sql.image_rows import inserting, new_rows
@@ -87,7 +87,7 @@ class CopyBatch:
         return await self._db.run(script, durable=False)
 
     def _row(self, image: Image) -> dict[str, Any]:
-        result = {name: value for name, value in completed_stand_in(image).items() if name not in _COMPLETING}
+        result = {name: value for name, value in completed_original_only(image).items() if name not in _COMPLETING}
         return new_rows(self._db, jobs_of(image), timedelta(0))[0] | result
 
     @cached_property

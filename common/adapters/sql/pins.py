@@ -18,12 +18,12 @@ IS_IN_USE: ColumnElement[bool] = or_(
     exists().where(_FURTHER.upload_id == _C.id, ~_FURTHER.by_source, ~_FURTHER.deleted).correlate(IMAGES),
     exists().where(LINKED_COPIES.c.image_id == _C.id).correlate(IMAGES),
 )
-HAS_OWNERS_WORK: ColumnElement[bool] = or_(_C.tags.is_not(None), _C.metadata_json.is_not(None), _C.focus.is_not(None), IS_IN_USE)
+IS_PINNED: ColumnElement[bool] = or_(_C.tags.is_not(None), _C.metadata_json.is_not(None), _C.focus.is_not(None), IS_IN_USE)
 
 
 async def is_in_use(connection: AsyncConnection, image_id: UUID) -> bool:
     return await connection.scalar(select(_C.id).where(_C.id == image_id, IS_IN_USE)) is not None
 
 
-async def has_owners_work(connection: AsyncConnection, image_id: UUID) -> bool:
-    return await connection.scalar(select(_C.id).where(_C.id == image_id, HAS_OWNERS_WORK)) is not None
+async def is_pinned(connection: AsyncConnection, image_id: UUID) -> bool:
+    return await connection.scalar(select(_C.id).where(_C.id == image_id, IS_PINNED)) is not None

@@ -21,7 +21,7 @@ from common.errors import Unavailable
 
 _C = IMAGES.c
 _MISSING = "missing"
-_OF_STAND_IN = NO_PROCESSING, NO_PROCESSING + OLD_SUFFIX
+_OF_ORIGINAL_ONLY = NO_PROCESSING, NO_PROCESSING + OLD_SUFFIX
 # For the statement that completes a job, so that no other job needs a second one. Null if the image wants no placeholder.
 PLACEHOLDER_STATE = literal_column(
     f"""CASE WHEN images.upload_id IS NOT NULL THEN (
@@ -73,7 +73,7 @@ def _lending(*, is_whole: bool) -> Update:
     )
     return (
         update(IMAGES)
-        .where(_C.processing.in_(_OF_STAND_IN))
+        .where(_C.processing.in_(_OF_ORIGINAL_ONLY))
         .where(_C.id == bindparam("of_image"), _C.status == ImageStatus.COMPLETED, ~_C.deleted, wants_it)
         .values(version=_C.version + 1, result_sha256=sentinels.placeholder_mark(is_final=is_whole))
         .returning(IMAGES)

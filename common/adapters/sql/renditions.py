@@ -10,7 +10,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.conversions import OLD_SUFFIX, names_column, to_job
 from common.adapters.sql.database import Database
-from common.adapters.sql.eviction import IS_EARLIER_SIZE, is_earlier_size, taking_over
+from common.adapters.sql.eviction import IS_LEGACY_VARIANT, is_legacy_variant, taking_over
 from common.adapters.sql.image_rows import first_row, inserting, locked_image, new_rows
 from common.adapters.sql.job_states import JOB_ID, retrying
 from common.adapters.sql.owner_limits import OwnerLimiter, check_quota
@@ -40,7 +40,7 @@ class SqlRenditionStore:
         self._limiter = limiter
         self._add = self._db.prepared(inserting(self._db))
         self._locking = select(IMAGES).where(_C.id == _ID, ~_C.deleted, _C.trashed_at.is_(None)).with_for_update()
-        self._counting_further = select(func.count()).where(_C.upload_id == _ID, ~IS_EARLIER_SIZE)
+        self._counting_further = select(func.count()).where(_C.upload_id == _ID, ~IS_LEGACY_VARIANT)
         rendition = select(IMAGES).where(IS_THE_RENDITION).limit(1)
         self._rendition = self._db.prepared(rendition.where(~_IS_TRASHED))
         self._locking_rendition = self._db.prepared(rendition.with_for_update())
@@ -62,9 +62,9 @@ class SqlRenditionStore:
             job = new = replace(new, filename=first.filename)
             # Locked, too: a link's picture ends without an event, and must not do so between this and getting its name.
             row = await self._locking_rendition.one(connection, {"of_image": first.id, "of_processing": new.processing})
-            if row is None or is_earlier_size(row):
+            if row is None or is_legacy_variant(row):
                 further = await connection.scalar(self._counting_further, {"of_image": first.id})
-                if (0 if first.is_stand_in else 1) + (further or 0) >= max_renditions:
+                if (0 if first.is_original_only else 1) + (further or 0) >= max_renditions:
                     raise _too_many(max_renditions)
             if row is None:
                 await check_quota(connection, new.owner, new.expected_bytes, max_stored_bytes)
@@ -117,12 +117,12 @@ class SqlRenditionStore:
         if name is not None and job.may_be_retried(new.created_at):
             more_bytes = new.expected_bytes
             changing = retrying(self._db, job.id).values(result_size_bytes=more_bytes or None)
-        elif is_earlier_size(row):
+        elif is_legacy_variant(row):
             more_bytes, changing = row["result_size_bytes"] or 0, update(IMAGES).where(_C.id == job.id)
         else:
             return job
         await check_quota(connection, job.owner, more_bytes, max_stored_bytes)
-        if is_earlier_size(row):
+        if is_legacy_variant(row):
             changing = taking_over(self._db, changing, new.account)
         return to_job((await connection.execute(changing.returning(IMAGES))).mappings().one())
 

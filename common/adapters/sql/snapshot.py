@@ -10,7 +10,7 @@ from uuid import UUID
 from sqlalchemy import select
 from sqlalchemy.dialects import sqlite
 
-from common.adapters.sql.pins import HAS_OWNERS_WORK
+from common.adapters.sql.pins import IS_PINNED
 from common.adapters.sql.rows import IMAGES, LINKED_COPIES, VARIANTS
 from common.domain.ticket import INCOMING
 from common.domain.variant import VariantId
@@ -131,7 +131,7 @@ class Snapshot:
 
 def _is_unused_copy() -> str:
     """Returns a condition on a row of `images`."""
-    inner = select(IMAGES.c.id).where(IMAGES.c.copy_checked_at.is_not(None), ~HAS_OWNERS_WORK)
+    inner = select(IMAGES.c.id).where(IMAGES.c.copy_checked_at.is_not(None), ~IS_PINNED)
     return f"id IN ({inner.compile(dialect=sqlite.dialect())})"
 
 

@@ -45,7 +45,7 @@ class SqlTicketStore:
         usage = await _usage(connection, ticket.owner)
         if not usage.has_room_for(ticket, max_stored_bytes):
             await _forget(connection, ticket.owner, _T.expires_at <= self._db.current_time())
-            (await _usage(connection, ticket.owner)).check_room_for(ticket, max_stored_bytes)
+            (await _usage(connection, ticket.owner)).check_free_space_for(ticket, max_stored_bytes)
         elif usage.is_crowded:
             is_completed = _T.sha256.is_not(None) & (_T.image_ids != "")
             await _forget(connection, ticket.owner, (_T.expires_at <= self._db.after(-LATE_UPLOADS)) & ~is_completed)

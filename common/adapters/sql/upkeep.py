@@ -10,7 +10,7 @@ from sqlalchemy import ColumnElement, delete, func, or_, select, tuple_, type_co
 from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import mark_rows_deleted
-from common.adapters.sql.pins import HAS_OWNERS_WORK
+from common.adapters.sql.pins import IS_PINNED
 from common.adapters.sql.rows import (
     CHORES,
     DELIVERIES,
@@ -51,8 +51,8 @@ class SqlUpkeep:
             rows = rows.where(tuple_(*key) > tuple(after))
         return [VariantId(row.image_id, row.name) for row in await self._db.scan(rows)]
 
-    async def with_owners_work(self, image_ids: Collection[UUID]) -> set[UUID]:
-        return set((await self._db.scan(select(_C.id).where(_C.id.in_(image_ids), HAS_OWNERS_WORK))).scalars())
+    async def pinned(self, image_ids: Collection[UUID]) -> set[UUID]:
+        return set((await self._db.scan(select(_C.id).where(_C.id.in_(image_ids), IS_PINNED))).scalars())
 
     async def trashed_before(self, before: datetime, limit: int) -> Sequence[UUID]:
         oldest = select(_C.id).where(IN_TRASH, _C.trashed_at < before).order_by(_C.trashed_at).limit(limit)

@@ -10,7 +10,7 @@ from sqlalchemy import Integer, Text, bindparam, delete, func, select, type_coer
 
 from common.adapters.sql import eviction
 from common.adapters.sql.database import Database
-from common.adapters.sql.eviction import IS_EARLIER_SIZE, TODAY, least_used_rows, raised
+from common.adapters.sql.eviction import IS_LEGACY_VARIANT, TODAY, least_used_rows, raised
 from common.adapters.sql.prepared import Steps
 from common.adapters.sql.rows import IMAGES, PURGES, VARIANTS
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used
@@ -92,13 +92,13 @@ class SqlVariantStore:
         if variants:
             await self._db.run(script, durable=False)
 
-    async def evict_earlier_size(self, job_id: UUID) -> None:
+    async def evict_legacy_variant(self, job_id: UUID) -> None:
         await eviction.evict_sizes(self._db, [job_id], skip_locked=False)
 
-    async def evict_earlier_sizes_of(self, image_id: UUID) -> None:
-        sizes = select(IMAGES.c.id).where(IMAGES.c.upload_id == image_id, IS_EARLIER_SIZE)
+    async def evict_legacy_variants_of(self, image_id: UUID) -> None:
+        sizes = select(IMAGES.c.id).where(IMAGES.c.upload_id == image_id, IS_LEGACY_VARIANT)
         for job_id in (await self._db.execute(sizes)).scalars().all():
-            await self.evict_earlier_size(job_id)
+            await self.evict_legacy_variant(job_id)
 
     async def note_purge(self, key_digest: str) -> None:
         adding = self._db.insert(PURGES).values(key_digest=key_digest, purged_at=self._db.current_time())

@@ -198,7 +198,7 @@ def _apply(plan: _Plan, effect: Effect) -> None:
     across, down = plan.size
     match effect.name:
         case "watermark" if effect.mark:
-            plan.add(effect.mark.stand_in.canonical)
+            plan.add(effect.mark.original_only_rendition.canonical)
         case "upscale":
             _upscale(plan)
         case "proportion":

@@ -48,7 +48,7 @@ _GENERIC = {
     "fantasy": "impact",
 }
 # An SVG gets at most this many fonts for characters that its own lack. The search ends after as many characters that no font has.
-_MAX_STAND_INS = 16
+_MAX_FALLBACK_FONTS = 16
 
 # A font of HarfBuzz.
 Font = Any
@@ -110,7 +110,7 @@ def font_for(letter: str, preferred: list[Font], *, bold: bool) -> Font | None:
                 return font
     if font := _having(letter, preferred):
         return font
-    return next((_weighted(font, bold) for _, font in _stand_ins(letter, bold)), None)
+    return next((_weighted(font, bold) for _, font in _fallback_fonts(letter, bold)), None)
 
 
 def files_for_svg(family_lists: Iterable[str], characters: Iterable[str]) -> Iterator[bytes]:
@@ -121,17 +121,17 @@ def files_for_svg(family_lists: Iterable[str], characters: Iterable[str]) -> Ite
     fonts, searches = list(_bundled()[0].fonts), 0
     for character in sorted(set(characters)):
         if character.isprintable() and not _having(character, fonts):
-            for file, font in islice(_stand_ins(character, False), 1):
+            for file, font in islice(_fallback_fonts(character, False), 1):
                 chosen.append(file)
                 fonts.append(font)
-            if (searches := searches + 1) == _MAX_STAND_INS:
+            if (searches := searches + 1) == _MAX_FALLBACK_FONTS:
                 break
     return (file.blob.data for file in dict.fromkeys(chosen))
 
 
 def file_with(letter: str) -> FontFile | None:
     """Returns the best file whose first font has the letter."""
-    return next((file for file, font in _stand_ins(letter, False) if font is file.fonts[0]), None)
+    return next((file for file, font in _fallback_fonts(letter, False) if font is file.fonts[0]), None)
 
 
 def file_named(postscript_name: str) -> FontFile | None:
@@ -204,7 +204,7 @@ def _having(letter: str, fonts: Iterable[Font]) -> Font | None:
     return None
 
 
-def _stand_ins(letter: str, bold: bool) -> Iterator[tuple[FontFile, Font]]:
+def _fallback_fonts(letter: str, bold: bool) -> Iterator[tuple[FontFile, Font]]:
     """Yields the fallback fonts that have the letter, the best first."""
     first = letter[0]
     words = _EMOJI if _is_emoji(letter) else _EAST_ASIAN if unicodedata.east_asian_width(first) in "WFH" else (script_of(first),)
