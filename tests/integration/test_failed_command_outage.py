@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.sockets import free_port
-from tests.unit.test_failed_command import failed
+from tests.unit.cli.test_failed_command import failed
 
 
 def test_an_unavailable_database_exits_with_1_and_one_line(

@@ -1,0 +1,92 @@
+"""The room that one server keeps on its disk."""
+
+import asyncio
+import shutil
+from types import SimpleNamespace
+
+import pytest
+
+from cli.embedded.settings import folder_settings
+from common.adapters.disk_reserve import RESERVE_BYTES, RESULTS_BYTES, ReservingBlobStore
+from common.adapters.files.store import FileBlobStore
+from common.errors import Full
+from common.ports.blob_store import Bucket
+from common.wiring import open_ports
+from tests.unit.sources.test_pictures import CAT, shop
+
+DATABASE_BYTES = 5000
+FOR_UPLOADS = RESERVE_BYTES + RESULTS_BYTES + DATABASE_BYTES
+FILE = bytes(1000)
+
+
+@pytest.fixture
+def disk(monkeypatch, tmp_path):
+    (tmp_path / "images.db").write_bytes(bytes(DATABASE_BYTES))
+    (tmp_path / "file").write_bytes(FILE)
+    usage = SimpleNamespace(total=10**9, free=10**9)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
+    return usage
+
+
+def store_in(folder, *, is_on_disk=True):
+    return ReservingBlobStore(FileBlobStore(folder / "blobs"), folder / "images.db", is_on_disk=is_on_disk)
+
+
+WRITES = {
+    "upload": (FOR_UPLOADS, lambda store, _: store.put(Bucket.RAW, "new", FILE, "")),
+    "large upload": (FOR_UPLOADS, lambda store, file: store.put(Bucket.RAW, "new", file, "")),
+    "direct upload": (FOR_UPLOADS, lambda store, _: store.copy(Bucket.RAW, "sent", "new", "")),
+    "source's copy": (FOR_UPLOADS, lambda store, _: store.put(Bucket.RAW, "new", FILE, "", durable=False)),
+    "source's size": (FOR_UPLOADS, lambda store, _: store.put(Bucket.PROCESSED, "new", FILE, "", durable=False)),
+    "accepted upload's result": (RESERVE_BYTES, lambda store, _: store.put(Bucket.PROCESSED, "new", FILE, "")),
+}
+
+
+@pytest.mark.parametrize("kind", WRITES)
+async def test_write_stops_before_it_takes_the_reserve(disk, tmp_path, kind):
+    store, (reserve, write) = store_in(tmp_path), WRITES[kind]
+    await store.put(Bucket.RAW, "sent", FILE, "")
+
+    disk.free = reserve + len(FILE) - 1
+    with pytest.raises(Full, match="disk is nearly full"):
+        await write(store, tmp_path / "file")
+    assert not list(tmp_path.rglob("new"))
+
+    disk.free += 1
+    await write(store, tmp_path / "file")
+    assert [path.read_bytes() for path in tmp_path.rglob("new")] == [FILE]
+
+
+async def test_concurrent_uploads_share_the_room(disk, tmp_path):
+    store, disk.free = store_in(tmp_path), FOR_UPLOADS + 2 * len(FILE)
+    outcomes = await asyncio.gather(*(store.put(Bucket.RAW, key, FILE, "") for key in "abc"), return_exceptions=True)
+    assert [isinstance(outcome, Full) for outcome in outcomes] == [False, False, True]
+
+
+async def test_with_a_bucket_only_the_rows_need_room(disk, tmp_path):
+    store, disk.free = store_in(tmp_path, is_on_disk=False), FOR_UPLOADS
+    await store.put(Bucket.RAW, "first", FILE, "")
+    disk.free -= 1
+    with pytest.raises(Full):
+        await store.put(Bucket.RAW, "second", FILE, "")
+
+
+async def test_server_reports_a_full_disk_when_uploads_stop(disk, tmp_path):
+    async with open_ports(folder_settings(tmp_path)) as ports:
+        disk.free = FOR_UPLOADS
+        await ports.blobs.check()
+        disk.free -= 1
+        with pytest.raises(Full):
+            await ports.blobs.check()
+        with pytest.raises(Full):
+            ports.check_free_space()
+
+
+async def test_new_size_is_refused_at_once_and_a_stored_one_is_served(disk, tmp_path):
+    async with shop() as world:
+        object.__setattr__(world.ports, "check_free_space", store_in(tmp_path).check_free_space)
+        assert (await world.http.get(f"{CAT}?w=20")).status_code == 200
+        disk.free = 0
+        refused, stored = [await world.http.get(f"{CAT}?w={width}") for width in (30, 20)]
+    assert (refused.status_code, stored.status_code) == (503, 200)
+    assert "disk is nearly full" in refused.json()["detail"]

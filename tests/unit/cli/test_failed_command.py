@@ -1,0 +1,65 @@
+"""`image-processor failed` ends wrong usage and outages with one line and the right exit code; texts of users stay text."""
+
+import json
+import sys
+from pathlib import Path
+
+import pytest
+
+from cli.failed.command import to_json, to_row
+from cli.main import main
+from common.domain.rendition import Failure, FailureCode
+from tests.support.builders import failed_image, rendition_of
+
+
+def failed(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> int:
+    monkeypatch.setattr(sys, "argv", ["image-processor", "failed", *arguments])
+    with pytest.raises(SystemExit) as ended:
+        main()
+    return int(ended.value.code or 0)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("retry --yes", "Say which images to retry"),
+        ("retry --all", "add --yes, or --dry-run"),
+        ("list --code bad-luck", "'corrupt-image'"),
+        ("list --newer-than soon", "such as 30m, 12h or 7d"),
+        ("list --newer-than 7", "such as 30m, 12h or 7d"),
+        ("show me", "invalid character"),
+        ("list --data .", "--data: . holds no data of the embedded mode"),
+    ],
+)
+def test_wrong_usage_exits_with_2_and_says_what_is_right(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path, arguments: str, message: str
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys.stdin, "isatty", lambda: False)
+
+    assert failed(monkeypatch, *arguments.split()) == 2
+
+    output = capsys.readouterr()
+    assert message in " ".join(output.err.replace("│", " ").split())
+    assert output.out == ""
+
+
+def test_the_json_has_the_released_names_for_an_image_and_each_of_its_jobs():
+    released = json.loads((Path(__file__).parents[2] / "data/released_cache_entry.json").read_text())
+    first = failed_image(has_others=True)
+
+    shown = json.loads(to_json(first, rendition_of(first, "flip")))
+
+    assert all(each.keys() >= {*released, "deaths", "outages", "fence"} for each in (shown, *shown["rows"]))
+    assert (shown["status"], shown["has_more"], shown["width"]) == ("processing", True, 1600)
+    assert [(row["status"], row["upload_id"]) for row in shown["rows"]] == [("failed", None), ("uploaded", shown["id"])]
+
+
+def test_no_text_of_a_user_reaches_the_terminal_as_a_command() -> None:
+    evil = "\x1b]0;owned\x07\x1b[2J[bold red]no markup[/]\n\u202e"
+    image = failed_image(filename=evil, failure=Failure(code=FailureCode.CORRUPT_IMAGE, detail=evil))
+
+    shown = to_row(image) + to_json(image)
+
+    assert not {"\x1b", "\x07", "\u202e"} & set(shown)
+    assert "[bold red]no markup[/]" in shown

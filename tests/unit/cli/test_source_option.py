@@ -1,0 +1,65 @@
+"""`standalone --source`, and the URL that the start message shows."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from cli.embedded.settings import embedded_settings
+from cli.embedded.source_options import how_to_see, with_sources
+from common.errors import WrongConfiguration
+from tests.unit.config.test_settings import ROOT, empty_folder  # noqa: F401 - a fixture
+
+
+def given(*options):
+    return with_sources(embedded_settings(4000), options)
+
+
+def test_sources_of_the_command_line_are_public_and_join_the_configured_ones():
+    Path("config.yaml").write_text("sources:\n  shop:\n    origin: https://me:secret@example.com/\n    max_age: 1m\n")
+    for folder in ("My Photos", "a=b"):
+        Path(folder).mkdir()
+
+    settings = given("cats=./My Photos", "My Photos/", "a=b", "s3://old")
+
+    assert {name: (source.origin, source.public) for name, source in settings.named_sources.items()} == {
+        "shop": ("https://example.com/", False),
+        "cats": (f"{Path.cwd()}/My Photos/", True),
+        "My-Photos": (f"{Path.cwd()}/My Photos/", True),
+        "a-b": (f"{Path.cwd()}/a=b/", True),
+        "old": ("s3://old/", True),
+    }
+    assert (settings.sources["shop"].login, settings.sources["shop"].max_age) == (("me", "secret"), 60)
+
+
+@pytest.mark.parametrize(
+    ("options", "said"),
+    [
+        (["photos=./nowhere"], "there is no folder /.*/nowhere"),
+        (["photos="], "name a folder"),
+        (["my photos=."], "a name may have"),
+        (["a=ftp://example.com"], "origin: must be https://"),
+        (["a=.", "a=."], "there already is a source a"),
+        (["data"], "data: origin: this service keeps its own files there"),
+    ],
+)
+def test_a_wrong_source_is_named(options, said):
+    Path("data").mkdir()
+
+    with pytest.raises(WrongConfiguration, match=f"^--source: {said}"):
+        given(*options)
+
+
+def test_the_start_message_has_the_url_of_a_picture_that_the_source_shows():
+    for path in (".trash/a.jpg", "data/blobs/a.jpg", "my cats/b #1.jpg"):
+        Path(path).parent.mkdir(parents=True)
+        shutil.copy(ROOT / "samples/sample.jpg", path)
+    Path("a.jpg").write_text("no picture")
+    Path("b.jpg").symlink_to(ROOT / "samples/sample.jpg")
+    Path("empty").mkdir()
+
+    message = how_to_see(given("all=.", "empty"))
+
+    assert "  http://localhost:4000/s/all/my%20cats/b%20%231.jpg?w=400\n" in message
+    assert "  http://localhost:4000/s/empty/PATH?w=400 " in message
+    assert how_to_see(given()) == ""

@@ -1,0 +1,26 @@
+"""What the two Dockerfiles promise each other."""
+
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[3]
+
+
+def build_stage(name: str) -> list[str]:
+    lines = [line for line in (ROOT / name).read_text().splitlines() if line and not line.startswith("#")]
+    start, end, *_ = (number for number, line in enumerate(lines) if line.startswith("FROM "))
+    return lines[start:end]
+
+
+def test_the_gateway_and_the_worker_are_built_the_same_way() -> None:
+    assert build_stage("Dockerfile.api") == build_stage("Dockerfile.worker")
+
+
+def test_the_gateway_has_one_allocator_so_that_its_memory_limit_holds() -> None:
+    assert "\nENV PYTHONMALLOC=malloc\n" in (ROOT / "Dockerfile.api").read_text()
+
+
+def test_only_what_pip_installed_reaches_the_images() -> None:
+    """COPY keeps the checkout's modes, which the programs' user may not be allowed to read. pip sets its own."""
+    for name, stage in (("Dockerfile.api", "build"), ("Dockerfile.worker", "with-jxl")):
+        last_stage = (ROOT / name).read_text().rpartition("\nFROM ")[2].splitlines()
+        assert [line for line in last_stage if line.startswith(("COPY", "ADD"))] == [f"COPY --from={stage} /opt/venv /opt/venv"]

@@ -1,0 +1,133 @@
+"""How a worker's processes are shared, by a virtual clock. tests/contract/test_turns.py tests the order of the jobs."""
+
+import asyncio
+from collections import Counter, deque
+from contextlib import asynccontextmanager
+from unittest.mock import patch
+
+import pytest
+
+from common.domain.cost import estimated_seconds
+from common.domain.image import Priority
+from common.domain.message import JobMessage
+from tests.support.builders import image
+from tests.support.fake_stores import FakeStores
+from tests.support.image_stores import HOUR
+from tests.support.virtual_time import in_virtual_time
+from worker.jobs.claim_job import JobSlots
+
+QUICK, SLOW = {"width": 640, "height": 480}, {"width": 6000, "height": 6000, "processing": "blur:50|blur:60|blur:70"}
+several_sizes = pytest.mark.parametrize("processes", [1, 2])
+
+
+class Worker:
+    """A picture takes as long as estimated, or as `seconds` says for its owner."""
+
+    def __init__(self, processes, seconds):
+        self.images, self.slots = FakeStores(), JobSlots(processes)
+        self.spent, self.at_once, self.most_at_once = Counter(), 0, 0
+        self._seconds, self._messages, self._done = seconds, asyncio.Queue(), {}
+
+    async def send(self, owner, picture):
+        """Returns how long the picture has taken."""
+        began = asyncio.get_running_loop().time()
+        new = (await self.images.add(image(owner=owner, **picture), HOUR)).image
+        self._done[new.id] = done = asyncio.Event()
+        self._messages.put_nowait(JobMessage(image_id=new.id, request_id="", queue=Priority.NORMAL))
+        await done.wait()
+        return asyncio.get_running_loop().time() - began
+
+    async def flood(self, owner, picture):
+        while True:
+            await self.send(owner, picture)
+
+    async def work(self):
+        while True:
+            async with self.slots.claimed(self.images, await self._messages.get(), HOUR) as job:
+                await asyncio.sleep(0.005)  # the file is fetched
+                async with self.slots.renders.slot(job.account):
+                    self.at_once += 1
+                    self.most_at_once = max(self.most_at_once, self.at_once)
+                    await asyncio.sleep(seconds := self._seconds.get(job.owner) or estimated_seconds(job))
+                    self.at_once -= 1
+                self.spent[job.owner] += seconds
+                del self.images.rows[job.id]
+                self._done.pop(job.id).set()
+
+
+@asynccontextmanager
+async def working(processes, floods, **seconds):
+    worker = Worker(processes, seconds)
+    tasks = deque(asyncio.create_task(worker.flood(*flood)) for flood in floods.items() for _ in range(8))
+    tasks += [asyncio.create_task(worker.work()) for _ in range(worker.slots.capacity)]
+    yield worker
+    for task in tasks:
+        assert not task.done()
+        task.cancel()
+    await asyncio.wait(tasks)
+
+
+@several_sizes
+@in_virtual_time
+async def test_slow_pictures_of_high_priority_get_no_more_than_an_equal_share(processes):
+    async with working(processes, {"alice": SLOW | {"priority": Priority.HIGH}, "bob": {"width": 3000, "height": 2000}}) as worker:
+        await asyncio.sleep(120)
+
+    assert worker.spent["bob"] / worker.spent.total() > 0.4
+
+
+@several_sizes
+@pytest.mark.parametrize("picture", [SLOW, QUICK], ids=["estimated", "underestimated"])
+@pytest.mark.parametrize("after", [0.1, 30, 130])
+@in_virtual_time
+async def test_a_picture_does_not_wait_for_another_owners_slow_ones(processes, picture, after):
+    async with working(processes, {"alice": picture}, alice=60) as worker:
+        await asyncio.sleep(after)
+
+        assert await worker.send("bob", QUICK | {"priority": Priority.LOW}) < 1
+
+
+@in_virtual_time
+async def test_a_batch_goes_on_beside_another_owners_slow_pictures():
+    async with working(1, {"alice": SLOW}, alice=60, bob=0.1) as worker:
+        await asyncio.sleep(5)
+
+        assert max(await asyncio.gather(*(worker.send("bob", QUICK) for _ in range(50)))) < 6
+
+
+@several_sizes
+@in_virtual_time
+async def test_a_picture_waits_for_few_slow_ones_if_the_spare_process_is_taken(processes):
+    slow = ("alice", "carol", "dave", "erin")
+    async with working(processes, dict.fromkeys(slow, SLOW), **dict.fromkeys(slow, 20)) as worker:
+        await asyncio.sleep(50)
+
+        # The running ones, and those with the lowest turn.
+        assert await worker.send("bob", QUICK) < 41
+
+
+@pytest.mark.parametrize(("owners", "most"), [(["alice"], 2), (["alice", "bob", "carol", "dave"], 3)])
+@in_virtual_time
+async def test_the_spare_process_is_only_for_other_owners(owners, most):
+    async with working(2, dict.fromkeys(owners, SLOW)) as worker:
+        await asyncio.sleep(60)
+
+    assert worker.most_at_once == most
+
+
+@pytest.mark.parametrize(("picture", "claimed"), [(QUICK, 2), (SLOW, 1)])
+@in_virtual_time
+async def test_a_job_is_claimed_ahead_only_behind_quick_ones(picture, claimed):
+    async with working(1, {"alice": picture}, alice=0.3) as worker:
+        await asyncio.sleep(0.1)
+
+        assert sum(row.job.fence for row in worker.images.rows.values()) == claimed
+
+
+@in_virtual_time
+async def test_a_backlog_of_quick_pictures_needs_no_search_for_other_accounts():
+    async with working(1, {"alice": QUICK}) as worker:
+        with patch.object(worker.images, "next_accounts", wraps=worker.images.next_accounts) as searches:
+            await asyncio.sleep(5)
+
+    assert (worker.spent["alice"] > 4, searches.call_count) == (True, 0)

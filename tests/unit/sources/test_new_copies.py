@@ -1,0 +1,119 @@
+"""The first request for a path: its file is stored without waiting for the disk, and may get lost."""
+
+from io import BytesIO
+from itertools import count
+from unittest.mock import patch
+
+import pytest
+from PIL import Image
+
+from common.adapters.rate_limiter import WindowRateLimiter
+from common.domain.rendition import FailureCode
+from common.errors import PictureRefused
+from common.ports.blob_store import Bucket
+from gateway.state import Gateway
+from tests.support.disturbed import Down, Failing
+from tests.unit.sources.test_copies import LABELS, label, labels, status
+from tests.unit.sources.test_pictures import CAT, OLD, flush, images, made, shop, shown, signed
+
+
+def jobs(world):
+    return [row.job for row in world.images.rows.values() if not row.job.deleted]
+
+
+def originals(world):
+    return {key: content for (bucket, key), content in world.blobs.objects.items() if bucket is Bucket.RAW}
+
+
+async def test_lost_webp_is_fetched_again_to_choose_a_format():
+    async with shop() as world:
+        Image.new("RGB", (64, 48)).save(photo := BytesIO(), "WEBP")
+        world.origin.files["cat.jpg"] = photo.getvalue()
+        await shown(world)
+        assert (Bucket.RAW, jobs(world)[0].upload.raw_key) in world.blobs.unsynced
+
+        world.blobs.objects.clear()
+        assert await shown(world, f"{CAT}?w=16&auto=format") == made(photo.getvalue(), "resize:16|format:jpeg")
+
+
+async def test_the_fetch_is_paid_before_its_size_and_each_once():
+    async with shop() as world:
+        world.ports.budgets["shop"] = WindowRateLimiter(3, 60)
+        world.origin.files["dog.jpg"] = OLD
+        assert [await status(world), await status(world, "/s/shop/dog.jpg?w=32")] == [200, 429]
+        assert len(await images(world)) == 2
+
+
+@pytest.mark.parametrize("is_labelled", [False, True])
+@pytest.mark.parametrize("left", [None, OLD[:100]], ids=["missing", "cut"])
+async def test_copy_that_has_lost_its_file_is_fetched_again_by_the_same_request(left, is_labelled):
+    async with shop() as world:
+        await shown(world)
+        if is_labelled:
+            await label(world)
+        key = Bucket.RAW, jobs(world)[0].upload.raw_key
+        del world.blobs.objects[key]
+        world.blobs.objects |= {key: left} if left else {}
+
+        assert await shown(world, f"{CAT}?w=16") == made(OLD, "resize:16")
+
+        assert (world.origin.opened, list(world.queue.dead_letters)) == (["cat.jpg"] * 2, [])
+        assert originals(world)[jobs(world)[0].upload.raw_key] == OLD
+        assert not [job for job in jobs(world) if job.failure]
+        assert (await labels(world) == [LABELS]) is is_labelled
+
+
+@pytest.mark.parametrize(("is_at_origin", "expected"), [(True, 200), (False, 422)])
+async def test_watermark_that_has_lost_its_file_is_fetched_again_and_never_causes_a_404(is_at_origin, expected):
+    async with shop(defaults="mark=logo.jpg") as world:
+        world.origin.files["logo.jpg"] = OLD
+        await shown(world)
+        (logo,) = [job for job in jobs(world) if job.upload.key == "shop/logo.jpg"]
+        del world.blobs.objects[Bucket.RAW, logo.upload.raw_key]
+        world.marks.forget(logo.upload.raw_key)
+        if not is_at_origin:
+            del world.origin.files["logo.jpg"]
+
+        assert await status(world, f"{CAT}?w=16") == expected
+        assert world.origin.opened == ["cat.jpg", "logo.jpg", "logo.jpg"]
+
+
+@pytest.mark.parametrize(("blamed", "left"), [("shop/logo.jpg", 200), ("", 415)])
+async def test_only_the_file_that_is_corrupt_is_dropped(blamed, left):
+    async with shop() as world:
+        world.origin.files["logo.jpg"] = OLD
+        await shown(world, signed(f"{CAT}?mark=logo.jpg"))
+        logo = await world.images.by_key("alice", blamed) if blamed else None
+        # A file's own text may name the watermark.
+        detail = f"The element `{(await world.images.by_key('alice', 'shop/logo.jpg')).id}` isn't closed."
+        world.renderer._errors.append(PictureRefused(FailureCode.CORRUPT_IMAGE, detail, logo and logo.id))
+
+        assert [await status(world, signed(f"{CAT}?w=9&mark=logo.jpg")), await status(world)] == [415, left]
+
+
+async def test_store_that_loses_every_file_is_unavailable_and_the_origin_is_spared():
+    async with shop() as world:
+        with patch.object(world.blobs, "put"):
+            assert [await status(world, f"{CAT}?w={width}") for width in range(10, 15)] == [503] * 5
+        assert world.origin.opened == ["cat.jpg"] * 2
+
+
+@pytest.mark.parametrize("after", [False, True])
+@pytest.mark.parametrize("ending", [Failing, Down])
+async def test_next_gateway_shows_the_picture_wherever_the_first_has_failed(ending, after):
+    """With `Down`, nothing that the gateway does afterwards takes effect, as if it were killed."""
+    swept = set()
+    for call in count(1):
+        async with shop() as world:
+            disturbed = ending(world.ports, call, after=after)
+            world.app.state.gateway = Gateway(world.settings, disturbed.ports)
+            assert await status(world) in (200, 503)
+            await flush(world)
+            world.app.state.gateway = Gateway(world.settings, world.ports)
+
+            assert await shown(world) == made(OLD, "resize:32")
+            assert [originals(world)[job.upload.raw_key] for job in jobs(world)] == [OLD]
+            if disturbed.at is None:
+                break
+            swept.add(disturbed.at)
+    assert swept >= {"images.add_copy", "blobs.put"}

@@ -1,0 +1,430 @@
+"""A size by path is a cache entry: one call renders it, it is stored behind the response, and it can be made again."""
+
+import asyncio
+import hashlib
+import random
+import time
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+from unittest.mock import patch
+
+import httpx
+import pytest
+from prometheus_client import REGISTRY
+
+from common.adapters.rate_limiter import WindowRateLimiter
+from common.domain.image import Priority
+from common.domain.job import Account
+from common.domain.link import link_path
+from common.domain.processing import parse
+from common.domain.rendition import AskedBy, FailureCode
+from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant
+from common.errors import PictureRefused, RateLimited, RenderInterrupted
+from common.formats import Format, Limits
+from common.ports.blob_store import Bucket
+from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from gateway.sources import recent_failures
+from gateway.state import Gateway
+from tests.support.fakes import FakeRenderer
+from tests.support.gateway import ALICE, slug, unavailable
+from tests.support.polling import eventually
+from tests.unit.sources.test_copies import status
+from tests.unit.sources.test_pictures import CAT, DAMAGED, KEY, NEW, OLD, counted, flush, images, made, shop, shown, signed
+
+URL, MADE = f"{CAT}?w=32", made(OLD, "resize:32")
+LARGE = random.Random(1).randbytes(SMALL_BYTES + 1000)
+SVG = b'<svg xmlns="http://www.w3.org/2000/svg" width="64" height="48"><rect width="9" height="9"/></svg>'
+POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=9, max_stored_bytes=None, stale_after=timedelta(1))
+small_and_large = pytest.mark.parametrize("picture", [b"a small picture", LARGE], ids=["small", "large"])
+
+
+@asynccontextmanager
+async def watched(picture=None, **fields):
+    """Yields a shop whose `calls` are its render requests. `picture`: what each render makes."""
+    async with shop(**fields) as world:
+        if picture:
+            world.renderer.render = FakeRenderer(content=picture).render
+        call, world.calls = world.ports.renders.call, []
+        world.ports.renders.call = lambda request: world.calls.append(request) or call(request)
+        yield world
+
+
+@asynccontextmanager
+async def slow_store(world):
+    """Variants are stored only after the block."""
+    put, may_store = world.blobs.put, asyncio.Event()
+
+    async def held(bucket, *arguments, **options):
+        if bucket is Bucket.PROCESSED:
+            await may_store.wait()
+        await put(bucket, *arguments, **options)
+
+    with patch.object(world.blobs, "put", held):
+        yield
+        may_store.set()
+    await flush(world)
+
+
+async def another_gateway(world):
+    await flush(world)
+    world.app.state.gateway = Gateway(world.settings, world.ports)
+
+
+def objects(world, bucket=Bucket.PROCESSED):
+    return {key: content for (place, key), content in world.blobs.objects.items() if place is bucket}
+
+
+async def stored_widths(world):
+    await flush(world)
+    return sorted(int(content.partition(b"resize:")[2][:2]) for content in objects(world).values())
+
+
+def later(seconds):
+    """Lets time pass for the failures of variants."""
+    clock = patch.object(recent_failures, "time", wraps=time)
+    clock.kwargs["monotonic"] = lambda: time.monotonic() + seconds
+    return clock
+
+
+def refuse(world, code, times=1):
+    world.renderer._errors += [PictureRefused(code, "It is too much.") for _ in range(times)]
+
+
+async def earlier_size(world, width):
+    """Stores a size as release 0.19.0 did, and returns its row."""
+    upload = await world.images.by_key("alice", "shop/cat.jpg")
+    new = further_rendition(upload, parse(f"resize:{width}"), POLICY, Priority.HIGH, AskedBy.LINK)
+    row = world.images.rows[(await add_rendition(world.ports, new, None, POLICY)).id]
+
+    async def is_made():
+        return row.job.is_finished
+
+    await eventually(is_made, "the earlier size")
+    row.job, row.charged_to = replace(row.job, by_source=True), "shop"
+    world.blobs.unsynced.add((Bucket.PROCESSED, row.job.result.key))
+    return row
+
+
+async def test_many_first_requests_cause_one_render_and_no_row_or_message():
+    async with watched() as world:
+        with patch.object(world.queue, "publish") as publish:
+            assert set(await asyncio.gather(*(shown(world) for _ in range(20)))) == {MADE}
+            await shown(world, signed(f"{CAT}?w=16"))
+            await flush(world)
+
+        assert [(each.processing, each.account, each.is_quick) for each in world.calls] == [
+            ("resize:32", Account("alice", True, True), True),
+            ("resize:16", Account("alice", True), True),
+        ]
+        assert (len(world.images.rows), publish.call_count) == (1, 0)
+
+
+async def test_variant_is_stored_behind_the_response_and_read_by_another_gateway():
+    async with watched() as world:
+        async with slow_store(world):
+            first = await asyncio.wait_for(world.http.get(URL), 15)
+            assert (first.text, await shown(world), objects(world)) == (MADE, MADE, {})
+        (key,) = objects(world)
+        assert (Bucket.PROCESSED, key) in world.blobs.unsynced
+        assert not key.partition("/")[2].isdigit()
+
+        await another_gateway(world)
+        with patch("gateway.http.conditions.time", return_value=2**40):
+            second = await world.http.get(URL)
+            await another_gateway(world)
+            assert (await world.http.get(URL, headers={"If-Modified-Since": second.headers["Last-Modified"]})).status_code == 304
+        assert (second.text, len(world.calls)) == (MADE, 1)
+        assert first.headers["ETag"] == second.headers["ETag"] == f'"{hashlib.sha256(first.content).hexdigest()}"'
+
+
+async def test_visitor_gets_the_picture_although_it_cannot_be_stored_or_counted():
+    async with watched() as world:
+        await shown(world)
+        await flush(world)
+        with patch.object(world.blobs, "put", unavailable), patch.object(world.ports.variants, "record", unavailable):
+            await another_gateway(world)
+            assert (await shown(world), await shown(world, f"{CAT}?w=16")) == (MADE, made(OLD, "resize:16"))
+            assert await stored_widths(world) == [32]
+
+
+DAMAGES = {
+    "missing": lambda _: None,
+    "empty": lambda _: b"",
+    "cut": lambda whole: whole[: -TRAILER_BYTES - 1],
+    "zeroed": lambda whole: bytes(len(whole)),
+    "zeroed before the trailer": lambda whole: bytes(len(whole) - TRAILER_BYTES) + whole[-TRAILER_BYTES:],
+}
+
+
+@small_and_large
+@pytest.mark.parametrize("damage", DAMAGES)
+@pytest.mark.parametrize("is_known", [False, True], ids=["another gateway", "the same gateway"])
+async def test_damaged_variant_is_made_again_and_never_sent(picture, damage, is_known):
+    async with watched(picture) as world:
+        await shown(world)
+        await (flush if is_known else another_gateway)(world)
+        ((key, whole),) = objects(world).items()
+        del world.blobs.objects[Bucket.PROCESSED, key]
+        if (left := DAMAGES[damage](whole)) is not None:
+            world.blobs.objects[Bucket.PROCESSED, key] = left
+
+        assert (await world.http.get(URL)).content == picture
+        await another_gateway(world)
+        assert (await world.http.get(URL)).content == picture
+        assert (len(world.calls), world.origin.opened) == (2, ["cat.jpg"])
+
+
+async def test_large_variant_with_a_damaged_middle_is_cut_and_made_again():
+    async with watched(LARGE) as world:
+        await shown(world)
+        ((key, whole),) = objects(world).items()
+        world.blobs.objects[Bucket.PROCESSED, key] = whole[:4096] + bytes(4096) + whole[8192:]
+        sent = []
+
+        async def recording(scope, receive, send):
+            async def record(message):
+                sent.append(message.get("body", b""))
+                await send(message)
+
+            await world.app(scope, receive, record)
+            await send({"type": "http.response.body"})
+
+        await httpx.ASGITransport(recording).handle_async_request(httpx.Request("GET", f"http://gateway{URL}"))
+
+        assert len(b"".join(sent)) < len(LARGE)
+        assert (await world.http.get(URL)).content == LARGE
+        assert len(world.calls) == 2
+
+
+@small_and_large
+async def test_no_response_shows_the_trailer(picture):
+    async with watched(picture) as world:
+        size = len(picture)
+        for _ in range(2):
+            assert (await world.http.get(URL)).content == picture
+            assert (await world.http.head(URL)).headers["Content-Length"] == str(size)
+            for asked in ("-5", f"{size - 5}-", f"{size - 5}-{size + 99}"):
+                part = await world.http.get(URL, headers={"Range": f"bytes={asked}"})
+                assert (part.content, part.headers["Content-Range"]) == (picture[-5:], f"bytes {size - 5}-{size - 1}/{size}")
+            assert (await world.http.get(URL, headers={"Range": f"bytes={size}-"})).status_code == 416
+            await another_gateway(world)
+        assert len(world.calls) == 1
+
+
+async def test_deleting_an_image_deletes_its_variants_and_one_that_is_stored_later():
+    async with watched() as world:
+        await shown(world)
+        assert await stored_widths(world) == [32]
+        async with slow_store(world):
+            await shown(world, f"{CAT}?w=16")
+            await world.get("/api/v1/images/{}", (await images(world))[0]["id"], "DELETE")
+            assert objects(world) == {}
+        assert (objects(world), await world.ports.variants.charged_bytes("shop")) == ({}, 0)
+
+
+async def test_image_keeps_max_renditions_variants_beside_its_links():
+    async with watched(settings={"max_renditions": 2}) as world:
+        before = counted("evictions")
+        for width in range(11, 16):
+            await shown(world, f"{CAT}?w={width}")
+        assert (len(await stored_widths(world)), counted("evictions")) == (2, before + 3)
+
+        for width in (20, 21):
+            await shown(world, link_path(KEY, (await images(world))[0]["id"], f"resize:{width}"))
+        await shown(world, f"{CAT}?w=16")
+        assert (await stored_widths(world))[2:] == [20, 21]
+
+
+async def test_source_stays_within_max_bytes_and_earlier_sizes_go_first():
+    async with watched(max_bytes=3 * len(MADE)) as world:
+        await shown(world, f"{CAT}?w=10")
+        earlier = await earlier_size(world, 20)
+        earlier.use_score = 10**7
+        for width in (11, 12):
+            await shown(world, f"{CAT}?w={width}")
+        await flush(world)
+        assert earlier.job.deleted
+        assert await stored_widths(world) == [10, 11, 12, 20]  # a worker removes its object later
+
+        for width in (13, 14):
+            await shown(world, f"{CAT}?w={width}")
+        assert len(await stored_widths(world)) == 4
+        assert await world.ports.variants.charged_bytes("shop") == 3 * len(MADE)
+
+
+async def test_earlier_size_is_served_without_render_or_budget_until_its_object_is_lost():
+    async with watched() as world:
+        await shown(world, f"{CAT}?w=10")
+        earlier = await earlier_size(world, 32)
+        with patch.object(world.ports.budgets["shop"], "admit", side_effect=RateLimited(2, 60, 30)):
+            assert (await shown(world), len(world.calls)) == (MADE, 1)
+
+        world.blobs.objects[Bucket.PROCESSED, earlier.job.result.key] = bytes(len(MADE))
+        await another_gateway(world)
+        assert (await shown(world), len(world.calls), earlier.job.deleted) == (MADE, 2, True)
+
+
+@pytest.mark.parametrize("by", ["link", "name"])
+async def test_owner_takes_an_earlier_size_over_and_it_becomes_durable(by):
+    async with watched() as world:
+        await shown(world, f"{CAT}?w=10")
+        earlier = await earlier_size(world, 32)
+        image_id = earlier.job.image_id
+        if by == "link":
+            assert await shown(world, link_path(KEY, image_id, "resize:32")) == MADE
+        else:
+            put = await world.http.put(f"/api/v1/images/{image_id}/renditions/a", json={"processing": "resize:32"}, headers=ALICE)
+            assert put.json()["status"] == "completed"
+
+        assert (earlier.job.by_source, len(world.images.rows)) == (False, 2)
+        assert (Bucket.PROCESSED, earlier.job.result.key) not in world.blobs.unsynced
+
+
+async def test_folders_file_is_read_where_it_lies_and_followed(tmp_path):
+    async with watched(origin=str(tmp_path)) as world:
+        assert (await shown(world), objects(world, Bucket.RAW)) == (MADE, {})
+        first, in_place = [each["id"] for each in await images(world)], world.origin.in_place
+
+        @asynccontextmanager
+        async def touched(path):
+            async with in_place(path) as file:
+                yield type(file)(file.path, "touched")
+
+        with patch.object(world.origin, "in_place", touched):
+            assert await shown(world, f"{CAT}?w=16") == made(OLD, "resize:16")
+        assert ([each["id"] for each in await images(world)], world.origin.opened) == (first, ["cat.jpg"])
+
+        world.origin.files["cat.jpg"] = NEW
+        assert await shown(world, f"{CAT}?w=17") == made(NEW, "resize:17")
+        assert await shown(world) == made(NEW, "resize:32")
+
+        del world.origin.files["cat.jpg"]
+        assert (await status(world, f"{CAT}?w=18"), await images(world)) == (404, [])
+
+
+async def test_folders_file_that_is_gone_for_a_moment_is_soon_shown_again(tmp_path):
+    async with watched(origin=str(tmp_path)) as world:
+        await shown(world)
+        del world.origin.files["cat.jpg"]
+        assert await status(world, f"{CAT}?w=18") == 404
+
+        world.origin.files["cat.jpg"], later = OLD, time.monotonic() + recent_failures.FAILURE_SECONDS
+        with patch.object(recent_failures, "time", SimpleNamespace(monotonic=lambda: later)):
+            assert await shown(world) == MADE
+
+
+async def test_stored_copy_serves_while_its_folder_has_a_damaged_file(tmp_path):
+    async with watched(origin=str(tmp_path)) as world:
+        await shown(world)
+        await world.http.patch(f"/api/v1/images/{(await images(world))[0]['id']}", json={"tags": ["kept"]}, headers=ALICE)
+        world.origin.files["cat.jpg"] = DAMAGED
+
+        for width in (16, 17):
+            assert await shown(world, f"{CAT}?w={width}") == made(OLD, f"resize:{width}")
+
+
+async def test_unavailable_folder_serves_stored_variants_and_no_new_ones(tmp_path):
+    async with watched(origin=str(tmp_path), max_age=0) as world:
+        await shown(world)
+        await another_gateway(world)
+        world.origin.failing = True
+
+        assert await shown(world) == MADE
+        assert slug(await world.http.get(f"{CAT}?w=16")) == (502, "origin-failed")
+
+
+async def test_picture_of_a_file_that_keeps_changing_in_its_folder_is_not_said_to_be_missing(tmp_path):
+    async with watched(origin=str(tmp_path)) as world:
+        world.origin.files["dog.jpg"], in_place = NEW, world.origin.in_place
+        with patch.object(world.origin, "in_place", lambda _: in_place("dog.jpg")):
+            assert await status(world) == 503
+        assert await shown(world) == MADE
+
+
+@pytest.mark.parametrize(("code", "seconds"), [(FailureCode.MEMORY_LIMIT, 5), (FailureCode.TIME_LIMIT, 900)])
+async def test_failure_is_remembered_for_that_variant_alone(code, seconds):
+    async with watched(max_age=900) as world:
+        refuse(world, code)
+        assert await status(world) == 409
+        with later(seconds - 4):
+            assert (await status(world), len(world.calls)) == (409, 1)
+            await shown(world, f"{CAT}?w=16")
+        with later(seconds):
+            assert await shown(world) == MADE
+
+
+async def test_unsigned_time_limit_does_not_hit_signed_requests():
+    async with watched() as world:
+        refuse(world, FailureCode.TIME_LIMIT)
+        assert [await status(world), await status(world, signed(URL)), await status(world)] == [409, 200, 200]
+
+
+async def test_request_outlives_a_render_process():
+    async with watched() as world:
+        world.renderer._errors.append(RenderInterrupted(FailureCode.MEMORY_LIMIT, "It was killed."))
+        assert await shown(world) == MADE
+
+
+async def test_unsigned_drawing_gets_little_time_and_pays_for_a_timeout():
+    async with watched() as world:
+        world.origin.files["a.svg"] = SVG
+        await shown(world)
+        await shown(world, signed("/s/shop/a.svg?w=10&fm=png"))
+        world.ports.budgets["shop"] = WindowRateLimiter(6, 10**9)
+        refuse(world, FailureCode.TIME_LIMIT)
+
+        assert [await status(world, f"/s/shop/a.svg?w={width}&fm=png") for width in (11, 12)] == [409, 429]
+        assert [each.cpu_seconds and round(each.cpu_seconds) for each in world.calls] == [None, None, 2]
+
+
+async def test_copy_gets_the_placeholder_of_a_variant_that_shows_all_of_it():
+    async with watched() as world:
+        render, colors = world.renderer.render, iter(["#000001", "#000002", "#000003"])
+
+        async def colored(*arguments, **how):
+            return replace(await render(*arguments, **how), color=next(colors), thumbhash="AAAA")
+
+        world.renderer.render, seen = colored, []
+        for query in ("w=16&flip=h", "w=16", "w=17&flip=h"):
+            await shown(world, signed(f"{CAT}?{query}"))
+            await flush(world)
+            seen.append((await images(world))[0]["placeholder"]["color"])
+        assert seen == ["#000001", "#000002", "#000002"]
+
+
+@small_and_large
+async def test_variants_count_in_the_metrics(picture):
+    def counts():
+        names = [("processed_total", {"outcome": each}) for each in ("completed", "time-limit")]
+        names += [("process_seconds_count", {"stage": each}) for each in ("render", "put")]
+        names += [("source_handovers_total", {"result": each}) for each in ("taken", "missed")]
+        return [REGISTRY.get_sample_value(f"image_processor_{name}", labels) or 0 for name, labels in names]
+
+    async with watched(picture) as world:
+        before = counts()
+        await shown(world)
+        await shown(world)
+        world.renderer.render = FakeRenderer(PictureRefused(FailureCode.TIME_LIMIT, "Too slow.")).render
+        await status(world, f"{CAT}?w=16")
+        await flush(world)
+        assert [now - then for now, then in zip(counts(), before, strict=True)] == [1, 1, 2, 1, picture != LARGE, picture == LARGE]
+
+
+def test_trailer_gives_its_variant_back_and_other_bytes_raise_nothing():
+    generator = random.Random(1)
+    for _ in range(500):
+        variant = Variant(
+            key="k",
+            content_type=generator.choice(list(Format)),
+            size_bytes=generator.randrange(1, 10 ** generator.randint(1, 12)),
+            sha256=generator.randbytes(32).hex(),
+            made_at=datetime(2020, 1, 1, tzinfo=UTC) + timedelta(microseconds=generator.randrange(2 * 10**15)),
+        )
+        trailer, at = variant.trailer, generator.randrange(TRAILER_BYTES)
+        assert (len(trailer), Variant.from_trailer("k", trailer)) == (TRAILER_BYTES, variant)
+        assert Variant.from_trailer("k", trailer[:at].ljust(TRAILER_BYTES, b"\0")) is None
+        assert Variant.from_trailer("k", generator.randbytes(1) + trailer) is None
+        changed = trailer[:at] + generator.randbytes(1) + trailer[at + 1 :]
+        assert (Variant.from_trailer("k", changed) == variant) == (changed == trailer)

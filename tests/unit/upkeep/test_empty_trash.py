@@ -1,0 +1,57 @@
+"""What the operator's chores and commands do with trashed images."""
+
+from datetime import timedelta
+
+import pytest
+
+from cli.renditions.add_to_all import add_to_all
+from common.domain.change import Change
+from common.domain.image import Retention
+from common.domain.processing import parse
+from common.domain.rendition import ImageStatus
+from tests.support.world import World
+from tests.unit.images.test_crash_consistency import RENDITIONS
+from worker.upkeep.expire_images import empty_trash, expire_images
+
+DAY = timedelta(days=1)
+
+
+async def trashed(world):
+    job = await world.image_in(ImageStatus.COMPLETED)
+    return (await world.images.change(job.id, None, Change(trashed=True))).image
+
+
+@pytest.mark.parametrize(
+    ("database_days", "process_days", "is_kept"), [(31, 31, False), (29, 29, True), (31, 0, True), (0, 31, True)]
+)
+async def test_the_trash_is_emptied_when_both_clocks_agree(tmp_path, monkeypatch, database_days, process_days, is_kept):
+    monkeypatch.setattr("worker.upkeep.expire_images.BATCH", 2)
+    world = World(tmp_path)
+    world.let_pass(-process_days * DAY)
+    images, other = [await trashed(world) for _ in range(3)], await world.submit()
+    world.let_pass(database_days * DAY)
+
+    await empty_trash(world.ports, 30 * DAY)
+
+    assert {await world.images.get(image.id) is not None for image in images} == {is_kept}
+    assert await world.images.get(other.id)
+
+
+async def test_retention_also_limits_the_time_in_the_trash(tmp_path):
+    world = World(tmp_path)
+    image = await trashed(world)
+    world.let_pass(DAY)
+
+    assert Retention(keep_for=DAY).purge_at(image) == image.created_at + DAY
+    assert Retention(keep_for=90 * DAY).purge_at(image) == image.trashed_at + 30 * DAY
+    assert await expire_images(world.ports, timedelta(0)) == 1
+
+
+async def test_adding_a_rendition_to_all_skips_the_trash(tmp_path):
+    world = World(tmp_path)
+    image = await trashed(world)
+
+    (progress,) = [each async for each in add_to_all(world.ports, "small", parse("resize:9"), RENDITIONS, owner=None, since=None)]
+
+    assert (progress.added, progress.had_it, progress.refused) == (0, 0, 0)
+    assert await world.images.get(image.id) == image
