@@ -476,7 +476,7 @@ async def test_variants_go_without_their_image_or_their_record(world, monkeypatc
     late, unrecorded = [await variant_of(world, last, width, is_recorded=False) for width in (4, 5)]
     orphan = await variant_of(world, deleted, 1)
     with monkeypatch.context() as as_an_earlier_release:
-        as_an_earlier_release.setattr("gateway.images.delete_image.delete_variants", lambda *_: asyncio.sleep(0))
+        as_an_earlier_release.setattr("common.usecases.finish_deletion.delete_variants", lambda *_: asyncio.sleep(0))
         await delete_image(world.ports, ALICE, deleted)
     before = left(world)
 
