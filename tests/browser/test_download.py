@@ -4,7 +4,7 @@ import zipfile
 
 from playwright.sync_api import expect
 
-from tests.browser.test_library import SMALL, stored
+from tests.browser.library_view import SMALL, stored
 
 
 def test_a_selection_downloads_as_one_zip(page, stack):

@@ -5,10 +5,10 @@ import io
 from PIL import Image
 from playwright.sync_api import expect
 
-from tests.browser.test_detail import copied, opened, read, stored
-from tests.browser.test_library import retag
-from tests.browser.test_looks import assert_accessible
-from tests.browser.test_page import file, row, send
+from tests.browser.accessibility import assert_accessible
+from tests.browser.actions import file, row, send
+from tests.browser.detail_view import copied, opened, read, stored
+from tests.browser.library_view import retag
 from tests.support.pictures import photo_jpeg
 
 RED, BLUE = (255, 0, 0), (0, 0, 255)

@@ -1,6 +1,5 @@
 """What happens to the page when something ends or breaks in the middle: nothing is lost, and it says what is the matter."""
 
-import re
 from collections.abc import Iterator
 from pathlib import Path
 from uuid import uuid4
@@ -8,12 +7,11 @@ from uuid import uuid4
 import pytest
 from playwright.sync_api import Page, Route, expect
 
+from tests.browser.actions import PHOTO, UPLOADS, expect_done, file, refuse_once, row, send, visit
 from tests.browser.services import embedded
-from tests.browser.test_page import PHOTO, expect_done, file, row, send, visit
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
 
-UPLOADS = re.compile("/api/v1/images$")
 TOKENS = "**/protocol/openid-connect/token"
 
 
@@ -21,10 +19,6 @@ TOKENS = "**/protocol/openid-connect/token"
 def own_stack(tmp_path: Path) -> Iterator[Stack]:
     with embedded(tmp_path) as stack:
         yield stack
-
-
-def refuse_once(page: Page, address: re.Pattern[str]) -> None:
-    page.route(address, lambda route: route.fulfill(status=401, body="{}"), times=1)
 
 
 def test_an_expired_token_is_renewed(page: Page, stack: Stack) -> None:

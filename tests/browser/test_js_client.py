@@ -6,10 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.browser.actions import CLIENT, ROOT
 from tests.support.node import npm_install, run_in
 
-ROOT = Path(__file__).parents[2]
-CLIENT = ROOT / "client/js"
 EXAMPLES = re.findall(r"```js\n(.*?)```", (CLIENT / "README.md").read_text(), re.DOTALL)
 BY_PATH = """
 import { SourceUrls } from "image-processor-client"

@@ -12,9 +12,8 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from common.config.settings import Settings
+from tests.browser.actions import UPLOADS, expect_done, file, log_in, refuse_once, row, send
 from tests.browser.services import migrated_services
-from tests.browser.test_interruptions import UPLOADS, refuse_once
-from tests.browser.test_page import expect_done, file, row, send
 from tests.support.keycloak_realm import KeycloakRealm
 from tests.support.stack import Stack
 
@@ -49,12 +48,6 @@ def services_stack(
         set_up_keycloak(realm, keycloak_url, stack.url)
         stack.start()
         yield stack
-
-
-def log_in(window: Page, user: str = "user", password: str = "password") -> None:  # noqa: S107 - the demo user's
-    window.get_by_label("Username").fill(user)
-    window.get_by_label("Password", exact=True).fill(password)
-    window.get_by_role("button", name="Sign In").click()
 
 
 def test_a_session_from_the_login_to_its_end(page: Page, services_stack: Stack, realm: KeycloakRealm) -> None:

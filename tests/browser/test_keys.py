@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 from playwright.sync_api import expect
 
+from tests.browser.actions import PHOTO, expect_done, file, row, send
 from tests.browser.services import run_in_thread
-from tests.browser.test_page import PHOTO, expect_done, file, row, send
 from tests.support.polling import wait_until
 from tests.support.stack import OneServer
 

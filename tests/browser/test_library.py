@@ -2,28 +2,11 @@
 
 from playwright.sync_api import expect
 
-from tests.browser.test_looks import assert_accessible
-from tests.browser.test_page import CUT_OFF, PHOTO, expect_done, file, row, send
-from tests.support.pictures import photo_jpeg
+from tests.browser.accessibility import assert_accessible
+from tests.browser.actions import CUT_OFF, PHOTO, expect_done, file, row, send
+from tests.browser.library_view import keys_below, retag, stored
 
-SMALL = photo_jpeg(400, 200)
 MARKUP = '<img src=x onerror="alert(1)">&amp;'
-
-
-def stored(stack, name, processing="resize:100", **form):
-    user = stack.as_user()
-    return stack.final(user, stack.upload(user, SMALL, name, processing=processing, **form).json()["id"])
-
-
-def retag(page, tag, action):
-    page.get_by_role("region", name="Selection", exact=True).get_by_role("button", name="Tags").click()
-    page.get_by_label("Name of the tag").fill(tag)
-    page.get_by_role("dialog").get_by_role("button", name=action, exact=True).click()
-
-
-def keys_below(stack, prefix):
-    found = stack.http.get("/api/v1/images", params={"key_prefix": prefix, "limit": 100}, headers=stack.as_user())
-    return sorted(image["key"].removeprefix(prefix) for image in found.json()["items"])
 
 
 def test_a_folder_is_uploaded_with_a_report(page, stack, tmp_path):

@@ -6,21 +6,11 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]  # it has no types
 from playwright.sync_api import Page, Route, expect
 
-from tests.browser.test_page import CUT_OFF, LARGE, PHOTO, expect_done, file, row, send
+from tests.browser.accessibility import assert_accessible
+from tests.browser.actions import CUT_OFF, LARGE, PHOTO, expect_done, file, row, send
 from tests.support.stack import Stack
-
-RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]
-
-
-def assert_accessible(page: Page) -> None:
-    # A button whose colour is still changing has less contrast.
-    page.evaluate("document.getAnimations().filter((each) => each instanceof CSSTransition).forEach((each) => each.finish())")
-    # By default, axe also describes every element that passes, which takes as long as the check.
-    found = Axe().run(page, options={"runOnly": RULES, "resultTypes": ["violations"]})
-    assert found.violations_count == 0, found.generate_report()
 
 
 def add_folder_and_tag(stack: Stack) -> None:

@@ -5,9 +5,9 @@ import zipfile
 
 from playwright.sync_api import expect
 
-from tests.browser.test_library import keys_below
-from tests.browser.test_looks import assert_accessible
-from tests.browser.test_page import PHOTO, file, row, send, visit
+from tests.browser.accessibility import assert_accessible
+from tests.browser.actions import PHOTO, file, row, send, visit
+from tests.browser.library_view import keys_below
 
 ODD = "<b>Été #1 100%"
 

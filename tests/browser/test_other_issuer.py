@@ -6,8 +6,8 @@ from contextlib import closing
 import pytest
 from playwright.sync_api import expect
 
+from tests.browser.actions import file, send
 from tests.browser.services import migrated_services, run_in_thread
-from tests.browser.test_page import file, send
 from tests.support.oidc_issuer import API, mint, running_issuer
 from tests.support.stack import Stack
 

@@ -2,8 +2,8 @@
 
 from playwright.sync_api import expect
 
-from tests.browser.test_detail import copied, opened, stored
-from tests.browser.test_page import expect_done, file, row, send, visit
+from tests.browser.actions import expect_done, file, row, send, visit
+from tests.browser.detail_view import copied, opened, stored
 from tests.support.pictures import coloured_pdf
 
 MANUAL = coloured_pdf("red", "blue", "blue")

@@ -9,10 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 from PIL import Image
 from playwright.sync_api import expect
 
+from tests.browser.accessibility import assert_accessible
+from tests.browser.actions import CLIENT
+from tests.browser.detail_view import MARKUP, SMALL, colour_in_a_shop, copied, halves, listed, opened, read, stored
 from tests.browser.services import embedded
-from tests.browser.test_detail import MARKUP, SMALL, colour_in_a_shop, copied, halves, listed, opened, read, stored
-from tests.browser.test_js_client import CLIENT
-from tests.browser.test_looks import assert_accessible
 from tests.support.node import run_in
 from tests.support.polling import wait_until
 

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.browser.test_page import PHOTO, file
+from tests.browser.actions import PHOTO, file
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.nginx import nginx_before
 

@@ -2,9 +2,9 @@
 
 from playwright.sync_api import expect
 
-from tests.browser.test_library import keys_below, stored
-from tests.browser.test_looks import assert_accessible
-from tests.browser.test_page import row, visit
+from tests.browser.accessibility import assert_accessible
+from tests.browser.actions import row, visit
+from tests.browser.library_view import keys_below, stored
 
 
 def in_folder(stack, folder, names):

@@ -10,7 +10,7 @@ from threading import Thread
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.test_page import PHOTO
+from tests.browser.actions import PHOTO
 from tests.support.node import npm_install, run_in
 
 ROOT = Path(__file__).parents[2]

@@ -6,7 +6,10 @@ from types import SimpleNamespace
 import pytest
 
 from tests.e2e.cloudinary.conftest import node_folder, only_loopback  # noqa: F401 - fixtures
-from tests.e2e.cloudinary.test_example import app, urls_on  # noqa: F401 - a fixture
+from tests.support.cloudinary.example import app as app
+from tests.support.cloudinary.example import (
+    urls_on,
+)
 from tests.support.cloudinary.servers import BLUE, RED, SOURCES, get, plain, shown
 
 
@@ -23,7 +26,7 @@ def service(stack, monkeypatch):
         stack.up("--no-deps", "gateway", "nginx")
 
 
-def test_the_application_uploads_shows_replaces_and_deletes(app, service):  # noqa: F811 - the fixture
+def test_the_application_uploads_shows_replaces_and_deletes(app, service):
     for colour in (RED, BLUE, RED, BLUE):
         urls = urls_on(app.post("/upload", files={"picture": plain(colour, (400, 300))}))
         assert [shown(service, url) for url in urls] == [("PNG", (400, 300), colour), ("PNG", (200, 200), colour)]

@@ -13,9 +13,8 @@ from PIL import Image
 from rich.console import Console
 
 from bench.workers import QUICK, measure
+from tests.browser.actions import expect_done, file, log_in, send
 from tests.browser.conftest import started_browser
-from tests.browser.test_keycloak import log_in
-from tests.browser.test_page import expect_done, file, send
 from tests.support.docker_engine import ROOT, ProductionStack, docker
 from tests.support.logins import code_after, cookies_of, login_page
 from tests.support.pictures import photo_jpeg

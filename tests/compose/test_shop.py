@@ -6,7 +6,7 @@ import httpx
 import pytest
 
 from tests.browser.conftest import started_browser
-from tests.browser.test_shop import SHOP, add_a_photo, running_shop
+from tests.browser.shop_example import SHOP, add_a_photo, running_shop
 from tests.support.docker_engine import docker
 from tests.support.sockets import free_port
 

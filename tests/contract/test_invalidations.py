@@ -10,8 +10,8 @@ from common.domain.cache_tags import key_digest
 from common.domain.change import Change
 from common.domain.event import DEFAULT_TYPES, EventType
 from common.errors import KeyTaken
-from tests.contract.test_replacing import COPY, KEY, WORK, add, end, replacing
-from tests.contract.test_trash import OTHER, RESTORE, TRASH, change, replaced, to
+from tests.contract.keyed_images import COPY, KEY, WORK, add, end, replacing
+from tests.contract.trashed_images import OTHER, RESTORE, TRASH, change, replaced, to
 from tests.support.image_stores import HOUR
 from tests.support.webhooks import webhook
 

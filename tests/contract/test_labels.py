@@ -13,20 +13,14 @@ from common.domain.image import Priority
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy
 from gateway.images.add_rendition import further_rendition
+from tests.contract.labelled_images import IMAGES, listed
 from tests.support.builders import image
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug
 from tests.support.image_stores import HOUR, RESULT
 from tests.support.pictures import photo_jpeg
 from worker.upkeep.sweep import sweep
 
-IMAGES = "/api/v1/images"
 OTHER = photo_jpeg(32, 32)
-
-
-async def listed(world, who=ALICE, path=IMAGES, **query):
-    page = (await world.http.get(path, params=query, headers=who)).raise_for_status().json()
-    rest = await listed(world, who, path, **query | {"cursor": page["next_cursor"]}) if page["next_cursor"] else []
-    return [UUID(item["id"]) if path == IMAGES else (item["tag"], item["count"]) for item in page["items"]] + rest
 
 
 async def patch(world, image_id, headers=None, **body):

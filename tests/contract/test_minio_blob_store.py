@@ -16,30 +16,11 @@ from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports.blob_store import BlobStore, Bucket
-from tests.support.clock import seconds_waited_for
+from tests.contract.scripted_s3 import DONE, LIMIT_SECONDS, s3_error, store_at, unavailable_in_time
 from tests.support.polling import wait_until
 from tests.support.sockets import Handler, ScriptedHttp, Server, free_port, http_response, proxy_to, request_line, silence
 
-# For stores that are silent. The others get as long as a busy machine needs.
-LIMIT_SECONDS = 1.0
-# What the machine may add when it is busy.
-SLACK_SECONDS = 0.8
-DONE = http_response("200 OK")
-
 Operation = Callable[[BlobStore, Path], Awaitable[None]]
-
-
-def s3_error(status: str, code: str) -> bytes:
-    return http_response(status, f"<Error><Code>{code}</Code><Message>no</Message></Error>".encode())
-
-
-@asynccontextmanager
-async def store_at(endpoint: str, concurrency: int = 4, seconds: float = 60) -> AsyncIterator[MinioBlobStore]:
-    store = MinioBlobStore(endpoint, "access", "secret-key", "us-east-1", seconds, concurrency)
-    try:
-        yield store
-    finally:
-        await store.close()
 
 
 @pytest.fixture
@@ -92,15 +73,6 @@ async def keys(store: BlobStore, folder: Path) -> None:
 
 every_operation = pytest.mark.parametrize("operation", [put, read, fetch, stream, delete, check, keys])
 every_read = pytest.mark.parametrize("read", [read, fetch, stream])
-
-
-async def unavailable_in_time(call: Awaitable[None]) -> None:
-    async def fails() -> None:
-        with pytest.raises(Unavailable) as raised:
-            await call
-        assert raised.value.service == "object store"
-
-    assert await seconds_waited_for(fails()) < LIMIT_SECONDS + SLACK_SECONDS
 
 
 @every_operation

@@ -9,13 +9,9 @@ from sqlalchemy import select
 from common.adapters.sql.rows import EVENTS, IMAGES
 from common.domain.rendition import AskedBy, ImageStatus
 from common.domain.sentinels import empty_result_key
-from tests.contract.test_replacing import COPY, KEY, add, new, on_sql
+from tests.contract.keyed_images import COPY, KEY, add, copy_at, on_sql
 from tests.support.builders import rendition_of
 from tests.support.image_stores import HOUR, RESULT, completed, due
-
-
-def copy_at(key=KEY):
-    return replace(new("a", copy=COPY), key=key)
 
 
 async def test_a_copy_is_completed_and_is_neither_work_nor_quota(images):

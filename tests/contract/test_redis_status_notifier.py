@@ -8,7 +8,7 @@ from redis.asyncio import Redis
 
 from common.adapters.redis import RedisClient, RedisStatusNotifier, status_cache
 from common.domain.ids import uuid7
-from tests.contract.test_status_notifier import until_heard
+from tests.support.caches import until_heard
 from tests.support.polling import eventually
 from tests.support.redis_servers import Tap, proxy_to_redis
 from tests.support.sockets import Server, free_port

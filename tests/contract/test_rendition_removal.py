@@ -7,7 +7,7 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.rendition import AskedBy
 from common.errors import RenditionOfUpload, TooManyRenditions
-from tests.contract.test_new_copies import COPY, new
+from tests.contract.keyed_images import COPY, new
 from tests.support.builders import rendition_of, several
 from tests.support.image_stores import HOUR, RESULT, completed
 

@@ -18,61 +18,28 @@ from common.domain.rendition import AskedBy, ImageStatus
 from common.domain.sentinels import HIDDEN_VALIDATOR
 from common.errors import KeyTaken, QuotaExceeded
 from common.ports.catalog import ListFilter
+from tests.contract.keyed_images import (
+    COPY,
+    KEY,
+    LABELS,
+    TWO,
+    WORK,
+    add,
+    deleted,
+    end,
+    holder,
+    new,
+    on_postgres,
+    on_sql,
+    replacing,
+    size_of,
+)
 from tests.support.builders import job, rendition_of
-from tests.support.image_stores import FAILURE, HOUR, RESULT, due
-
-KEY = "shop/red.jpg"
-COPY = OriginCopy(validator='"1"', checked_at=datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC))
-TWO = ("resize:10", "resize:20")
-on_sql = pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True)
-on_postgres = pytest.mark.parametrize("images", ["postgres"], indirect=True)
-
-LABELS = {"tags": ("red",), "metadata": {"alt": "A shoe"}, "focus": (Decimal("0.3"), Decimal(1))}
-WORK = {
-    "tags": lambda images, copy: images.change(copy.id, None, Change(tags=LABELS["tags"])),
-    "metadata": lambda images, copy: images.change(copy.id, None, Change(metadata=LABELS["metadata"])),
-    "focus": lambda images, copy: images.change(copy.id, None, Change(focus=LABELS["focus"], sets_focus=True)),
-    "name": lambda images, copy: images.add_rendition(rendition_of(copy, "resize:30", asked_by=AskedBy.NAME), "own", HOUR, 10),
-    "issued link": lambda images, copy: images.mark_linked(copy.id),
-    "served link": lambda images, copy: images.add_rendition(replace(size_of(copy), by_source=False), None, HOUR, 10),
-    "a source's size": lambda images, copy: images.add_rendition(size_of(copy), None, HOUR, 10),
-}
-
-
-def size_of(copy):
-    return replace(rendition_of(copy, "resize:30", asked_by=AskedBy.LINK), by_source=True)
+from tests.support.image_stores import FAILURE, HOUR, RESULT
 
 
 def labels(image):
     return {name: getattr(image, name) for name in LABELS}
-
-
-def new(content, *processings, **changes):
-    upload = job(sha256=content.ljust(64, "0"), key=KEY, **changes).upload
-    return Image.new(upload, dict.fromkeys(processings, 100), Priority.NORMAL, datetime.now(UTC))
-
-
-async def add(images, content, *processings, **changes):
-    return (await images.add(new(content, *processings, **changes), HOUR)).image
-
-
-async def replacing(images, content, *processings, **changes):
-    return await add(images, content, *processings, replaces=uuid7(), **changes)
-
-
-async def end(images, row, *, well=True):
-    """Returns the job as it ended, and the images that this affected."""
-    held = await images.claim(row.id, HOUR)
-    outcome = await (images.complete(held.id, held.fence, RESULT) if well else images.fail(held.id, held.fence, FAILURE, HOUR))
-    return outcome.job, outcome.affected
-
-
-async def holder(images):
-    return (await images.by_key("alice", KEY)).id
-
-
-async def deleted(images):
-    return {each.id for each in await due(images, deleted=True)}
 
 
 async def test_by_key_finds_the_owners_image_with_all_of_its_upload(images):

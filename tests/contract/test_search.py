@@ -7,7 +7,7 @@ from itertools import product
 from common.domain.ids import uuid7
 from common.domain.labels import folded, searched_form
 from common.ports.catalog import ListFilter
-from tests.contract.test_labels import listed
+from tests.contract.labelled_images import listed
 from tests.support.builders import image
 from tests.support.gateway import ADMIN, ALICE
 from tests.support.image_stores import HOUR, RESULT

@@ -11,7 +11,7 @@ from common.adapters.memory import MemoryStatusNotifier
 from common.adapters.redis import RedisClient, RedisStatusNotifier
 from common.domain.ids import uuid7
 from common.ports.status_cache import StatusNotifier
-from tests.support.polling import eventually
+from tests.support.caches import until_heard
 
 # Long enough for a notification that must not arrive to have arrived.
 SHORT_SECONDS = 0.2
@@ -41,18 +41,6 @@ async def notifiers(request: pytest.FixtureRequest) -> AsyncIterator[Notifiers]:
         here, there = opened
         await until_heard(here, there)
         yield Notifiers(here, there)
-
-
-async def until_heard(here: StatusNotifier, there: StatusNotifier) -> None:
-    """The first subscription of a process opens its connection."""
-    image_id = uuid7()
-    with here.subscribe(image_id) as notified:
-
-        async def is_heard() -> bool:
-            await there.notify(image_id)
-            return notified.is_set()
-
-        await eventually(is_heard, "a notification to arrive")
 
 
 async def test_a_notification_reaches_all_who_wait_for_that_image(notifiers: Notifiers) -> None:

@@ -12,39 +12,10 @@ from common.domain.change import Change
 from common.domain.image import IdempotencyKey
 from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import InvalidParameter, KeyTaken, PreconditionFailed
-from tests.contract.test_replacing import (
-    COPY,
-    KEY,
-    TWO,
-    WORK,
-    add,
-    deleted,
-    end,
-    holder,
-    new,
-    on_postgres,
-    on_sql,
-    replacing,
-)
+from tests.contract.keyed_images import COPY, KEY, TWO, WORK, add, deleted, end, holder, new, on_postgres, on_sql, replacing
+from tests.contract.trashed_images import OTHER, RESTORE, TRASH, change, replaced, to
 from tests.support.builders import rendition_of
 from tests.support.image_stores import HOUR
-
-OTHER = "archive/red.jpg"
-TRASH, RESTORE = Change(trashed=True), Change(trashed=False)
-
-
-def to(key, **more):
-    return Change(key=key, sets_key=True, **more)
-
-
-async def change(images, image, wanted):
-    return (await images.change(image.id, "alice", wanted)).image
-
-
-async def replaced(images, content):
-    image = await replacing(images, content)
-    await end(images, image)
-    return image
 
 
 async def former_keys(images, *versions):

@@ -11,12 +11,12 @@ import httpx
 import pytest
 
 from tests.e2e.conftest import migrate, own_services
-from tests.e2e.test_traces import Collector
 from tests.support.brokers import BROKERS, broker_environment
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import Process, Stack, free_port
+from tests.support.trace_collector import Collector
 
 pytestmark = pytest.mark.slow
 

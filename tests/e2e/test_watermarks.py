@@ -4,9 +4,8 @@ import io
 
 from PIL import Image
 
-from tests.support.pictures import photo_jpeg
+from tests.support.pictures import MARK, photo_jpeg
 from tests.support.rendering import RED, is_near
-from tests.unit.imaging.test_watermark import MARK
 
 
 def test_marked_pictures_and_their_links_outlive_the_mark(stack):

@@ -22,12 +22,12 @@ from common.domain.rendition import FailureCode, Rendered
 from common.errors import PictureRefused, RenderInterrupted, TooLarge, UnsupportedMedia
 from common.formats import Limits
 from common.formats.check_upload import inspect
+from tests.fuzz.seeding import KEPT, SEED
 from tests.support.mutations import mutated
 from tests.support.seeds import seeds
 from worker.pool.renderer import RenderPool
 
 FILES = int(os.environ.get("FUZZ_FILES", "3000"))
-SEED = int(os.environ.get("FUZZ_SEED", "20261123"))
 # Small enough that what claims to be large is refused quickly, large enough for any seed.
 LIMITS = Limits(pixels=2_000_000, frames=50, total_pixels=8_000_000)
 RENDER_SECONDS = 10.0
@@ -47,7 +47,6 @@ PROCESSINGS = (
     "resize:40|format:avif",
     "resize:32x32|format:ico",
 )
-KEPT = Path("fuzz-failures")
 
 
 class Run:

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fuzz.test_mutated_files import KEPT, SEED
+from tests.fuzz.seeding import KEPT, SEED
 from tests.support.mutations import mutated
 from tests.support.pictures import photo, png
 from tests.support.seeds import hostile, seeds

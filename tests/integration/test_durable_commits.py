@@ -13,7 +13,7 @@ from common.adapters.sql.database import Database
 from common.domain.rendition import AskedBy
 from common.domain.variant import VariantId
 from common.ports.variant_store import VariantUse
-from tests.contract.test_new_copies import copy_at
+from tests.contract.keyed_images import copy_at
 from tests.support.builders import image, rendition_of
 from tests.support.databases import execute, opened, traced
 from tests.support.image_stores import RESULT

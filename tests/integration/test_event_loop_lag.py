@@ -4,8 +4,8 @@ import asyncio
 import time
 
 from common.runtime.http_server import LAG_INTERVAL_SECONDS, listen, serve
+from tests.support.observability import sampled
 from tests.support.polling import eventually
-from tests.unit.jobs.test_measured_times import sampled
 
 
 async def test_an_event_loop_that_stood_still_is_seen() -> None:

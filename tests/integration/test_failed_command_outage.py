@@ -2,8 +2,8 @@
 
 import pytest
 
+from tests.support.failed_images import failed
 from tests.support.sockets import free_port
-from tests.unit.cli.test_failed_command import failed
 
 
 def test_an_unavailable_database_exits_with_1_and_one_line(

@@ -11,7 +11,7 @@ import trustme
 
 from common.adapters.web import client
 from common.adapters.web.downloads import HttpDownloader
-from tests.integration.test_web_client import certified
+from tests.support.certified_server import certified
 from tests.support.gateway import ALICE, ORIGINAL, PICTURE, running, slug
 from tests.support.sockets import Server, http_response, request_line
 

@@ -6,12 +6,11 @@ import socket
 import ssl
 import struct
 import subprocess
-import threading
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing
 from http.client import HTTPConnection, HTTPResponse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from socketserver import BaseRequestHandler, UDPServer
-from uuid import UUID, uuid4
+from uuid import uuid4
 
 import httpx
 import pytest
@@ -20,17 +19,16 @@ import trustme
 from common.config.value_parsing import SECONDS
 from common.formats import Format
 from gateway.links.auto_format import picture_formats
-from tests.support.nginx import NGINX, START, nginx_before
+from tests.support.nginx import START, nginx_before
+from tests.support.nginx_requests import CHROME, DIRECT_UPLOAD, problem_of, serving
+from tests.support.nginx_requests import program as program
 from tests.support.polling import wait_until
-from tests.support.programs import from_conda_forge
 from tests.support.sockets import free_port
 
 pytestmark = pytest.mark.slow
 
 STRANGER = {"X-Forwarded-For": "192.0.2.1"}
-CHROME = "image/avif,image/webp,image/apng,image/svg+xml,image/*,*/*;q=0.8"
 SVG_HEADERS = {"Content-Security-Policy": "default-src 'none'; sandbox", "X-Content-Type-Options": "nosniff"}
-DIRECT_UPLOAD = f"/raw/uploads/{UUID(int=1)}?{'X-Amz-Date=1&' * 5}X-Amz-Signature={'0' * 64}"
 client = httpx.Client(trust_env=False, timeout=30, headers={"Connection": "close"})
 
 
@@ -79,26 +77,10 @@ class Names(BaseRequestHandler):
         connection.sendto(head + question[12:] + b"".join(records), self.client_address)
 
 
-@contextmanager
-def serving(server):
-    with server:
-        threading.Thread(target=server.serve_forever, args=[0.02]).start()
-        try:
-            yield server
-        finally:
-            server.shutdown()
-
-
 @pytest.fixture(scope="module")
 def gateway():
     with serving(ThreadingHTTPServer(("127.0.0.1", 0), Echo)) as server:
         yield server.server_port
-
-
-@pytest.fixture(scope="module", params=["debian", "recent"])
-def program(request):
-    """`start` writes another configuration for old versions."""
-    return str(NGINX if request.param == "debian" else from_conda_forge("nginx", "1.31").parent / "sbin/nginx")
 
 
 @pytest.fixture(scope="module")
@@ -113,14 +95,6 @@ def sent(port, head):
         connection.sendall(f"{head}\r\nHost: localhost\r\n\r\n".encode())
         response.begin()
         return httpx.Response(response.status, headers=response.getheaders(), content=response.read())
-
-
-def problem_of(response):
-    problem = response.json()
-    assert response.headers["Content-Type"] == "application/problem+json"
-    assert set(problem) == {"type", "title", "status", "detail", "instance", "request_id"}
-    assert (problem["status"], problem["request_id"]) == (response.status_code, response.headers["X-Request-ID"])
-    return response.status_code, problem["type"].removeprefix("urn:image-processor:problem:")
 
 
 @pytest.mark.parametrize(

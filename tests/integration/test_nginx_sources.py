@@ -11,8 +11,14 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from tests.integration.test_nginx import CHROME, DIRECT_UPLOAD, problem_of, program, serving  # noqa: F401 - a fixture
 from tests.support.nginx import START, nginx_before
+from tests.support.nginx_requests import (
+    CHROME,
+    DIRECT_UPLOAD,
+    problem_of,
+    serving,
+)
+from tests.support.nginx_requests import program as program
 from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.slow
@@ -70,7 +76,7 @@ def gateway():
 
 
 @pytest.fixture(scope="module")
-def nginx(gateway, program, tmp_path_factory):  # noqa: F811 - the fixture
+def nginx(gateway, program, tmp_path_factory):
     variables = {"NGINX_PROGRAM": program, "LINK_CACHE_SECONDS": "600", "KEYCLOAK_ADDRESS": f"127.0.0.1:{gateway.server_port}"}
     with nginx_before(gateway.server_port, tmp_path_factory.mktemp("nginx"), one_process=True, **variables, **HOSTS) as running:
         yield running

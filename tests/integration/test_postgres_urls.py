@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.postgres_connections import socket_of
 from common.errors import Unavailable, WrongConfiguration
-from tests.contract.test_new_copies import copy_at
+from tests.contract.keyed_images import copy_at
 from tests.support.builders import image as new_image
 from tests.support.databases import opened, postgres_database
 from tests.support.pgbouncer import through_pgbouncer

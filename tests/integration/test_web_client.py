@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from common.adapters.web.client import HttpWebClient
 from common.errors import NoResponse
+from tests.support.certified_server import certified
 from tests.support.sockets import ScriptedHttp, Server, free_port, http_response, silence
 
 
@@ -22,12 +23,6 @@ def authority(tmp_path: Path) -> tuple[trustme.CA, Path]:
     authority, ca_file = trustme.CA(), tmp_path / "ca.pem"
     authority.cert_pem.write_to_path(str(ca_file))
     return authority, ca_file
-
-
-def certified(authority: trustme.CA, name: str) -> ssl.SSLContext:
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    authority.issue_cert(name).configure_cert(context)
-    return context
 
 
 async def post(server: Server, ca_file: Path | None = None, scheme: str = "http", seconds: float = 5) -> int:

@@ -25,7 +25,7 @@ from tests.support.manifests import (
     rendered,
     variables_of,
 )
-from tests.unit.auth.test_access_matrix import OPEN, guarded
+from tests.support.operations import OPEN, guarded
 
 # What the images of others document, of that what we use.
 KNOWN = {

@@ -2,6 +2,7 @@
 
 import asyncio
 import hashlib
+import itertools
 import time
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -9,6 +10,7 @@ from datetime import timedelta
 from io import BytesIO
 from pathlib import Path
 
+import pytest
 from PIL import Image
 
 from common.adapters.rate_limiter import WindowRateLimiter
@@ -16,6 +18,7 @@ from common.domain.job import RetryPolicy
 from common.domain.message import decode
 from common.usecases.fetch_file import MarkFiles
 from common.wiring.sources import open_budgets
+from gateway.cloudinary import upload_picture
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import running
 from tests.support.pictures import png
@@ -123,3 +126,16 @@ async def cloud(settings=None, beside=None, ports=None, **fields):
             for task in tasks:
                 task.cancel()
             await asyncio.wait(tasks)
+
+
+A, B = (f"/cloudinary/demo/image/upload/{name}.png" for name in "ab")
+
+
+SVG = b'<svg xmlns="http://www.w3.org/2000/svg" width="8" height="8"><rect width="8" height="8" fill="red"/></svg>'
+
+
+@pytest.fixture
+def same_second(monkeypatch):
+    """Spares an overwrite its wait for the next second."""
+    seconds = itertools.count()
+    monkeypatch.setattr(upload_picture, "version_of", lambda _: next(seconds))

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from prometheus_client import REGISTRY
 
 from tests.support.programs import missing
 
@@ -81,3 +82,7 @@ def run_promtool(*arguments: str | Path, cwd: Path = ROOT) -> tuple[int, str]:
     if ended.returncode == 127:
         missing(ended.stderr)
     return ended.returncode, ended.stdout + ended.stderr
+
+
+def sampled(name: str, **labels: str) -> float:
+    return REGISTRY.get_sample_value(f"image_processor_{name}", labels) or 0.0

@@ -12,6 +12,8 @@ from typing import Any
 import pillow_avif  # type: ignore[import-untyped] # noqa: F401 - tells Pillow how AVIF is written
 from PIL import Image, ImageChops, ImageCms, ImageDraw
 
+from tests.support.rendering import RED
+
 PNG_SIGNATURE = b"\x89PNG\r\n\x1a\n"
 _STORED = Path(__file__).parents[1] / "data" / "pictures"
 
@@ -177,3 +179,12 @@ def coloured_pdf(*colours: str) -> bytes:
     file = io.BytesIO()
     first.save(file, "PDF", save_all=True, append_images=others, resolution=96)
     return file.getvalue()
+
+
+def saved(image, kind="PNG", **options):
+    file = io.BytesIO()
+    image.save(file, kind, **options)
+    return file.getvalue()
+
+
+BLACK, MARK = saved(Image.new("RGB", (200, 100))), saved(Image.new("RGB", (20, 10), RED))

@@ -20,8 +20,10 @@ from common.domain.principal import Principal
 from common.domain.processing import Processing, parse
 from common.domain.rendition import FailureCode, ImageStatus, Rendered
 from common.errors import PictureRefused, RenderInterrupted
+from common.formats import Limits
 from common.observability.tracing import traceparent
 from common.ports import Ports
+from gateway.images.add_rendition import RenditionPolicy
 from gateway.uploads.store_upload import FIRST_DISPATCH, store_upload
 from tests.support.caches import known
 from tests.support.fake_api_keys import FakeApiKeyStore
@@ -246,3 +248,7 @@ class World:
         found += [f"key {text}" for (_, text), key in self.images.keys.items() if key.image_id == image.id]
         found += [f"{bucket}/{key}" for bucket, key in self.blobs.objects if key.startswith(str(image.id))]
         return found + (["cache"] if await known(self.cache, image.id) else [])
+
+
+LIMITS = Limits(pixels=10**8, frames=100, total_pixels=10**9, result_bytes=10**9)
+RENDITIONS = RenditionPolicy(limits=LIMITS, render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE)

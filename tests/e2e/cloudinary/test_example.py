@@ -1,26 +1,14 @@
 """examples/cloudinary, with only its CLOUDINARY_URL set."""
 
-import re
-
-import httpx
 import pytest
 
 from tests.e2e.conftest import migrate, own_services
-from tests.support.cloudinary.clients import GUARD
-from tests.support.cloudinary.servers import BLUE, RED, get, plain, shown, started, variable
-from tests.support.next_app import running
-from tests.support.node import node_path
-from tests.support.stack import Process, Stack, free_port
+from tests.support.cloudinary.example import app as app
+from tests.support.cloudinary.example import urls_on
+from tests.support.cloudinary.servers import BLUE, RED, get, plain, shown, started
+from tests.support.stack import Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary")]
-
-
-@pytest.fixture
-def full_stack(settings, tmp_path):
-    with own_services(settings) as environment:
-        migrate(environment)
-        with started(Stack(tmp_path, environment, settings.issuer)) as stack:
-            yield stack
 
 
 @pytest.fixture(params=["server", "full_stack"])
@@ -29,20 +17,11 @@ def service(request):
 
 
 @pytest.fixture
-def app(service, node_folder):
-    port = free_port()
-    environment = {"PATH": node_path(), "CLOUDINARY_URL": variable(service)}
-    with (
-        running(Process(["app.js", str(port)], environment, node_folder / f"app-{port}.log", ["node", *GUARD]), "Open"),
-        httpx.Client(base_url=f"http://127.0.0.1:{port}", follow_redirects=True, timeout=60) as client,
-    ):
-        yield client
-
-
-def urls_on(page):
-    """Of the whole picture and of its thumbnail."""
-    assert page.status_code == 200, page.text
-    return re.findall(r'(?:href|src)="(.*?)"', page.text)
+def full_stack(settings, tmp_path):
+    with own_services(settings) as environment:
+        migrate(environment)
+        with started(Stack(tmp_path, environment, settings.issuer)) as stack:
+            yield stack
 
 
 def test_the_application_uploads_shows_replaces_and_deletes(app, service):

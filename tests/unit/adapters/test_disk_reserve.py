@@ -12,7 +12,7 @@ from common.adapters.files.store import FileBlobStore
 from common.errors import Full
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports
-from tests.unit.sources.test_pictures import CAT, shop
+from tests.support.sources import CAT, shop
 
 DATABASE_BYTES = 5000
 FOR_UPLOADS = RESERVE_BYTES + RESULTS_BYTES + DATABASE_BYTES

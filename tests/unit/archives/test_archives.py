@@ -18,30 +18,8 @@ from common.domain.principal import Role
 from common.ports.blob_store import Bucket
 from gateway.http import zip_stream
 from gateway.http.zip_stream import ZipEntry, zip_chunks, zip_size
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, running, slug, unavailable
-
-ARCHIVES = "/api/v1/archives"
-
-
-@pytest.fixture
-async def world():
-    async with running() as world:
-        yield world
-
-
-async def ask(world, who=ALICE, **body):
-    return await world.http.post(ARCHIVES, headers=who, json=body)
-
-
-async def url_of(world, who=ALICE, **body):
-    response = await ask(world, who, **body)
-    assert response.status_code == 201, response.text
-    return response.json()["url"]
-
-
-def files_in(content):
-    with zipfile.ZipFile(io.BytesIO(content)) as archive:
-        return {name: archive.read(name) for name in archive.namelist()}
+from tests.support.archives import ARCHIVES, ask, files_in, url_of
+from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug, unavailable
 
 
 async def test_a_folder_downloads_without_a_token_and_its_secret_is_not_logged(world):

@@ -2,7 +2,6 @@
 
 from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import replace
-from functools import cache
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -23,52 +22,9 @@ from gateway.problems import METHODS
 from gateway.tickets.routes.direct_uploads import UPLOADS
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ADMIN, ALICE, BOB, RESULT, World, running, slug
+from tests.support.operations import OPEN, guarded
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
-
-# What anybody may ask without a token. Everything else wants one; a new route that is open has to be named here.
-OPEN = {
-    # the web page and its files
-    "/",
-    "/static",
-    "/health",
-    "/health/ready",
-    "/metrics",
-    "/docs",
-    "/docs/oauth2-redirect",
-    "/docs/assets",
-    "/openapi.json",
-    # signed links
-    "/i/{signature}/{id}/{steps}",
-    "/i/{link}",
-    # pictures by path
-    "/s/{source}/{path}",
-    "/imgproxy/{url}",
-    "/thumbor/{url}",
-    "/healthcheck",
-    "/thumbor/healthcheck",
-    "/thumbor/healthcheck/",
-    "/cloudinary/{url}",
-    # a ZIP, by its secret
-    "/api/v1/archives/{secret}",
-    # tickets
-    "/t/{secret}",
-    "/t/{secret}/images/{id}",
-    "/t/{secret}/file",
-    # the embedded mode's issuer alone
-    "/realms/ImageProcessor/.well-known/openid-configuration",
-    "/realms/ImageProcessor/protocol/openid-connect/auth",
-    "/realms/ImageProcessor/protocol/openid-connect/certs",
-    "/realms/ImageProcessor/protocol/openid-connect/token",
-}
-
-
-@cache
-def guarded() -> list[tuple[str, str]]:
-    """Methods and paths of the description that want a token, and HEAD where there is GET."""
-    paths = World().app.openapi()["paths"]
-    described = [(method.upper(), path) for path, methods in paths.items() for method in methods if path not in OPEN]
-    return described + [("HEAD", path) for method, path in described if method == "GET"]
 
 
 def of_an_image() -> list[tuple[str, str]]:

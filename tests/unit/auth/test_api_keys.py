@@ -18,11 +18,11 @@ from common.domain.cloudinary import API_PREFIX
 from common.domain.ids import uuid7
 from common.domain.principal import Principal, Role
 from common.errors import Unauthorized, Unavailable
+from tests.support.event_streams import stream
 from tests.support.fake_api_keys import FakeApiKeyStore
 from tests.support.gateway import ALICE, running, slug
+from tests.support.operations import OPEN
 from tests.support.virtual_time import in_virtual_time, now
-from tests.unit.auth.test_access_matrix import OPEN
-from tests.unit.events.test_events import stream
 
 USAGE = "/api/v1/usage"
 IMAGE = "/api/v1/images/{id}"

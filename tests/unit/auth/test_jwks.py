@@ -13,18 +13,11 @@ import trustme
 from common.adapters.keycloak import RemoteJwks
 from common.errors import Unavailable
 from common.observability.telemetry import JWKS_FETCHES
+from tests.support.key_sets import NEW, OLD, FakeClock
 from tests.support.minting import ISSUER, OTHER_RSA_KEY, RSA_KEY, jwks, rsa_jwk
 from tests.support.virtual_time import in_virtual_time
 
 URL = f"{ISSUER}/protocol/openid-connect/certs"
-
-
-class FakeClock:
-    def __init__(self) -> None:
-        self.now = 1000.0
-
-    def __call__(self) -> float:
-        return self.now
 
 
 @pytest.fixture
@@ -51,9 +44,6 @@ async def remote(clock: FakeClock, realm: respx.Route, ca_file: Path) -> AsyncIt
     keys = RemoteJwks(URL, refresh_seconds=300, cooldown_seconds=10, timeout_seconds=5, clock=clock, ca_file=ca_file)
     yield keys
     await keys.close()
-
-
-OLD, NEW = jwks(rsa_jwk(RSA_KEY, "old")), jwks(rsa_jwk(OTHER_RSA_KEY, "new"))
 
 
 async def until(condition: Callable[[], bool]) -> None:

@@ -7,16 +7,9 @@ from pathlib import Path
 import pytest
 
 from cli.failed.command import to_json, to_row
-from cli.main import main
 from common.domain.rendition import Failure, FailureCode
 from tests.support.builders import failed_image, rendition_of
-
-
-def failed(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> int:
-    monkeypatch.setattr(sys, "argv", ["image-processor", "failed", *arguments])
-    with pytest.raises(SystemExit) as ended:
-        main()
-    return int(ended.value.code or 0)
+from tests.support.failed_images import failed
 
 
 @pytest.mark.parametrize(

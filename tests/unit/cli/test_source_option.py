@@ -8,7 +8,10 @@ import pytest
 from cli.embedded.settings import embedded_settings
 from cli.embedded.source_options import how_to_see, with_sources
 from common.errors import WrongConfiguration
-from tests.unit.config.test_settings import ROOT, empty_folder  # noqa: F401 - a fixture
+from tests.support.settings import (
+    ROOT,
+    empty_folder,  # noqa: F401 - a fixture
+)
 
 
 def given(*options):

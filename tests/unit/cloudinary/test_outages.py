@@ -8,9 +8,14 @@ import pytest
 from gateway.cloudinary import upload_picture
 from gateway.state import Gateway
 from tests.support.disturbed import Failing
-from tests.support.fake_cloud import BLUE, cloud, signed
-from tests.unit.cloudinary.test_pictures import A, B
-from tests.unit.cloudinary.test_uploads import same_second  # noqa: F401 - a fixture
+from tests.support.fake_cloud import (
+    BLUE,
+    A,
+    B,
+    cloud,
+    same_second,  # noqa: F401 - a fixture
+    signed,
+)
 
 # Each request, and what the URLs of a and b show after it.
 CALLS = {

@@ -5,13 +5,21 @@ from unittest.mock import patch
 import pytest
 
 from gateway.cloudinary import manage_pictures
-from tests.support.fake_cloud import API, BLUE, LOGIN, RED, cloud, refusal
+from tests.support.fake_cloud import (
+    API,
+    BLUE,
+    LOGIN,
+    RED,
+    A,
+    B,
+    cloud,
+    refusal,
+    same_second,  # noqa: F401 - a fixture
+)
 from tests.support.pictures import photo_png
-from tests.unit.cloudinary.test_uploads import same_second  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.usefixtures("same_second")
 RESOURCES = f"{API}/resources/image/upload"
-A, B = (f"/cloudinary/demo/image/upload/{name}.png" for name in "ab")
 
 
 async def listed(shop, path=RESOURCES, **query):

@@ -3,9 +3,12 @@
 import pytest
 
 from common.domain.cloudinary import UploadPreset
-from tests.unit.config.test_settings import empty_folder  # noqa: F401 - a fixture
-from tests.unit.config.test_settings_spelling import warned  # noqa: F401 - a fixture
-from tests.unit.config.test_source_settings import refusal, source
+from tests.support.settings import (
+    empty_folder,  # noqa: F401 - a fixture
+    refusal,
+    source,
+    warned,  # noqa: F401 - a fixture
+)
 
 URL = "cloudinary://123:hunter2@demo"
 

@@ -15,10 +15,9 @@ from common.domain.cloudinary import API_PREFIX, Cloud, is_free
 from common.domain.processing import parse
 from gateway.cloudinary.anonymous_limits import MIN_COUNTED_BYTES
 from gateway.tickets.check_ticket import holders_of
-from tests.support.fake_cloud import API, BLUE, KEY, LOGIN, RED, SECRET, cloud, refusal, signed
+from tests.support.fake_cloud import API, BLUE, KEY, LOGIN, RED, SECRET, SVG, cloud, refusal, signed
 from tests.support.gateway import running
 from tests.support.pictures import coloured_pdf, photo_jpeg
-from tests.unit.cloudinary.test_uploads import SVG
 
 VISITOR = {"upload_preset": "visitors"}
 

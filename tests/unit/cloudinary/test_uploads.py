@@ -2,7 +2,6 @@
 
 import asyncio
 import hashlib
-import itertools
 import re
 from contextlib import asynccontextmanager
 from unittest.mock import patch
@@ -17,13 +16,13 @@ from common.domain.variant import SMALL_BYTES
 from common.ports.blob_store import Bucket
 from common.ports.web_client import Download
 from gateway.cloudinary import transform_file, upload_picture
-from tests.support.fake_cloud import API, BLUE, RED, SECRET, cloud, refusal, signed
+from tests.support.fake_cloud import API, BLUE, RED, SECRET, SVG, cloud, refusal, signed
+from tests.support.fake_cloud import same_second as same_second
 from tests.support.gateway import unavailable
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import coloured_pdf, photo_jpeg, png
 
 DAMAGED = photo_jpeg(640, 480)[:8000] + b"\xff\xd9"
-SVG = b'<svg xmlns="http://www.w3.org/2000/svg" width="8" height="8"><rect width="8" height="8" fill="red"/></svg>'
 
 
 def uploads_counted():
@@ -134,13 +133,6 @@ async def test_damaged_file_is_refused_but_an_upload_needs_no_worker(monkeypatch
             with patch.object(shop.world.ports.renders, "call", call):
                 result = await shop.upload()
             assert await shop.colour(result["secure_url"]) == "red"
-
-
-@pytest.fixture
-def same_second(monkeypatch):
-    """Spares an overwrite its wait for the next second."""
-    seconds = itertools.count()
-    monkeypatch.setattr(upload_picture, "version_of", lambda _: next(seconds))
 
 
 async def test_concurrent_uploads_under_one_public_id_get_different_versions():

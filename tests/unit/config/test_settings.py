@@ -12,19 +12,8 @@ from cli.main import main
 from cli.standalone import embedded_settings
 from common.config.settings import SECRETS, Settings, load
 from common.errors import WrongConfiguration
-
-ROOT = Path(__file__).parents[3]
-
-
-@pytest.fixture(autouse=True)
-def empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """No .env, no config.yaml, no variable of the machine."""
-    for name in Settings.model_fields:
-        monkeypatch.delenv(name.upper(), raising=False)
-        monkeypatch.delenv(f"{name.upper()}_FILE", raising=False)
-    monkeypatch.delenv("CONFIG_FILE", raising=False)
-    monkeypatch.chdir(tmp_path)
-    return tmp_path
+from tests.support.settings import ROOT
+from tests.support.settings import empty_folder as empty_folder
 
 
 def test_environment_comes_before_dotenv_before_yaml_before_defaults(empty_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:

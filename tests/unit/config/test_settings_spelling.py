@@ -8,11 +8,14 @@ from pathlib import Path
 import pytest
 from pydantic import SecretStr
 
-from common.config.setting_files import warn_once
 from common.config.settings import Settings, load
 from common.config.value_parsing import understood
 from common.errors import WrongConfiguration
-from tests.unit.config.test_settings import ROOT, empty_folder  # noqa: F401 - a fixture
+from tests.support.settings import (
+    ROOT,
+    empty_folder,  # noqa: F401 - a fixture
+)
+from tests.support.settings import warned as warned
 
 KEY = "01" * 16
 NOTATIONS = [
@@ -40,14 +43,6 @@ NOTATIONS = [
     ("presets", ["a=resize:9|flip, b=flip", '{"a": "resize:9|flip", "b": "flip"}'], {"a": "resize:9|flip", "b": "flip"}),
     ("data_dir", ["~/pics", "$HOME/pics"], Path.home() / "pics"),
 ]
-
-
-@pytest.fixture
-def warned(monkeypatch):
-    lines = []
-    monkeypatch.setattr("common.config.setting_files.logger.warning", lines.append)
-    warn_once.cache_clear()
-    return lines
 
 
 @pytest.mark.parametrize("source", ["environment", ".env", "config.yml"])

@@ -15,22 +15,14 @@ from common.dialects import Original
 from common.dialects.imgproxy import parse
 from common.errors import WrongConfiguration
 from common.formats import Format
-from tests.unit.config.test_settings import empty_folder  # noqa: F401 - a fixture
-from tests.unit.config.test_settings_spelling import warned  # noqa: F401 - a fixture
+from tests.support.settings import (
+    empty_folder,  # noqa: F401 - a fixture
+    refusal,
+    source,
+    warned,  # noqa: F401 - a fixture
+)
 
 WEB = "https://example.com/media/"
-
-
-def source(**fields):
-    return load(sources={"shop": fields}).named_sources["shop"]
-
-
-def refusal(**values):
-    with pytest.raises(WrongConfiguration) as error:
-        load(**values)
-    assert "hunter2" not in str(error.value)
-    assert "\n" not in str(error.value)
-    return str(error.value)
 
 
 @pytest.mark.parametrize(

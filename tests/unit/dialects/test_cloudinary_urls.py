@@ -19,9 +19,9 @@ from common.domain.processing import parse
 from common.domain.steps import Text
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded, UnsupportedOptions
 from common.formats import Format
+from tests.support.previews import ask
 from tests.support.rendering import LIMITS
-from tests.unit.previews.test_previews import ask
-from tests.unit.sources.test_pictures import NEW, OLD, made, shop, shown
+from tests.support.sources import NEW, OLD, made, shop, shown
 
 PHOTO = Original(Format.JPEG, (1200, 800))
 LOGO = SimpleNamespace(id=UUID(int=1), width=200, height=100)

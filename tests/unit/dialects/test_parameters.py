@@ -1,53 +1,25 @@
 """What a source's `unsigned`, `defaults` and `imgix_token` make of its URLs, and imgix's web proxy paths."""
 
-import hashlib
 from random import Random
 from urllib.parse import quote
 
 import pytest
 
 from common.config.source_fields import read_source
-from common.dialects import Original, imgproxy, thumbor
+from common.dialects import Original
 from common.dialects.imgix.query import Query
 from common.dialects.unsigned_sizes import FURTHER_STEPS
-from common.dialects.url_parser import UrlParser
 from common.domain.processing import parse
-from common.domain.source import Source
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter
 from common.formats import Format
+from tests.support.source_urls import md5, parsed, signed, source
 
 PICTURE = Original(Format.PNG, (300, 200))
 NOTHING = "effort:normal"
 
 
-def source(name="p", **fields):
-    return Source(**{"name": name, "owner": name, "key_prefix": "", "origin": f"http://localhost/{name}/", "public": True} | fields)
-
-
-def parsed(url, *others, **fields):
-    parser = UrlParser(
-        sources={each.name: each for each in (source(imgix_token="token", **fields), *others)},
-        presets={},
-        presets_only=False,
-        link_keys=(b"key",),
-        imgproxy=imgproxy.Config(),
-        thumbor=thumbor.Config(None),
-        imgproxy_host=None,
-        thumbor_host=None,
-    )
-    return parser.parse(*url.partition("?")[::2])
-
-
 def steps(url, **fields):
     return parsed(url, **fields).processing(PICTURE).canonical.removesuffix("|quality:80")
-
-
-def md5(text):
-    return hashlib.md5(f"token{text}".encode(), usedforsecurity=False).hexdigest()
-
-
-def signed(path, query):
-    return f"/s/p{path}?{query}&s={md5(f'{path}?{query}')}"
 
 
 def proxied(address):

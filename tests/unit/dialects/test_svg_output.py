@@ -8,17 +8,9 @@ from common.dialects import Original
 from common.domain.processing import parse
 from common.errors import InvalidParameter
 from common.formats import Format
-from tests.unit.sources.test_pictures import shop
-from tests.unit.sources.test_watermarks import ADDRESS, LOGO, PHOTO, parser
-
-SVG = Original(Format.SVG, (200, 100))
-
-
-def made(url, original=SVG, using=None):
-    path, _, query = url.partition("?")
-    whole = {"": "/s/open/a.svg", "i": f"/imgproxy/_/{path[2:]}/plain/{ADDRESS}", "t": f"/thumbor/unsafe/{path[2:]}/{ADDRESS}"}
-    request = (using or parser(unsigned=frozenset({"trim", "blur"}))).parse(whole[path[:1]], query)
-    return request.processing(original, (LOGO,) * len(request.mark_paths))
+from tests.support.sources import shop
+from tests.support.vector_urls import made
+from tests.support.watermark_urls import LOGO, PHOTO, parser
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,6 @@ from common.domain.job import RetryPolicy, image_of
 from common.domain.message import JobMessage
 from common.domain.rendition import AskedBy, FailureCode, ImageStatus
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
-from common.formats import Limits
 from common.ports import Ports
 from common.ports.blob_store import IN_MEMORY_BYTES, BlobStore, Bucket
 from common.ports.broker import DeadLetters, JobQueue, QueueGauge
@@ -36,7 +35,7 @@ from common.ports.rendition_store import RenditionStore
 from common.ports.status_cache import StatusCache, StatusNotifier
 from common.ports.upkeep import Upkeep
 from common.usecases.finish_deletion import finish_due_deletions
-from gateway.images.add_rendition import RenditionPolicy, add_rendition
+from gateway.images.add_rendition import add_rendition
 from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image
 from gateway.images.delete_rendition import delete_rendition
@@ -47,7 +46,7 @@ from tests.support.disturbed import Disturbed, Down, Dying, Failing, Killed, Sto
 from tests.support.gateway import DEFAULTS
 from tests.support.promises import Promises
 from tests.support.virtual_time import in_virtual_time
-from tests.support.world import ALICE, LEASE, STALE, World, submitted
+from tests.support.world import ALICE, LEASE, RENDITIONS, STALE, World, submitted
 from worker.jobs.claim_job import JobSlots
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due
 from worker.jobs.process_job import ProcessPolicy, process_job
@@ -57,8 +56,6 @@ from worker.upkeep.sweep import sweep
 
 RETRY = RetryPolicy(max_attempts=3, max_outages=5, max_crashes=4, first_delay=timedelta(0))
 DISPATCH = DispatchPolicy(stale_after=STALE, retry=RETRY)
-LIMITS = Limits(pixels=10**8, frames=100, total_pixels=10**9, result_bytes=10**9)
-RENDITIONS = RenditionPolicy(limits=LIMITS, render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE)
 # Who dies after a call dies before the next one.
 ENDINGS = [(Failing, False), (Failing, True), (Dying, False)]
 RARE_ENDINGS = [(Down, False), (Down, True), (Stopped, False), (Stopped, True)]

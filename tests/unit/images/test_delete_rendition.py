@@ -4,8 +4,8 @@ from datetime import timedelta
 
 from common.usecases.finish_deletion import finish_due_deletions
 from tests.support.gateway import ALICE, PICTURE, slug
-from tests.unit.sources.test_pictures import OLD, made, shop
-from tests.unit.sources.test_variants import objects
+from tests.support.sources import OLD, made, shop
+from tests.support.variants import objects
 
 THUMB = "/api/v1/images/{}/renditions/thumb"
 

@@ -1,14 +1,12 @@
 """Replacing the picture of a key, and the focus, as clients ask for them. tests/contract has the store's part."""
 
 import asyncio
-from hashlib import sha256
 
 import pytest
 
 from tests.support.gateway import ALICE, BOB, slug
-from tests.unit.sources.test_pictures import DAMAGED, NEW, OLD, made, shop, shown
-
-KEY, IMAGE = "shop/cat.jpg", "/api/v1/images/{}"
+from tests.support.replacements import IMAGE, KEY, announce, directly, final
+from tests.support.sources import DAMAGED, NEW, OLD, made, shop, shown
 
 
 @pytest.fixture
@@ -18,25 +16,9 @@ async def world():
         yield world
 
 
-async def final(world, response):
-    assert response.status_code == 202, response.text
-    return (await world.get(IMAGE, response.json()["id"], Prefer="wait=20")).json()
-
-
 async def holder(world):
     (image,) = (await world.get(f"/api/v1/images?key={KEY}")).json()["items"]
     return image["id"]
-
-
-async def announce(world, content, **options):
-    file = {"size_bytes": len(content), "sha256": sha256(content).hexdigest()}
-    return await world.http.post("/api/v1/uploads", headers=ALICE, json=file | options)
-
-
-async def directly(world, content, **options):
-    upload = (await announce(world, content, **options)).json()
-    await world.http.put(upload["upload"]["url"], content=content)
-    return await world.http.post(upload["links"]["complete"], headers=ALICE)
 
 
 async def by_form(world, content, **options):

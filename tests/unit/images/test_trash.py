@@ -5,9 +5,8 @@ from datetime import datetime, timedelta
 import pytest
 
 from tests.support.gateway import ADMIN, ALICE, BOB, slug
-from tests.unit.images.test_replacing import IMAGE, KEY, final
-from tests.unit.sources.test_copies import status
-from tests.unit.sources.test_pictures import CAT, NEW, OLD, images, made, shop, shown
+from tests.support.replacements import IMAGE, KEY, final
+from tests.support.sources import CAT, NEW, OLD, images, made, shop, shown, status
 
 DOG = CAT.replace("cat", "dog")
 

@@ -1,6 +1,5 @@
 """Drawing and cleaning SVG, without a sandbox."""
 
-import base64
 import io
 import struct
 import sys
@@ -13,40 +12,12 @@ from PIL import Image, ImageChops
 
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
-from common.formats import Limits
-from worker.imaging.rendering import render_file
+from tests.support.svg_files import BLUE, RED, colours, embedded, svg
+from tests.support.svg_files import drawn as drawn
+from tests.support.svg_files import rendered as rendered
 
 CASES = Path(__file__).parents[2] / "data/svg"
-RED, BLUE = (255, 0, 0, 255), (0, 0, 255, 255)
 HALVES = '<rect width="20" height="10" fill="red"/><rect width="10" height="5" fill="blue"/>'
-
-
-def svg(body, root='xmlns="http://www.w3.org/2000/svg" width="20" height="10"'):
-    return f"<svg {root}>{body}</svg>".encode()
-
-
-def embedded(content, kind="image/png"):
-    return f'<image width="20" height="10" href="data:{kind};base64,{base64.b64encode(content).decode()}"/>'
-
-
-@pytest.fixture
-def rendered(tmp_path):
-    def rendered(content, steps, mark=b""):
-        (tmp_path / "in").write_bytes(content)
-        (tmp_path / "mark").write_bytes(mark)
-        render_file(tmp_path / "in", tmp_path / "out", steps, Limits(), [tmp_path / "mark"] if mark else [])
-        return (tmp_path / "out").read_bytes()
-
-    return rendered
-
-
-@pytest.fixture
-def drawn(rendered):
-    return lambda *arguments: Image.open(io.BytesIO(rendered(*arguments))).convert("RGBA")
-
-
-def colours(image):
-    return {colour for _, colour in image.getcolors(1 << 20)}
 
 
 @pytest.mark.parametrize("file", sorted(CASES.glob("*.svg")), ids=lambda file: file.stem)

@@ -1,7 +1,5 @@
 """An SVG's own size limits nothing, and what would take too long or make resvg fail is mended or refused beforehand."""
 
-# ruff: noqa: F811 - fixtures
-
 from uuid import uuid4
 
 import pytest
@@ -12,7 +10,15 @@ from common.domain.processing import parse
 from common.domain.rendition import FailureCode
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits
-from tests.unit.imaging.test_svg import BLUE, RED, colours, drawn, embedded, rendered, svg  # noqa: F401 - fixtures
+from tests.support.svg_files import (
+    BLUE,
+    RED,
+    colours,
+    embedded,
+    svg,
+)
+from tests.support.svg_files import drawn as drawn
+from tests.support.svg_files import rendered as rendered
 from worker.imaging.svg.libraries import library
 
 A4 = (29_700, 21_000)

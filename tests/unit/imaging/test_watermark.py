@@ -9,21 +9,13 @@ from PIL import Image, ImageSequence
 
 from common.domain.processing import parse
 from common.errors import InvalidProcessing, PictureRefused
+from tests.support.pictures import BLACK, MARK, saved
 from tests.support.rendering import BLUE, GREEN, LIMITS, RED, WHITE, corners, is_near, quarters
 from worker.imaging import watermark_files
 from worker.imaging.rendering import render_file
 
 ID = "01936c2e-0000-7000-8000-00000000000a"
 STEP = f"watermark:{ID}"
-
-
-def saved(image, kind="PNG", **options):
-    file = io.BytesIO()
-    image.save(file, kind, **options)
-    return file.getvalue()
-
-
-BLACK, MARK = saved(Image.new("RGB", (200, 100))), saved(Image.new("RGB", (20, 10), RED))
 
 
 @pytest.fixture

@@ -6,20 +6,16 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from prometheus_client import REGISTRY
 
 from common.domain.image import Image
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, RenderInterrupted
 from tests.support.gateway import ALICE, running
 from tests.support.gateway import World as GatewayWorld
+from tests.support.observability import sampled
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import BOB, World
 from worker.jobs import process_job
-
-
-def sampled(name: str, **labels: str) -> float:
-    return REGISTRY.get_sample_value(f"image_processor_{name}", labels) or 0.0
 
 
 @pytest.fixture

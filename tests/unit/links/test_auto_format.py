@@ -11,8 +11,8 @@ from common.domain.quality import same_look
 from common.formats import Format
 from common.formats.photo_detection import is_opaque_and_lossy
 from tests.support.gateway import running
+from tests.support.links import CHROME, SMALL, made, signed
 from tests.support.pictures import linear_profile, photo
-from tests.unit.links.test_links import CHROME, SMALL, made, signed
 
 
 @pytest.fixture

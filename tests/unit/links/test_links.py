@@ -1,67 +1,31 @@
 """Links: pictures for anybody who has one, made on the first request, and nothing at all without a good signature."""
 
 import asyncio
-from collections.abc import AsyncIterator
 from contextlib import nullcontext
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from io import BytesIO
 from typing import Any
 from unittest.mock import AsyncMock, patch
 from urllib.parse import quote
 from uuid import UUID
 
-import httpx
 import pytest
 from structlog.testing import capture_logs
 
 from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.ids import uuid7
 from common.domain.image import Priority
-from common.domain.link import link_path
-from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Result
+from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus
 from common.errors import Unavailable
-from common.ports.blob_store import Blob, Bucket
+from common.ports.blob_store import Blob
 from gateway.links import auto_format, find_picture
 from tests.support.gateway import ALICE, BOB, MOMENT, PICTURE, RESULT, World, running, slug
+from tests.support.links import CHROME, SMALL, made, render, row_of, signed
 from tests.support.pictures import photo
 from tests.support.polling import eventually
 
-KEY = bytes.fromhex(DEVELOPMENT_LINK_KEY)
 OTHER_KEY = "ab" * 32
-SMALL = b"a small picture"
 FOREVER = "public, max-age=2592000, immutable"
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
-
-
-def signed(image_id: UUID, steps: str, ends_in: float | None = None, key: bytes = KEY) -> str:
-    return link_path(key, image_id, steps, None if ends_in is None else datetime.now(UTC) + timedelta(seconds=ends_in))
-
-
-async def row_of(world: World, image_id: UUID, steps: str) -> UUID:
-    """Waits until somebody has asked for that picture."""
-
-    async def is_there() -> bool:
-        return await world.images.rendition(image_id, steps) is not None
-
-    await eventually(is_there, "the picture to be asked for")
-    row = await world.images.rendition(image_id, steps)
-    assert row is not None
-    return row.id
-
-
-async def render(world: World, image_id: UUID, steps: str, content: bytes = SMALL, kind: str = "image/webp") -> None:
-    """Does what a worker does."""
-    image = await world.images.claim(await row_of(world, image_id, steps), MOMENT)
-    assert image is not None
-    world.blobs.objects[Bucket.PROCESSED, image.result_key] = content
-    made = Result(key=image.result_key, content_type=kind, size_bytes=len(content), sha256="b" * 64, width=9, height=9)
-    assert await world.images.complete(image.id, image.fence, made)
-    await world.notifier.notify(image_id)
 
 
 async def refuse(world: World, image_id: UUID, steps: str) -> None:
@@ -69,13 +33,6 @@ async def refuse(world: World, image_id: UUID, steps: str) -> None:
     assert image is not None
     assert await world.images.fail(image.id, image.fence, Failure(code=FailureCode.CORRUPT_IMAGE, detail="Cut off."), MOMENT)
     await world.notifier.notify(image_id)
-
-
-async def made(world: World, image_id: UUID, steps: str, path: str | None = None, **headers: str) -> httpx.Response:
-    """The response to the first request."""
-    asking = asyncio.create_task(world.http.get(path or signed(image_id, steps), headers=headers))
-    await render(world, image_id, steps)
-    return await asyncio.wait_for(asking, 15)
 
 
 async def test_the_first_request_makes_the_picture_and_the_next_ones_get_it(world: World) -> None:
@@ -463,9 +420,6 @@ async def test_shutdown_ends_waits(world: World) -> None:
     world.app.state.gateway.stopping.set()
 
     assert slug(await asyncio.wait_for(asking, 15)) == (503, "unavailable")
-
-
-CHROME = "image/avif,image/webp,image/apng,image/svg+xml,image/*,*/*;q=0.8"
 
 
 @pytest.mark.parametrize(

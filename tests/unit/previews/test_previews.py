@@ -15,8 +15,9 @@ from common.ports.renderer import FACE_MODELS
 from gateway import client_wait
 from tests.support import plugins
 from tests.support.gateway import ALICE, BOB, PICTURE, running, slug
-from tests.unit.sources.test_pictures import CAT, OLD, images, made, shop, shown, signed
-from tests.unit.sources.test_variants import objects, small_and_large, watched
+from tests.support.previews import ask
+from tests.support.sources import CAT, OLD, images, made, shop, shown, signed
+from tests.support.variants import objects, small_and_large, watched
 
 READER = {"Authorization": "Bearer reader-token"}
 PRESETS = {"thumb": "resize:20x20:fill|format:webp"}
@@ -29,10 +30,6 @@ def with_reader(world):
         return reader if token == "reader-token" else await verify(token)
 
     world.tokens.verify = verified
-
-
-async def ask(world, who=ALICE, **query):
-    return await world.http.get("/api/v1/processing", headers=who, params=query)
 
 
 async def preview(world, image_id, processing, who=ALICE, method="GET", **headers):

@@ -16,12 +16,11 @@ from common.errors import InvalidProcessing, WrongConfiguration
 from common.formats import Format, Limits
 from common.runtime.plugins import load_plugins
 from image_processor_plugin import Choice, Integer, Step
-from tests.support import pictures
+from tests.support import links, pictures
 from tests.support.gateway import running, slug
 from tests.support.plugins import Border, installed
+from tests.support.sources import CAT, OLD, made, shop, shown, signed
 from tests.support.world import World
-from tests.unit.links import test_links as links
-from tests.unit.sources.test_pictures import CAT, OLD, made, shop, shown, signed
 
 BORDER = "border:2:ff0000:0.5:flat"
 

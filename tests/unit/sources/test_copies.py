@@ -12,24 +12,7 @@ from common.errors import OriginRefused, RateLimited
 from gateway.sources import recent_failures
 from tests.support.gateway import ALICE, slug
 from tests.support.polling import eventually
-from tests.unit.sources.test_pictures import CAT, DAMAGED, NEW, OLD, images, made, shop, shown
-
-LABELS = {"tags": ["cat"], "metadata": {"alt": "A cat"}, "focus": [0.25, 0.75]}
-
-
-async def label(world):
-    (image,) = await images(world)
-    response = await world.http.patch(f"/api/v1/images/{image['id']}", json=LABELS, headers=ALICE)
-    assert response.status_code == 200
-    return image["id"]
-
-
-async def labels(world):
-    return [{name: image[name] for name in LABELS} for image in await images(world)]
-
-
-async def status(world, url=f"{CAT}?w=32"):
-    return (await world.http.get(url)).status_code
+from tests.support.sources import CAT, DAMAGED, LABELS, NEW, OLD, images, label, labels, made, shop, shown, status
 
 
 @contextmanager

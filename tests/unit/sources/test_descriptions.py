@@ -11,9 +11,9 @@ from structlog.testing import capture_logs
 
 from common.adapters.rate_limiter import WindowRateLimiter
 from tests.support.gateway import ALICE, slug
+from tests.support.pdf_sources import office
 from tests.support.pictures import exif_block
-from tests.unit.sources.test_pictures import CAT, NEW, OLD, TellingRenderer, flush, images, shop, signed
-from tests.unit.uploads.test_pdf import office
+from tests.support.sources import CAT, NEW, OLD, TellingRenderer, flush, images, shop, signed
 
 ADDRESS = "http://127.0.0.1:9/media/cat.jpg"
 JSON, META, INFO = f"{CAT}?fm=json", f"/thumbor/unsafe/meta/{ADDRESS}", f"/imgproxy/info/unsafe/plain/{ADDRESS}"

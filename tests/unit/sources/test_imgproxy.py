@@ -11,7 +11,7 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import photo_jpeg
 from tests.support.rendering import image
-from tests.unit.sources.test_pictures import NEW, images, shop, shown, signed
+from tests.support.sources import NEW, images, shop, shown, signed
 
 KEYS = {"imgproxy_key": b"key".hex(), "imgproxy_salt": b"salt".hex()}
 MEDIA = "http://127.0.0.1:9/media/"

@@ -18,10 +18,10 @@ from common.domain.processing import parse
 from common.errors import FileLost
 from common.ports.blob_store import CHUNK_BYTES, Bucket
 from gateway.images.copy_files import opened_in_folder, read_start
+from tests.support.archives import files_in, url_of
 from tests.support.gateway import ALICE
 from tests.support.pictures import photo_jpeg
-from tests.unit.archives.test_archives import files_in, url_of
-from tests.unit.sources.test_pictures import CAT, KEY, NEW, OLD, images, made, shop, shown, signed
+from tests.support.sources import CAT, KEY, NEW, OLD, images, made, shop, shown, signed
 from worker.upkeep.sweep import sweep
 
 SIZE = "resize:32"

@@ -6,7 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.support.gateway import ALICE, slug
-from tests.unit.sources.test_pictures import DAMAGED, NEW, OLD, made, shop, shown
+from tests.support.sources import DAMAGED, NEW, OLD, made, shop, shown
 
 KEY = "shop/cat.jpg"
 ways = pytest.mark.parametrize(("away", "back"), [({"trashed": True}, {"trashed": False}), ({"key": "a.jpg"}, {"key": KEY})])

@@ -13,8 +13,7 @@ from common.errors import PictureRefused
 from common.ports.blob_store import Bucket
 from gateway.state import Gateway
 from tests.support.disturbed import Down, Failing
-from tests.unit.sources.test_copies import LABELS, label, labels, status
-from tests.unit.sources.test_pictures import CAT, OLD, flush, images, made, shop, shown, signed
+from tests.support.sources import CAT, LABELS, OLD, flush, images, label, labels, made, shop, shown, signed, status
 
 
 def jobs(world):

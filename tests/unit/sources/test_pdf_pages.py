@@ -12,10 +12,10 @@ from common.domain.processing import parse
 from common.domain.rendition import FailureCode, Measured
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format
+from tests.support import vector_urls as urls
 from tests.support.gateway import ALICE, slug
-from tests.unit.dialects import test_svg_output as urls
-from tests.unit.sources.test_pictures import made, shown
-from tests.unit.uploads.test_pdf import MANUAL, PDF, office
+from tests.support.pdf_sources import MANUAL, PDF, office
+from tests.support.sources import made, shown
 
 PORTRAIT = Original(Format.PDF, (794, 1123))
 

@@ -18,7 +18,7 @@ from gateway.app import create_app
 from gateway.sources import purge_path
 from tests.support.gateway import ADMIN, ALICE, BOB, slug
 from tests.support.pictures import photo_jpeg
-from tests.unit.sources.test_pictures import CAT, DAMAGED, KEY, NEW, OLD, flush, images, made, shop, shown, signed
+from tests.support.sources import CAT, DAMAGED, KEY, NEW, OLD, flush, images, made, shop, shown, signed
 
 ORIGIN = "http://127.0.0.1:9/media"
 CAT_TAG = key_tag(KEY, "alice", "shop/cat.jpg")

@@ -20,35 +20,21 @@ from common.domain.job import Account
 from common.domain.link import link_path
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, FailureCode
-from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant
+from common.domain.variant import TRAILER_BYTES, Variant
 from common.errors import PictureRefused, RateLimited, RenderInterrupted
 from common.formats import Format, Limits
 from common.ports.blob_store import Bucket
 from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
 from gateway.sources import recent_failures
-from gateway.state import Gateway
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE, slug, unavailable
 from tests.support.polling import eventually
-from tests.unit.sources.test_copies import status
-from tests.unit.sources.test_pictures import CAT, DAMAGED, KEY, NEW, OLD, counted, flush, images, made, shop, shown, signed
+from tests.support.sources import CAT, DAMAGED, KEY, NEW, OLD, counted, flush, images, made, shown, signed, status
+from tests.support.variants import LARGE, another_gateway, objects, small_and_large, watched
 
 URL, MADE = f"{CAT}?w=32", made(OLD, "resize:32")
-LARGE = random.Random(1).randbytes(SMALL_BYTES + 1000)
 SVG = b'<svg xmlns="http://www.w3.org/2000/svg" width="64" height="48"><rect width="9" height="9"/></svg>'
 POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=9, max_stored_bytes=None, stale_after=timedelta(1))
-small_and_large = pytest.mark.parametrize("picture", [b"a small picture", LARGE], ids=["small", "large"])
-
-
-@asynccontextmanager
-async def watched(picture=None, **fields):
-    """Yields a shop whose `calls` are its render requests. `picture`: what each render makes."""
-    async with shop(**fields) as world:
-        if picture:
-            world.renderer.render = FakeRenderer(content=picture).render
-        call, world.calls = world.ports.renders.call, []
-        world.ports.renders.call = lambda request: world.calls.append(request) or call(request)
-        yield world
 
 
 @asynccontextmanager
@@ -65,15 +51,6 @@ async def slow_store(world):
         yield
         may_store.set()
     await flush(world)
-
-
-async def another_gateway(world):
-    await flush(world)
-    world.app.state.gateway = Gateway(world.settings, world.ports)
-
-
-def objects(world, bucket=Bucket.PROCESSED):
-    return {key: content for (place, key), content in world.blobs.objects.items() if place is bucket}
 
 
 async def stored_widths(world):

@@ -2,32 +2,21 @@
 
 import random
 from dataclasses import replace
-from types import SimpleNamespace
-from uuid import UUID
 
 import pytest
 
 from common.config.sources import SourceSettings
-from common.dialects import Original, imgix, imgproxy, thumbor
-from common.dialects.url_parser import UrlParser
+from common.dialects import imgix, imgproxy, thumbor
 from common.dialects.watermarks import with_marks
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
-from common.domain.source import Source
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
-from common.formats import Format
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
-from tests.unit.sources.test_pictures import CAT, TellingRenderer, images, shop, shown, signed
-
-PHOTO = Original(Format.JPEG, (1200, 800))
-LOGO = SimpleNamespace(id=UUID(int=1), width=200, height=100)
-CONFIG = imgproxy.Config(
-    watermark_address="http://localhost/own/logo.png", watermark_opacity=0.5, presets=("marked=w:600/wm:1:so",)
-)
-ADDRESS = "http://localhost/open/a.jpg"
+from tests.support.sources import CAT, TellingRenderer, images, shop, shown, signed
+from tests.support.watermark_urls import ADDRESS, CONFIG, LOGO, PHOTO, parser
 
 
 def short(processing):
@@ -42,24 +31,6 @@ def steps(dialect, text):
     }
     options = read[dialect]()
     return with_marks(options.processing(PHOTO), [(mark, LOGO) for mark in options.marks], PHOTO.size, is_trusted=True)
-
-
-def parser(config=CONFIG, **fields):
-    sources = [
-        Source(name="open", owner="alice", key_prefix="open/", origin="http://localhost/open/", public=True, **fields),
-        Source(name="own", owner="alice", key_prefix="own/", origin="http://localhost/own/", host="own.test"),
-        Source(name="bobs", owner="bob", key_prefix="bobs/", origin="http://localhost/bobs/", public=True),
-    ]
-    return UrlParser(
-        sources={source.name: source for source in sources},
-        presets={},
-        presets_only=False,
-        link_keys=(),
-        imgproxy=config,
-        thumbor=thumbor.Config(),
-        imgproxy_host=None,
-        thumbor_host=None,
-    )
 
 
 def unsigned(url, config=CONFIG, **fields):

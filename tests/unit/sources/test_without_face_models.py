@@ -15,9 +15,9 @@ from common.errors import Unavailable
 from common.ports.renderer import FACE_MODELS
 from tests.support.face_models import put_models, use_small_models
 from tests.support.gateway import ALICE, running
+from tests.support.sources import CAT, signed
+from tests.support.variants import LARGE, another_gateway, objects, small_and_large, watched
 from tests.support.world import World
-from tests.unit.sources.test_pictures import CAT, signed
-from tests.unit.sources.test_variants import LARGE, another_gateway, objects, small_and_large, watched
 
 FACE = "resize:20x20:fill:face"
 

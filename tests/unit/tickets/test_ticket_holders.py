@@ -9,7 +9,7 @@ import pytest
 from common.adapters.rate_limiter import WindowRateLimiter
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.gateway import ALICE, PICTURE, running, slug
-from tests.unit.tickets.test_tickets import TICKETS, send, ticket
+from tests.support.tickets import TICKETS, send, ticket
 
 FORM = {"Content-Type": "multipart/form-data; boundary=mark"}
 

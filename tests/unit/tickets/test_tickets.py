@@ -14,24 +14,7 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from common.resources import ImageResource, ImageResult, RenditionResource
 from gateway.tickets.routes.tickets import _public
 from tests.support.gateway import ALICE, PICTURE, running, slug, unavailable
-
-TICKETS = "/api/v1/tickets"
-
-
-@pytest.fixture
-async def world():
-    async with running() as world:
-        yield world
-
-
-async def ticket(world, **options):
-    response = await world.http.post(TICKETS, headers=ALICE, json=options or None)
-    assert response.status_code == 201, response.text
-    return response.json()["url"]
-
-
-async def send(world, url, content=PICTURE, headers=None, **form):
-    return await world.http.post(url, files={"file": ("cat.jpg", content)}, data=form, headers=headers)
+from tests.support.tickets import TICKETS, send, ticket
 
 
 async def test_the_image_is_the_backends_and_the_ticket_decides(world):

@@ -9,8 +9,7 @@ from common.domain.change import Change
 from common.domain.image import Retention
 from common.domain.processing import parse
 from common.domain.rendition import ImageStatus
-from tests.support.world import World
-from tests.unit.images.test_crash_consistency import RENDITIONS
+from tests.support.world import RENDITIONS, World
 from worker.upkeep.expire_images import empty_trash, expire_images
 
 DAY = timedelta(days=1)

@@ -11,8 +11,8 @@ from common.formats import Limits
 from common.formats.check_upload import WINDOW_BYTES, FileWindow, inspect
 from common.formats.png import SIGNATURE, chunk_of
 from tests.support.gateway import PICTURE, running, slug
-from tests.unit.images.test_replacing import announce, directly
-from tests.unit.tickets.test_tickets import send, ticket
+from tests.support.replacements import announce, directly
+from tests.support.tickets import send, ticket
 
 LARGE = PICTURE.ljust(8192, b"\0")
 

@@ -1,50 +1,16 @@
 """How a PDF comes in and goes out, on fakes: by upload, by ticket and through a source."""
 
 import asyncio
-from contextlib import asynccontextmanager
 from hashlib import sha256
 
 import pytest
 
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.job import Account
-from common.domain.rendition import FailureCode
-from common.errors import PictureRefused, Unavailable
-from common.ports.render_calls import MeasureRequest
-from common.ports.renderer import Measured
 from tests.support.gateway import ALICE, ORIGINAL, slug
-from tests.unit.sources.test_pictures import CAT, images, made, shop, shown, signed
-from tests.unit.tickets.test_tickets import send, ticket
-
-PDF, LOCKED, SLOW = b"%PDF-1.7 a manual", b"%PDF-1.7 locked", b"%PDF-1.7 slow"
-MANUAL = "/s/shop/manual.pdf"
-
-
-async def measure(source, *_):
-    content = source if isinstance(source, bytes) else source.read_bytes()
-    if content == LOCKED:
-        raise PictureRefused(FailureCode.CORRUPT_IMAGE, "The PDF needs a password.")
-    if content == SLOW:
-        raise PictureRefused(FailureCode.TIME_LIMIT, "The PDF takes too long.")
-    return Measured(width=794, height=1123, pages=1000)
-
-
-@asynccontextmanager
-async def office(**fields):
-    """`measured`: the account of each request to measure. `is_down`: no worker replies to those."""
-    async with shop(**fields) as world:
-        world.renderer.measure, world.measured, world.is_down, call = measure, [], False, world.ports.renders.call
-
-        async def noting(request):
-            if isinstance(request, MeasureRequest):
-                if world.is_down:
-                    raise Unavailable("workers", "no worker has replied")
-                world.measured.append(request.account)
-            return await call(request)
-
-        world.ports.renders.call = noting
-        world.origin.files["manual.pdf"] = PDF
-        yield world
+from tests.support.pdf_sources import LOCKED, MANUAL, PDF, SLOW, office
+from tests.support.sources import CAT, images, made, shown, signed
+from tests.support.tickets import send, ticket
 
 
 def turn_pdf_off(world):

@@ -1,0 +1,110 @@
+"""A gateway with the source `shop`, whose origin and worker are in memory."""
+
+import asyncio
+import hashlib
+from contextlib import asynccontextmanager
+from datetime import timedelta
+
+from prometheus_client import REGISTRY
+
+from common.adapters.rate_limiter import WindowRateLimiter
+from common.config.settings import DEVELOPMENT_LINK_KEY
+from common.domain.job import RetryPolicy
+from common.domain.link import signature_of
+from common.domain.message import decode
+from common.domain.rendition import FailureCode
+from common.errors import PictureRefused
+from common.usecases.fetch_file import MarkFiles
+from tests.support.fakes import FakeRenderer
+from tests.support.gateway import ALICE, running
+from tests.support.origins import FakeOrigin
+from tests.support.pictures import photo_jpeg
+from worker.jobs.claim_job import JobSlots
+from worker.jobs.process_job import ProcessPolicy, process_job
+from worker.renders.render_slots import RenderSlots
+from worker.renders.serve_call import RequestRenderer
+
+KEY = bytes.fromhex(DEVELOPMENT_LINK_KEY)
+OLD, NEW, DAMAGED = photo_jpeg(64, 48), photo_jpeg(60, 40), photo_jpeg(50, 30)
+CAT = "/s/shop/cat.jpg"
+
+
+def made(original, processing):
+    return f"{hashlib.sha256(original).hexdigest()[:8]} {processing}"
+
+
+class TellingRenderer(FakeRenderer):
+    async def render(self, source, target, processing, owner, marks=(), shared=None, **how):
+        source = source if isinstance(source, bytes) else source.read_bytes()
+        if source == DAMAGED:
+            raise PictureRefused(FailureCode.CORRUPT_IMAGE, "The file is damaged.")
+        self.content = made(source, processing.canonical).encode()
+        return await super().render(source, target, processing, owner)
+
+
+async def work(world):
+    policy = ProcessPolicy(lease=timedelta(minutes=1), retry=RetryPolicy(), stale_after=timedelta(minutes=10))
+    async for delivery in world.queue.deliveries(1):
+        job = decode(delivery.body, delivery.request_id, delivery.priority)
+        await process_job(world.ports, TellingRenderer(), policy, job, JobSlots(1))
+        await delivery.ack()
+
+
+@asynccontextmanager
+async def shop(settings=None, beside=None, **fields):
+    source = {"origin": "http://127.0.0.1:9/media/", "public": True, "owner": "alice"} | fields
+    async with running(sources={"shop": source, **(beside or {})}, **(settings or {})) as world:
+        world.origin = world.ports.origins["shop"] = FakeOrigin()
+        world.origin.files["cat.jpg"] = OLD
+        world.ports.budgets["shop"] = WindowRateLimiter(600, 60)
+        world.renderer, world.marks = TellingRenderer(), MarkFiles()
+        requests = RequestRenderer(world.ports, world.renderer, RenderSlots(1), world.marks)
+        tasks = [
+            asyncio.create_task(each) for each in (work(world), world.ports.renders.serve(requests.render, 1, asyncio.Event()))
+        ]
+        try:
+            yield world
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks)
+
+
+def signed(url):
+    return f"{url}{'&' if '?' in url else '?'}s={signature_of(KEY, url)}"
+
+
+async def shown(world, url=f"{CAT}?w=32"):
+    response = await world.http.get(url)
+    assert response.status_code == 200, response.text
+    return response.text
+
+
+async def flush(world):
+    await world.app.state.gateway.sources.flush()
+
+
+async def images(world):
+    return (await world.get("/api/v1/images")).json()["items"]
+
+
+def counted(name, **labels):
+    return REGISTRY.get_sample_value(f"image_processor_source_{name}_total", {"source": "shop", **labels}) or 0
+
+
+LABELS = {"tags": ["cat"], "metadata": {"alt": "A cat"}, "focus": [0.25, 0.75]}
+
+
+async def label(world):
+    (image,) = await images(world)
+    response = await world.http.patch(f"/api/v1/images/{image['id']}", json=LABELS, headers=ALICE)
+    assert response.status_code == 200
+    return image["id"]
+
+
+async def labels(world):
+    return [{name: image[name] for name in LABELS} for image in await images(world)]
+
+
+async def status(world, url=f"{CAT}?w=32"):
+    return (await world.http.get(url)).status_code

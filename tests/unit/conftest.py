@@ -1,0 +1,10 @@
+import pytest
+
+from tests.support.gateway import running
+
+
+@pytest.fixture
+async def world():
+    """A gateway with the default settings."""
+    async with running() as world:
+        yield world
