@@ -186,8 +186,13 @@ async def test_upgrades_at_the_same_time_do_it_once(url: str) -> None:
 
 async def test_an_upgrade_of_what_is_up_to_date_changes_nothing(url: str) -> None:
     await asyncio.to_thread(upgrade, url)
+    async with opened(url) as store:
+        await store.add(image(key="a/b"), timedelta(0), IdempotencyKey(text="a key", fingerprint="1"))
+    before = await on(url, _definitions), await on(url, _contents)
+
     await asyncio.to_thread(upgrade, url)
-    await checked(url)
+
+    assert (await on(url, _definitions), await on(url, _contents)) == before
 
 
 async def test_an_empty_database_is_refused_with_what_to_do(url: str) -> None:
@@ -273,6 +278,14 @@ def _definitions(connection: Connection) -> dict[str, object]:
     )
     found["triggers"] = {row[0]: row[1] for row in connection.exec_driver_sql(triggers)}
     return found
+
+
+def _contents(connection: Connection) -> dict[str, list[Any]]:
+    """The rows of all tables, and the number by which a backup recognizes an SQLite database."""
+    queries = [f"SELECT * FROM {name}" for name in _tables(connection)]  # noqa: S608 - the database's own names
+    if connection.dialect.name == "sqlite":
+        queries.append("PRAGMA user_version")
+    return {query: sorted(connection.exec_driver_sql(query), key=repr) for query in queries}
 
 
 def _plain(sql: str) -> str:

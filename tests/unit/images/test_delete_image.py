@@ -341,6 +341,16 @@ async def test_a_deletion_that_fails_again_and_again_holds_up_no_other(world: Wo
 
 
 async def test_without_the_database_the_loop_goes_on(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(world.images, "take_due", unavailable)
+    # given a deletion that is left to the loop
+    image = await world.submit()
+    await world.images.mark_deleted(image.id, None, timedelta(0))
 
+    # when a round finds no database, then it ends without an error and removes nothing
+    with monkeypatch.context() as outage:
+        outage.setattr(world.images, "take_due", unavailable)
+        await finish_due_deletions(world.ports)
+    assert {"row", f"{Bucket.RAW}/{image.raw_key}"} <= set(await world.remains(image))
+
+    # and the next round finishes the deletion
     await finish_due_deletions(world.ports)
+    assert await world.remains(image) == []
