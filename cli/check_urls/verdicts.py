@@ -11,7 +11,7 @@ from common.config.settings import Settings
 from common.dialects import Original
 from common.dialects.imgix.names import OPT_IN
 from common.dialects.imgproxy import option_syntax as imgproxy_names
-from common.dialects.unsigned_sizes import FURTHER_STEPS
+from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.dialects.url_parser import CLOUDINARY, NO_CLOUD, ParsedRequest
 from common.domain.image import Upload
 from common.domain.source import NO_PICTURE, PREFIX

@@ -13,7 +13,7 @@ from common.config.cloudinary import PRESET_NAME, OnePreset, credentials
 from common.config.value_parsing import YEAR_SECONDS, understood
 from common.dialects import imgix
 from common.dialects.imgix.query import Query
-from common.dialects.unsigned_sizes import FURTHER_STEPS
+from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.domain.labels import LONGEST_KEY
 from common.domain.source import decoded_path
 from common.errors import ImageNotFound, InvalidParameter, WrongConfiguration

@@ -1,25 +1,25 @@
-"""Bounds what a URL without a signature can ask for, in any dialect: which steps, and which sizes.
+"""Bounds the sizes that a URL without a signature can ask for, in any dialect.
 
 A request within the bounds stays as it is. Any other gets the shape that it asks for, at the largest size that the original allows.
 """
 
 import math
-from collections import Counter
 from collections.abc import Collection, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from fractions import Fraction
 from itertools import takewhile
 
-from common.dialects import Original, UrlOptions
-from common.dialects.imgix.names import OPT_IN
-from common.dialects.imgproxy import option_syntax as imgproxy_names
-from common.domain.processing import Effort, Processing
+from common.dialects import Original
+from common.dialects.unsigned_steps import (
+    SIZING,
+    signed_only,
+)
+from common.domain.processing import Processing
 from common.domain.step_arguments import MAX_SIDE
-from common.domain.steps import STEPS, Crop, Fit, Margin, Pad, Resize, Rotate, Step, Text, Trim, Watermark
+from common.domain.steps import Crop, Fit, Margin, Pad, Resize, Rotate, Step, Text, Trim
 from common.domain.steps.plugin import PluginStep
-from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded
-from common.formats import Format, Size
+from common.errors import SignatureNeeded
+from common.formats import Size
 
 # A canvas may have so many times the original's pixels, and its sides so many times the original's longer one.
 CANVAS_FACTOR = 2
@@ -28,46 +28,19 @@ CHEAP_CANVAS_PIXELS = 1_000_000
 # An SVG has no pixels that could bound a result.
 MAX_DRAWN_SIDE = 2048
 
-_SIZING = Resize, Crop, Pad, Margin
-# What a source's `unsigned` may name. A watermark isn't among them, because its address could lie in a private source.
-FURTHER_STEPS = tuple(
-    sorted(
-        {name for name, step in STEPS.items() if step not in (*_SIZING, Watermark)}
-        | {"max-bytes", *OPT_IN.values(), *imgproxy_names.OPT_IN.values()}
-    )
-)
-# One option of a dialect leads to either step.
-_IMPLIED = {"mirror": "flip", "grayscale": "saturation"}
 
-_SAMPLE = Original(Format.PNG, (1200, 800), frames=2)
 _WHOLE = Fraction(1)
 
 Exact = tuple[Fraction, Fraction]
 """A size before it is rounded to pixels."""
 
 
-def check_unsigned(options: UrlOptions, allowed: Collection[str] = ()) -> None:
-    """Raises SignatureNeeded, which names what needs a signature. It needs no picture, so a refused request fetches none.
-
-    `allowed`: the source's `unsigned`."""
-    _refuse(needing_signature(options, allowed))
-
-
-def needing_signature(options: UrlOptions, allowed: Collection[str] = ()) -> list[str]:
-    """Returns the options or steps that an unsigned request may not have."""
-    names = [name for name in options.signed_only if not _is_allowed(name, allowed)]
-    if not (names or options.is_preset or options.is_checked):
-        # The steps may fit the real picture, and are checked then.
-        with suppress(InvalidProcessing, InvalidParameter):
-            names = _signed_only(options.processing(_SAMPLE), allowed)
-    return names
-
-
 def bounded(processing: Processing, original: Original, widths: tuple[int, ...], allowed: Collection[str] = ()) -> Processing:
     """Returns what an unsigned request gets. `widths`: those that a result may have, ascending; empty for any.
 
     Raises SignatureNeeded as `check_unsigned` does, and InvalidProcessing if a step doesn't fit the picture."""
-    _refuse(_signed_only(processing, allowed))
+    if names := signed_only(processing, allowed):
+        raise SignatureNeeded(names)
     return within_sizes(processing, original, widths)
 
 
@@ -89,7 +62,8 @@ def _check_plugins(processing: Processing, original: Original) -> None:
     for step, after in processing.sizes(before):
         if isinstance(step, PluginStep) and (after[0] > before[0] or after[1] > before[1]):
             fits = max(after) <= MAX_DRAWN_SIDE if original.kind.is_drawn else _canvas_scale(_fractions(after), original.size) >= 1
-            _refuse([] if fits else [f"{step.name} with a result of {after[0]} × {after[1]} pixels"])
+            if not fits:
+                raise SignatureNeeded([f"{step.name} with a result of {after[0]} × {after[1]} pixels"])
         before = after
 
 
@@ -111,7 +85,7 @@ def _drawn_steps(steps: tuple[Step, ...], original: Original, widths: tuple[int,
     trim = next((index for index, step in enumerate(steps) if isinstance(step, Trim)), len(steps))
     before, rest = steps[:trim], steps[trim:]
     is_sized_later = any(isinstance(step, Resize) for step in rest)
-    if not any(isinstance(step, _SIZING) for step in before):
+    if not any(isinstance(step, SIZING) for step in before):
         known = [*[Resize(width=MAX_DRAWN_SIDE, height=MAX_DRAWN_SIDE)] * (max(original.size) > MAX_DRAWN_SIDE), *before]
     else:
         known = _bounded_steps(before, original, () if is_sized_later else widths)
@@ -141,7 +115,7 @@ def _drawn_after_trim(steps: tuple[Step, ...], size: Size, widths: tuple[int, ..
 
 
 def _bounded_steps(given: tuple[Step, ...], original: Original, widths: tuple[int, ...]) -> list[Step]:
-    if not any(isinstance(step, _SIZING) for step in given):
+    if not any(isinstance(step, SIZING) for step in given):
         return [*given]
     steps: list[Step] = []
     asked = actual = original.size
@@ -217,23 +191,6 @@ def _has_small_margins(steps: list[Step], size: Size, original: Size) -> bool:
     return True
 
 
-def _signed_only(processing: Processing, allowed: Collection[str]) -> list[str]:
-    """A further step may come once, or a URL could multiply its cost."""
-    names = [step.name for step in processing.steps if not isinstance(step, _SIZING)]
-    names += ["max-bytes"] * bool(processing.max_bytes) + ["effort"] * (processing.effort is not Effort.NORMAL)
-    refused = [name for name in names if not _is_allowed(name, allowed)]
-    return refused or [f"{name} more than once" for name, count in Counter(names).items() if count > 1]
-
-
-def _is_allowed(name: str, allowed: Collection[str]) -> bool:
-    return name.replace("_", "-") in allowed or _IMPLIED.get(name, name) in allowed
-
-
-def _refuse(names: Sequence[str]) -> None:
-    if names:
-        raise SignatureNeeded(names)
-
-
 def _tightened(processing: Processing, original: Size) -> list[Step]:
     """Gives a canvas that is too large the least size of its shape that holds the picture, so that the empty room shrinks first."""
     steps: list[Step] = []
@@ -281,7 +238,7 @@ def _exact_sizes(stage: list[Step], size: Size) -> list[Exact]:
             sizes.append((size[0] * scale, size[1] * scale))
         elif isinstance(step, Margin):
             sizes.append((sizes[-1][0] + step.left + step.right, sizes[-1][1] + step.top + step.bottom))
-        elif isinstance(step, _SIZING) or (isinstance(step, PluginStep) and after != size):
+        elif isinstance(step, SIZING) or (isinstance(step, PluginStep) and after != size):
             sizes.append(_fractions(after))
         else:
             sizes.append(sizes[-1][::-1] if isinstance(step, Rotate) and step.degrees != 180 else sizes[-1])

@@ -15,7 +15,8 @@ from common.dialects.imgix.watermark import read_marks
 from common.dialects.imgproxy.info import INFO
 from common.dialects.imgproxy.steps import as_stored, turned_back
 from common.dialects.svg_output import CLEANED, drawn, only_scales
-from common.dialects.unsigned_sizes import bounded, check_unsigned, within_sizes
+from common.dialects.unsigned_sizes import bounded, within_sizes
+from common.dialects.unsigned_steps import check_unsigned
 from common.dialects.watermarks import locate_mark, with_marks
 from common.domain.cloudinary import PREFIX as CLOUD_PREFIX
 from common.domain.image import Upload

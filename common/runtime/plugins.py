@@ -62,7 +62,7 @@ def _unpickle(canonical: str) -> PluginStep:
 
 
 def _add(step: type[PluginStep]) -> None:
-    from common.dialects.unsigned_sizes import FURTHER_STEPS  # here, because a fork server needs no dialects otherwise
+    from common.dialects.unsigned_steps import FURTHER_STEPS  # here, because a fork server needs no dialects otherwise
 
     if step.name in {*STEPS, *_RESERVED, *FURTHER_STEPS}:
         raise ValueError(f"the name {step.name} is taken by {getattr(STEPS.get(step.name), 'package', 'the service')}")

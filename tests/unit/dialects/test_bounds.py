@@ -7,7 +7,8 @@ import pytest
 
 from common.dialects import Original, UrlOptions, imgix
 from common.dialects.canonical import canonical
-from common.dialects.unsigned_sizes import bounded, check_unsigned
+from common.dialects.unsigned_sizes import bounded
+from common.dialects.unsigned_steps import check_unsigned
 from common.domain.processing import parse
 from common.domain.steps import Resize
 from common.errors import InvalidLink

@@ -8,7 +8,7 @@ import pytest
 from common.config.source_fields import read_source
 from common.dialects import Original
 from common.dialects.imgix.query import Query
-from common.dialects.unsigned_sizes import FURTHER_STEPS
+from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.domain.processing import parse
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter
 from common.formats import Format

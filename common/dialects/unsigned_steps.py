@@ -1,0 +1,55 @@
+"""Decides which steps and options a URL without a signature may have, in any dialect."""
+
+from collections import Counter
+from collections.abc import Collection
+from contextlib import suppress
+
+from common.dialects import Original, UrlOptions
+from common.dialects.imgix.names import OPT_IN
+from common.dialects.imgproxy import option_syntax as imgproxy_names
+from common.domain.processing import Effort, Processing
+from common.domain.steps import STEPS, Crop, Margin, Pad, Resize, Watermark
+from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded
+from common.formats import Format
+
+SIZING = Resize, Crop, Pad, Margin
+# What a source's `unsigned` may name. A watermark isn't among them, because its address could lie in a private source.
+FURTHER_STEPS = tuple(
+    sorted(
+        {name for name, step in STEPS.items() if step not in (*SIZING, Watermark)}
+        | {"max-bytes", *OPT_IN.values(), *imgproxy_names.OPT_IN.values()}
+    )
+)
+# One option of a dialect leads to either step.
+_IMPLIED = {"mirror": "flip", "grayscale": "saturation"}
+_SAMPLE = Original(Format.PNG, (1200, 800), frames=2)
+
+
+def check_unsigned(options: UrlOptions, allowed: Collection[str] = ()) -> None:
+    """Raises SignatureNeeded, which names what needs a signature. It needs no picture, so a refused request fetches none.
+
+    `allowed`: the source's `unsigned`."""
+    if names := needing_signature(options, allowed):
+        raise SignatureNeeded(names)
+
+
+def needing_signature(options: UrlOptions, allowed: Collection[str] = ()) -> list[str]:
+    """Returns the options or steps that an unsigned request may not have."""
+    names = [name for name in options.signed_only if not _is_allowed(name, allowed)]
+    if not (names or options.is_preset or options.is_checked):
+        # The steps may fit the real picture, and are checked then.
+        with suppress(InvalidProcessing, InvalidParameter):
+            names = signed_only(options.processing(_SAMPLE), allowed)
+    return names
+
+
+def signed_only(processing: Processing, allowed: Collection[str]) -> list[str]:
+    """Returns the steps that need a signature. A further step may come once, or a URL could multiply its cost."""
+    names = [step.name for step in processing.steps if not isinstance(step, SIZING)]
+    names += ["max-bytes"] * bool(processing.max_bytes) + ["effort"] * (processing.effort is not Effort.NORMAL)
+    refused = [name for name in names if not _is_allowed(name, allowed)]
+    return refused or [f"{name} more than once" for name, count in Counter(names).items() if count > 1]
+
+
+def _is_allowed(name: str, allowed: Collection[str]) -> bool:
+    return name.replace("_", "-") in allowed or _IMPLIED.get(name, name) in allowed
