@@ -11,7 +11,9 @@ from rich.table import Table
 
 from bench.results import show, write_results
 from common.domain import cost
-from common.domain.processing import Effort, Processing, parse
+from common.domain.encoder_effort import Effort
+from common.domain.processing import Processing, parse
+from common.domain.size_limits import check_size
 from common.domain.steps import STEPS
 from common.formats import Format, Limits
 from tests.support.pictures import photo
@@ -44,7 +46,7 @@ def _tasks(size: tuple[int, int]) -> Iterator[tuple[str, int, float, Callable[[]
     picture, megapixels = photo(*size), size[0] * size[1] / 1e6
     for text in (example for step in STEPS.values() for example in step.examples):
         steps = parse(text)
-        width, height = steps.check_size(Format.PNG, size, 1, LIMITS)
+        width, height = check_size(steps, Format.PNG, size, 1, LIMITS)
         figure = cost.step_milliseconds(steps.steps[0].cost)
         yield text, figure, max(megapixels, width * height / 1e6), partial(carried_out, steps, picture, size)
     for kind in (kind for kind in Format if kind.is_written):

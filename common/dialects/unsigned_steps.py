@@ -7,7 +7,8 @@ from contextlib import suppress
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix.names import OPT_IN
 from common.dialects.imgproxy import option_syntax as imgproxy_names
-from common.domain.processing import Effort, Processing
+from common.domain.encoder_effort import Effort
+from common.domain.processing import Processing
 from common.domain.steps import STEPS, Crop, Margin, Pad, Resize, Watermark
 from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format

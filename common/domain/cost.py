@@ -17,9 +17,9 @@ from importlib.metadata import distributions
 from operator import itemgetter
 from uuid import UUID
 
-from common.domain.encoder_effort import LEVELS, level_of
+from common.domain.encoder_effort import LEVELS, Effort, level_of
 from common.domain.job import Job
-from common.domain.processing import Effort, Processing, parse
+from common.domain.processing import Processing, parse
 from common.domain.quality import FULL_COLOUR_QUALITY, max_retries
 from common.domain.step_arguments import MAX_SIDE
 from common.domain.steps import Cost, Pad, Resize, Step, Trim, Watermark
@@ -91,7 +91,7 @@ def check_cost(
     processing: Processing, given: Format, size: Size, frames: int, limit_seconds: float, marks: MarkSizes | None = None
 ) -> None:
     """Raises InvalidProcessing if rendering takes more CPU seconds than the limit, and names what takes most. Call
-    `processing.check_size` first. A mark that isn't in `marks` counts as small."""
+    `check_size` first. A mark that isn't in `marks` counts as small."""
     parts = _milliseconds(processing, given, size, frames)
     of_marks = _mark_milliseconds(processing.applied_to(given), size, marks or {})
     seconds = (sum(parts.values()) + sum(of_marks.values())) / 1000

@@ -3,11 +3,18 @@
 Larger pictures get faster levels, so that no effort takes a render over the default limits of time and memory.
 """
 
+from enum import StrEnum
 from math import inf
 from typing import NamedTuple
 
-from common.domain.processing import Effort
 from common.formats import Format, Size
+
+
+class Effort(StrEnum):
+    """How much CPU time an encoder may spend on a smaller file that looks the same."""
+
+    NORMAL = "normal"
+    HIGH = "high"
 
 
 class Level(NamedTuple):

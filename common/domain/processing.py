@@ -1,18 +1,16 @@
-"""A processing says what is made of a picture. Its text is `step *("|" step)`, where a step is `name[:arg…]`. This parses it.
+"""A processing says what is made of a picture. This parses its text: `step *("|" step)`, where a step is `name[:arg…]`.
 
-Each processing has one canonical text, and `parse(p.canonical) == p`.
-steps/ declares the steps that change pixels. Those that describe the output are fields of `Processing`, and are in OUTPUT.
+Each processing has one canonical text, and `parse(p.canonical) == p`. steps/ declares the steps.
 """
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from enum import StrEnum
 from itertools import takewhile
-from typing import Any
 from uuid import UUID
 
-from common.domain.step_arguments import MAX_SIDE, code_quoted, readable, within, words_of
+from common.domain.encoder_effort import Effort
+from common.domain.step_arguments import code_quoted, readable, words_of
 from common.domain.steps import (
     STEPS,
     Brightness,
@@ -28,9 +26,12 @@ from common.domain.steps import (
     Trim,
     Watermark,
 )
+from common.domain.steps.output import (
+    OUTPUT,
+)
 from common.domain.steps.plugin import AbsentStep, PluginStep
 from common.errors import InvalidProcessing
-from common.formats import OUTPUTS, Format, Limits, Size
+from common.formats import Format, Size
 
 DEFAULT = "resize:800|grayscale"
 MAX_TEXT = 1_000
@@ -41,19 +42,9 @@ _OUTPUT_TEXT = 60
 MAX_STEPS = 20
 # Each is in the worker's memory, or a file in its folder for temporary files, which may be small.
 MAX_MARKS = 5
-# The largest argument of `max-bytes`.
-MAX_BYTES = 9_999_999_999
-MAX_PAGE = 999_999
 # These change each pixel by itself, so they may wait until a vector is drawn.
 _OF_COLOURS = (Grayscale, Brightness, Contrast, Saturation)
 _BEFORE_DRAWING = (Resize, Crop, Flip, Mirror, Rotate, *_OF_COLOURS)
-
-
-class Effort(StrEnum):
-    """How much CPU time an encoder may spend on a smaller file that looks the same."""
-
-    NORMAL = "normal"
-    HIGH = "high"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -169,59 +160,6 @@ class Processing:
         if pages and page > pages:
             raise InvalidProcessing(f"page:{page}: the PDF's last page is {pages}.")
 
-    def check_size(self, given: Format, size: Size, frames: int, limits: Limits) -> Size:
-        """Returns the size of the output, for an upload of the given format, size and number of frames.
-
-        Raises InvalidProcessing, which names the step, if that isn't possible or is over a limit."""
-        self.check_page(given, None)
-        output = self.output_format(given)
-        if output.traits.is_cleaned:
-            if given is not output:
-                raise InvalidProcessing(f"format:svg: works for an SVG only, not for {given.name}. Choose another format.")
-            return size
-        output_frames = self.output_frames(given, frames)
-        applied = self.applied_to(given)
-        size = applied._check_drawing(given, size, limits) if given.is_drawn else applied.check_steps(size, output_frames, limits)
-        max_pixels = (output.traits.max_moving_pixels if output_frames > 1 else None) or output.max_pixels
-        if max(size) > output.max_side or size[0] * size[1] > max_pixels:
-            raise InvalidProcessing(
-                f"format:{output.label}: a side may have {output.max_side} pixels and the whole {max_pixels}, and the "
-                f"picture has {size[0]} × {size[1]}. Make it smaller, or choose another format."
-            )
-        return size
-
-    def _check_drawing(self, given: Format, size: Size, limits: Limits) -> Size:
-        """Checks a vector's steps, like `check_steps`. The limits apply to what is drawn, not to the vector's own size."""
-        framing, rest = self.split_at_drawing()
-        for step, after in framing.sizes(size):
-            if isinstance(step, Resize | Crop):
-                # A crop may be of any area, since it isn't drawn yet.
-                own = limits if isinstance(step, Resize) else replace(limits, pixels=MAX_SIDE**2, total_pixels=MAX_SIDE**2)
-                Processing(steps=(step,)).check_steps(size, 1, own)
-            size = after
-        if size[0] * size[1] > limits.pixels:
-            raise InvalidProcessing(
-                f"The {given.name} would be drawn with {size[0]} × {size[1]} pixels, and a picture may have "
-                f"{limits.pixels / 1e6:g} megapixels. Begin with a resize, as in resize:800."
-            )
-        return rest.check_steps(size, 1, limits)
-
-    def check_steps(self, size: Size, output_frames: int, limits: Limits) -> Size:
-        """Does what `check_size` does for `output_frames` frames, without the limits of the output's format."""
-        for step, (width, height) in self.sizes(size):
-            if width > MAX_SIDE or height > MAX_SIDE or width * height > limits.pixels:
-                raise InvalidProcessing(
-                    f"{step.canonical}: would make a picture of {width} × {height} pixels; "
-                    f"a side may have {MAX_SIDE} and the whole {limits.pixels / 1e6:g} megapixels. Ask for a smaller one."
-                )
-            if width * height * output_frames > limits.total_pixels:
-                raise InvalidProcessing(
-                    f"{step.canonical}: would make {output_frames} frames of {width} × {height} pixels; "
-                    f"all frames together may have {limits.total_pixels}. Ask for smaller ones."
-                )
-            size = width, height
-        return size
-
 
 def _sizes_after(step: Step, possible: list[Size]) -> list[Size]:
     """Returns the size after the step for each possible one. Raises InvalidProcessing if it can be done with none of them."""
@@ -235,62 +173,6 @@ def _sizes_after(step: Step, possible: list[Size]) -> list[Size]:
         raise errors[0]
     # The worker clips a crop to what is left.
     return [*after, (1, 1)] if errors and isinstance(step, Crop) else after
-
-
-def _format(arguments: list[str]) -> Format:
-    if len(arguments) == 1 and arguments[0] in OUTPUTS:
-        return OUTPUTS[arguments[0]]
-    hint = " format:auto works in links only." if arguments == ["auto"] else ""
-    raise InvalidProcessing(f"takes one of {', '.join(OUTPUTS)}, as in format:webp.{hint}")
-
-
-def _quality(arguments: list[str]) -> int:
-    if len(arguments) != 1 or not re.fullmatch("[0-9]{1,9}", arguments[0]):
-        raise InvalidProcessing("takes a number from 1 to 100, as in quality:80.")
-    return within(int(arguments[0]), "the quality", 1, 100)
-
-
-def _background(arguments: list[str]) -> str:
-    if len(arguments) != 1 or not re.fullmatch("#?[0-9a-f]{6}", arguments[0]):
-        raise InvalidProcessing("takes a colour as RRGGBB, as in background:ffffff.")
-    return arguments[0].removeprefix("#")
-
-
-def _effort(arguments: list[str]) -> Effort:
-    for effort in Effort:
-        if arguments == [effort]:
-            return effort
-    raise InvalidProcessing("takes normal or high, as in effort:high.")
-
-
-def _frame(arguments: list[str]) -> bool:
-    if len(arguments) != 1 or arguments[0].lstrip("0") != "1":
-        raise InvalidProcessing("only the first frame can be chosen, as in frame:1.")
-    return True
-
-
-def _page(arguments: list[str]) -> int:
-    if len(arguments) != 1 or not re.fullmatch("[0-9]{1,9}", arguments[0]):
-        raise InvalidProcessing("takes the number of a PDF's page, counted from 1, as in page:2.")
-    return within(int(arguments[0]), "the page", 1, MAX_PAGE)
-
-
-def _max_bytes(arguments: list[str]) -> int:
-    if len(arguments) != 1 or not re.fullmatch("[0-9]{1,10}", arguments[0]):
-        raise InvalidProcessing("takes a number of bytes, as in max-bytes:50000.")
-    return within(int(arguments[0]), "the number of bytes", 1, MAX_BYTES)
-
-
-# The field of `Processing` that each of them sets, and what reads it. They may be given once, anywhere.
-OUTPUT: dict[str, tuple[str, Callable[[list[str]], Any]]] = {
-    "background": ("background", _background),
-    "format": ("format", _format),
-    "quality": ("quality", _quality),
-    "effort": ("effort", _effort),
-    "frame": ("first_frame", _frame),
-    "max-bytes": ("max_bytes", _max_bytes),
-    "page": ("page", _page),
-}
 
 
 def split(text: str) -> list[str]:

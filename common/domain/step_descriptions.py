@@ -3,8 +3,9 @@
 from typing import Literal, NamedTuple
 
 import image_processor_plugin as interface
-from common.domain.processing import MAX_BYTES, MAX_PAGE, Effort
+from common.domain.encoder_effort import Effort
 from common.domain.steps import STEPS, Filter
+from common.domain.steps.output import MAX_BYTES, MAX_PAGE
 from common.domain.steps.plugin import Argument, PluginStep
 from common.formats import OUTPUTS
 

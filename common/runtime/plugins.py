@@ -7,9 +7,10 @@ from typing import cast
 
 import image_processor_plugin as interface
 from common.domain.link import EXPIRES
-from common.domain.processing import OUTPUT, parse
+from common.domain.processing import parse
 from common.domain.step_arguments import ALIASES
 from common.domain.steps import STEPS
+from common.domain.steps.output import OUTPUT
 from common.domain.steps.plugin import PluginStep, step_class
 from common.errors import InvalidProcessing, WrongConfiguration
 

@@ -14,6 +14,7 @@ from common.domain.cloudinary import PREFIX
 from common.domain.image import Upload
 from common.domain.job import Account
 from common.domain.rendition import Failure, FailureCode
+from common.domain.size_limits import check_size
 from common.errors import ImageProcessorError, InvalidParameter, InvalidProcessing, Unavailable, UnsupportedMedia
 from common.formats import Format, Size
 from common.ports import Ports
@@ -112,7 +113,7 @@ class Transformer:
             raise InvalidParameter("eager", f"its format must be one of {', '.join(WRITTEN)}")
         original, path = Original.of(image), self._pictures.url_path(image, public_id, text, extension)
         steps = self._read(path, public_id).processing(original)
-        size = steps.check_size(original.kind, original.size, original.frames, self._policy.renditions.limits)
+        size = check_size(steps, original.kind, original.size, original.frames, self._policy.renditions.limits)
         return EagerVariant(transformation=eager, path=path, kind=steps.output_format(original.kind), size=size)
 
     async def make(self, client: Client, variant: EagerVariant) -> EagerVariant:

@@ -10,6 +10,7 @@ from common.domain.image import Priority, Upload
 from common.domain.job import Job, new_job
 from common.domain.processing import Processing, parse
 from common.domain.rendition import AskedBy, ImageStatus, Rendition
+from common.domain.size_limits import check_size
 from common.domain.steps import Watermark
 from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing
 from common.formats import Format, Limits
@@ -62,7 +63,7 @@ def expected_bytes(
     frames = max(1, frames)
     steps.check_page(kind, pages)
     if (steps.page or 1) == 1:  # only a worker learns the size of a later page
-        steps.check_size(kind, size, frames, policy.limits)
+        check_size(steps, kind, size, frames, policy.limits)
         check_cost(steps, kind, size, frames, policy.render_seconds, marks)
     return min(result_bytes(steps, kind, size, frames), policy.limits.result_bytes)
 

@@ -8,6 +8,7 @@ from typing import Any
 from PIL import Image, ImageChops
 
 from common.domain.processing import Processing
+from common.domain.size_limits import check_step_sizes
 from common.domain.steps import Crop, Resize, Step, Trim
 from common.formats import Limits, Size
 from common.formats.header import Box
@@ -42,7 +43,7 @@ def with_cuts(requested: Processing, size: Size, frames: Callable[[], Iterator[F
         elif isinstance(step, Crop):
             step = _clipped(step, size_now)
         steps.append(step)
-        size_now = replace(requested, steps=(step,)).check_steps(size_now, count, limits)
+        size_now = check_step_sizes(replace(requested, steps=(step,)), size_now, count, limits)
     return replace(requested, steps=tuple(steps))
 
 

@@ -6,6 +6,7 @@ from functools import partial
 from PIL import Image
 
 from common.domain.processing import Processing
+from common.domain.size_limits import check_size
 from common.formats import Format, Limits, sniff
 from common.formats.header import Header
 from worker.imaging.decoding import checked_header, frames_of
@@ -28,7 +29,7 @@ def _open_page(data: bytes, processing: Processing, limits: Limits) -> tuple[Hea
     number = processing.page or 1
     page = measure_page(data, number)
     size = page.width, page.height
-    processing.check_size(Format.PDF, size, 1, limits)
+    check_size(processing, Format.PDF, size, 1, limits)
     frame = VectorFrame(image=Image.new("RGBA", (1, 1)), draw=partial(draw_vector, partial(draw_page, data, number, size), size))
     return Header(kind=Format.PDF, size=size), iter([frame])
 

@@ -18,9 +18,10 @@ from pathlib import Path
 from PIL import Image
 
 from common.domain import processing
-from common.domain.processing import Effort
+from common.domain.encoder_effort import Effort
 from common.domain.quality import fitted
 from common.domain.rendition import FailureCode, Rendered
+from common.domain.size_limits import check_size
 from common.errors import PictureRefused, readable_size
 from common.formats import Format, Limits, Size
 from common.formats.header import Header
@@ -75,7 +76,7 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
     with damage_is_refused():  # what is left after a trim may become too large
         again = partial(_decoded_again, partial(opened, requested), count)
         requested = with_cuts(requested, header.upright_size, again, count, limits)
-        width, height = requested.check_size(header.kind, header.upright_size, header.frames, limits)
+        width, height = check_size(requested, header.kind, header.upright_size, header.frames, limits)
     placeholders: list[tuple[str, str]] = []
 
     def process(frame: Frame) -> Frame:

@@ -15,9 +15,10 @@ from common.dialects.imgix import merged
 from common.dialects.imgix.query import on_white
 from common.dialects.watermarks import Mark
 from common.domain import processing as grammar
-from common.domain.processing import MAX_PAGE, MAX_STEPS, Processing
+from common.domain.processing import MAX_STEPS, Processing
 from common.domain.source import Source
 from common.domain.steps import Crop, Fit, Margin, Pad, Resize, Step, Trim
+from common.domain.steps.output import MAX_PAGE
 from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded, UnsupportedOptions
 from common.formats import EXTENSIONS, OUTPUTS, Format
 

@@ -17,10 +17,12 @@ from common.dialects.imgix.query import Query, number_in
 from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Length, Span, read_edges, steps_for, thousandths
 from common.dialects.imgix.text import read_text_steps
 from common.dialects.imgix.watermark import read_marks
+from common.domain.encoder_effort import Effort
 from common.domain.link import parse_linked
-from common.domain.processing import MAX_PAGE, MAX_STEPS, Effort, Processing, resolve
+from common.domain.processing import MAX_STEPS, Processing, resolve
 from common.domain.step_arguments import CENTER, POSITIONS, Point
 from common.domain.steps import Blur, Brightness, Contrast, Flip, Grayscale, Mirror, Pixelate, Saturation, Sharpen, Step, Trim
+from common.domain.steps.output import MAX_PAGE
 from common.domain.steps.plugin import PluginStep
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import OUTPUTS, Format

@@ -13,7 +13,7 @@ from common.dialects.imgproxy.gravity import ANCHORS, Axis, Gravity
 from common.dialects.imgproxy.option_syntax import LARGEST, colour, factor, flag, from_base64, number, padded, whole
 from common.dialects.imgproxy.options import Options
 from common.dialects.imgproxy.watermark import read_mark
-from common.domain.processing import MAX_PAGE
+from common.domain.steps.output import MAX_PAGE
 from common.errors import InvalidParameter
 from common.formats import OUTPUTS, Format
 

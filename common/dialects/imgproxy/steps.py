@@ -9,8 +9,9 @@ from common.dialects import Original
 from common.dialects.imgproxy.geometry import Layout, Margins, box_of, layout_of, padding_of
 from common.dialects.imgproxy.gravity import Anchor, Axis, Gravity
 from common.dialects.imgproxy.options import LEAST_BLUR, LEAST_SHARPEN, Options
-from common.domain.processing import MAX_BYTES, Processing, parse
+from common.domain.processing import Processing, parse
 from common.domain.steps import Mirror, Rotate
+from common.domain.steps.output import MAX_BYTES
 from common.formats import Format, Size
 from common.formats.header import upright
 

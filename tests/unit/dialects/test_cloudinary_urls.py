@@ -16,6 +16,7 @@ from common.dialects.cloudinary.url import signature_segment
 from common.dialects.file_at_url import file_at
 from common.domain.cloudinary import Cloud
 from common.domain.processing import parse
+from common.domain.size_limits import check_size
 from common.domain.steps import Text
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded, UnsupportedOptions
 from common.formats import Format
@@ -288,7 +289,7 @@ def test_picture_that_is_too_large_for_its_own_format_gets_another(path, origina
     processing = read(path).processing(original)
 
     assert processing.output_format(original.kind) is output
-    assert processing.check_size(original.kind, original.size, original.frames, replace(LIMITS, pixels=50_000_000))
+    assert check_size(processing, original.kind, original.size, original.frames, replace(LIMITS, pixels=50_000_000))
 
 
 def test_default_watermark_cannot_be_dodged():

@@ -14,6 +14,7 @@ from common.dialects import Original
 from common.dialects.canonical import canonical
 from common.dialects.imgproxy import Config, is_signed, option_syntax, parse
 from common.domain import processing
+from common.domain.size_limits import check_step_sizes
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format, Limits
 from tests.support.rendering import corners, image, is_near
@@ -315,7 +316,7 @@ def test_any_path_gives_steps_that_fit_or_a_clear_refusal():
         made += 1
         assert processing.parse(found.canonical) == found
         try:
-            found.check_steps(original.size, 1, Limits())
+            check_step_sizes(found, original.size, 1, Limits())
         except InvalidProcessing as error:
             assert "would make a picture" in error.detail, path  # noqa: PT017 - it may also fit
     assert made > 500

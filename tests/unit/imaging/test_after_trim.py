@@ -6,6 +6,7 @@ from PIL import Image
 from common.domain.cost import check_cost, result_bytes
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
+from common.domain.size_limits import check_size
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 from tests.support.pictures import png
@@ -43,7 +44,7 @@ def test_steps_that_fit_the_trimmed_picture_are_rendered(tmp_path, steps, size):
 @pytest.mark.parametrize("steps", ["pad:500x500|trim", "trim|resize:600|pad:500x500", "trim|pad:600x600|pad:500x500"])
 def test_what_can_never_fit_is_refused_at_once(steps):
     with pytest.raises(InvalidProcessing, match="pad:500x500: the picture is larger"):
-        parse(steps).check_size(Format.PNG, SIZE, 1, Limits())
+        check_size(parse(steps), Format.PNG, SIZE, 1, Limits())
 
 
 def test_what_turns_out_not_to_fit_fails_and_says_why(tmp_path):

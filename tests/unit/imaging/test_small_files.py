@@ -9,7 +9,8 @@ import numpy as np
 import pytest
 from PIL import Image, ImageSequence
 
-from common.domain.processing import Effort, Processing
+from common.domain.encoder_effort import Effort
+from common.domain.processing import Processing
 from common.formats import Format, Limits
 from tests.support.pictures import photo, png
 from tests.support.rendering import image, render

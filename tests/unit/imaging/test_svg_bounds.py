@@ -8,6 +8,7 @@ from PIL import ImageChops
 from common.domain.cost import check_cost, result_bytes
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
+from common.domain.size_limits import check_size
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits
 from tests.support.svg_files import (
@@ -68,7 +69,7 @@ def test_a_large_drawing_is_cleaned_embedded_and_a_watermark(drawn, rendered):
 @pytest.mark.parametrize("steps", ["format:png", "rotate:90", "blur:1|resize:99", "trim|resize:99", "resize:16000"])
 def test_the_limit_applies_to_what_is_drawn(steps):
     with pytest.raises(InvalidProcessing, match="megapixels"):
-        parse(steps).check_size(Format.SVG, A4, 1, Limits())
+        check_size(parse(steps), Format.SVG, A4, 1, Limits())
 
 
 @pytest.mark.parametrize("steps", ["format:svg", "flip|crop:7000x7000+0+0|resize:99"])

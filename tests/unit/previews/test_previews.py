@@ -6,9 +6,10 @@ from urllib.parse import quote
 import pytest
 
 from common.domain.principal import Principal
-from common.domain.processing import OUTPUT, parse
+from common.domain.processing import parse
 from common.domain.rendition import FailureCode
 from common.domain.steps import STEPS
+from common.domain.steps.output import OUTPUT
 from common.errors import PictureRefused, Unavailable
 from common.ports.blob_store import Bucket
 from common.ports.renderer import FACE_MODELS

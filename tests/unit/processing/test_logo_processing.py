@@ -4,6 +4,7 @@ import pytest
 
 from common.domain.cost import render_seconds, result_bytes
 from common.domain.processing import parse
+from common.domain.size_limits import check_size
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 
@@ -23,7 +24,7 @@ def test_the_default_output_is_png(given):
     ],
 )
 def test_the_size_of_the_output(steps, given, size):
-    assert parse(steps).check_size(given, (200, 100), 1, Limits()) == size
+    assert check_size(parse(steps), given, (200, 100), 1, Limits()) == size
 
 
 @pytest.mark.parametrize(
@@ -38,7 +39,7 @@ def test_the_size_of_the_output(steps, given, size):
 )
 def test_what_cannot_be_made_is_refused(steps, given, reason):
     with pytest.raises(InvalidProcessing, match=reason):
-        parse(steps).check_size(given, (200, 100), 1, Limits())
+        check_size(parse(steps), given, (200, 100), 1, Limits())
 
 
 @pytest.mark.parametrize("estimate", [render_seconds, result_bytes])

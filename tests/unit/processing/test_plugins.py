@@ -11,6 +11,7 @@ from common.config.settings import load
 from common.domain.cost import check_cost
 from common.domain.processing import parse
 from common.domain.rendition import ImageStatus
+from common.domain.size_limits import check_size
 from common.domain.steps import STEPS
 from common.errors import InvalidProcessing, WrongConfiguration
 from common.formats import Format, Limits
@@ -65,9 +66,9 @@ def test_wrong_arguments_are_named(plugins, text, error):
 
 def test_size_and_cost_are_checked_before_anything_is_drawn(plugins):
     with pytest.raises(InvalidProcessing, match="needs a width of 4 pixels"):
-        parse("border:2").check_size(Format.PNG, (3, 3), 1, Limits())
+        check_size(parse("border:2"), Format.PNG, (3, 3), 1, Limits())
     with pytest.raises(InvalidProcessing, match="20100 × 20100"):
-        parse("border:5000|border:5000").check_size(Format.PNG, (100, 100), 1, Limits(pixels=2 * 10**8, total_pixels=2 * 10**8))
+        check_size(parse("border:5000|border:5000"), Format.PNG, (100, 100), 1, Limits(pixels=2 * 10**8, total_pixels=2 * 10**8))
     with pytest.raises(InvalidProcessing, match=r"^border.* takes about"):
         check_cost(parse("border:2"), Format.JPEG, (3000, 3000), 1, 5)
 

@@ -7,7 +7,8 @@ from hypothesis import given, seed
 from hypothesis import strategies as st
 
 from common.domain.link import parse_linked, without_end
-from common.domain.processing import DEFAULT, MAX_BYTES, MAX_TEXT, OUTPUT, Processing, parse, resolve
+from common.domain.processing import DEFAULT, MAX_TEXT, Processing, parse, resolve
+from common.domain.size_limits import check_size
 from common.domain.step_arguments import MAX_SIDE, POSITIONS
 from common.domain.steps import (
     STEPS,
@@ -28,6 +29,7 @@ from common.domain.steps import (
     Step,
     Trim,
 )
+from common.domain.steps.output import MAX_BYTES, OUTPUT
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size
 
@@ -248,7 +250,7 @@ def test_a_text_that_is_no_processing_is_refused_and_raises_nothing_else(text: s
 
 
 def _size_after(text: str, size: Size, given: Format = Format.JPEG) -> Size:
-    return parse(text).check_size(given, size, 1, LIMITS)
+    return check_size(parse(text), given, size, 1, LIMITS)
 
 
 @pytest.mark.parametrize(
@@ -324,10 +326,10 @@ def test_a_size_that_cannot_be_made_is_refused_by_step(text: str, size: Size, sa
 
 def test_all_frames_count_where_the_output_keeps_them() -> None:
     frames = 100
-    assert parse("resize:2000|format:jpeg").check_size(Format.GIF, (1000, 1000), frames, LIMITS) == (2000, 2000)
-    assert parse("resize:2000|frame:1").check_size(Format.GIF, (1000, 1000), frames, LIMITS) == (2000, 2000)
+    assert check_size(parse("resize:2000|format:jpeg"), Format.GIF, (1000, 1000), frames, LIMITS) == (2000, 2000)
+    assert check_size(parse("resize:2000|frame:1"), Format.GIF, (1000, 1000), frames, LIMITS) == (2000, 2000)
     with pytest.raises(InvalidProcessing, match=r"^resize:2000: would make 100 frames of 2000 × 2000 pixels"):
-        parse("resize:2000").check_size(Format.GIF, (1000, 1000), frames, LIMITS)
+        check_size(parse("resize:2000"), Format.GIF, (1000, 1000), frames, LIMITS)
 
 
 def test_a_text_that_would_be_too_long_for_workers_is_refused():

@@ -11,6 +11,7 @@ from typing import Any
 
 from common.domain.processing import Processing
 from common.domain.rendition import FailureCode
+from common.domain.size_limits import check_size, check_step_sizes
 from common.errors import InvalidProcessing, PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header
@@ -53,7 +54,7 @@ def decode(data: bytes, processing: Processing, limits: Limits) -> tuple[Header,
 def checked_header(data: bytes, processing: Processing, limits: Limits) -> Header:
     """Returns the header, if the picture and its result are within the limits."""
     header = read_header(data, limits)
-    processing.check_size(header.kind, header.upright_size, header.frames, limits)
+    check_size(processing, header.kind, header.upright_size, header.frames, limits)
     return header
 
 

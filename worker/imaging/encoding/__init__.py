@@ -13,7 +13,7 @@ from itertools import islice
 
 from PIL import Image
 
-from common.domain.processing import Effort
+from common.domain.encoder_effort import Effort
 from common.formats import Format
 from worker.imaging.decoding.picture import Frame, lack_of_memory_is_told
 from worker.imaging.encoding.avif import write_animated_avif

@@ -8,7 +8,7 @@ from typing import Any
 from PIL import Image
 from pillow_avif import _avif  # type: ignore[import-untyped] # its plugin would need all frames at once
 
-from common.domain.processing import Effort
+from common.domain.encoder_effort import Effort
 from common.formats import Format, Limits
 from common.formats.header import FileBytes
 from common.formats.heif_boxes import Span

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 from PIL import Image, ImageChops
 
-from common.domain.processing import Effort
+from common.domain.encoder_effort import Effort
 from common.formats import Size
 from common.formats.header import Box
 from worker.imaging.decoding.picture import Frame

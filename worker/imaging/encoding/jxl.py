@@ -4,8 +4,7 @@ import io
 
 from PIL import Image
 
-from common.domain.encoder_effort import level_of
-from common.domain.processing import Effort
+from common.domain.encoder_effort import Effort, level_of
 from common.formats import Format
 from worker.imaging.decoding.jxl import codec
 from worker.imaging.decoding.picture import check_memory

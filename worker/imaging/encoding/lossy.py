@@ -8,8 +8,7 @@ from typing import Any
 import pillow_avif  # type: ignore[import-untyped] # noqa: F401 - writes AVIF, which only some builds of Pillow do themselves
 from PIL import Image, ImageFile
 
-from common.domain.encoder_effort import level_of
-from common.domain.processing import Effort
+from common.domain.encoder_effort import Effort, level_of
 from common.domain.quality import FULL_COLOUR_QUALITY
 from common.formats import Format
 from worker.imaging.decoding.picture import check_memory

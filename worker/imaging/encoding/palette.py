@@ -9,7 +9,7 @@ from typing import Any
 
 from PIL import Image, ImageChops
 
-from common.domain.processing import Effort
+from common.domain.encoder_effort import Effort
 from common.formats.header import Box
 from worker.imaging.encoding.frame_differences import above
 

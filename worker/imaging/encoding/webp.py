@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from PIL import Image, ImageChops
 
-from common.domain.processing import Effort
+from common.domain.encoder_effort import Effort
 from common.formats.header import Box
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding.frame_differences import ONE_PIXEL, above, changed_box, distance, share, shown_ms, with_holes

@@ -1,0 +1,67 @@
+"""Checks that a processing keeps a picture within the limits of pixels, after each step and in the output's format."""
+
+from dataclasses import replace
+
+from common.domain.processing import Processing
+from common.domain.step_arguments import MAX_SIDE
+from common.domain.steps import Crop, Resize
+from common.errors import InvalidProcessing
+from common.formats import Format, Limits, Size
+
+
+def check_size(processing: Processing, given: Format, size: Size, frames: int, limits: Limits) -> Size:
+    """Returns the size of the output, for an upload of the given format, size and number of frames.
+
+    Raises InvalidProcessing, which names the step, if that isn't possible or is over a limit."""
+    processing.check_page(given, None)
+    output = processing.output_format(given)
+    if output.traits.is_cleaned:
+        if given is not output:
+            raise InvalidProcessing(f"format:svg: works for an SVG only, not for {given.name}. Choose another format.")
+        return size
+    output_frames = processing.output_frames(given, frames)
+    applied = processing.applied_to(given)
+    size = (
+        _check_drawing(applied, given, size, limits) if given.is_drawn else check_step_sizes(applied, size, output_frames, limits)
+    )
+    max_pixels = (output.traits.max_moving_pixels if output_frames > 1 else None) or output.max_pixels
+    if max(size) > output.max_side or size[0] * size[1] > max_pixels:
+        raise InvalidProcessing(
+            f"format:{output.label}: a side may have {output.max_side} pixels and the whole {max_pixels}, and the "
+            f"picture has {size[0]} × {size[1]}. Make it smaller, or choose another format."
+        )
+    return size
+
+
+def _check_drawing(processing: Processing, given: Format, size: Size, limits: Limits) -> Size:
+    """Checks a vector's steps, like `check_step_sizes`. The limits apply to what is drawn, not to the vector's own size."""
+    framing, rest = processing.split_at_drawing()
+    for step, after in framing.sizes(size):
+        if isinstance(step, Resize | Crop):
+            # A crop may be of any area, since it isn't drawn yet.
+            own = limits if isinstance(step, Resize) else replace(limits, pixels=MAX_SIDE**2, total_pixels=MAX_SIDE**2)
+            check_step_sizes(Processing(steps=(step,)), size, 1, own)
+        size = after
+    if size[0] * size[1] > limits.pixels:
+        raise InvalidProcessing(
+            f"The {given.name} would be drawn with {size[0]} × {size[1]} pixels, and a picture may have "
+            f"{limits.pixels / 1e6:g} megapixels. Begin with a resize, as in resize:800."
+        )
+    return check_step_sizes(rest, size, 1, limits)
+
+
+def check_step_sizes(processing: Processing, size: Size, output_frames: int, limits: Limits) -> Size:
+    """Does what `check_size` does for `output_frames` frames, without the limits of the output's format."""
+    for step, (width, height) in processing.sizes(size):
+        if width > MAX_SIDE or height > MAX_SIDE or width * height > limits.pixels:
+            raise InvalidProcessing(
+                f"{step.canonical}: would make a picture of {width} × {height} pixels; "
+                f"a side may have {MAX_SIDE} and the whole {limits.pixels / 1e6:g} megapixels. Ask for a smaller one."
+            )
+        if width * height * output_frames > limits.total_pixels:
+            raise InvalidProcessing(
+                f"{step.canonical}: would make {output_frames} frames of {width} × {height} pixels; "
+                f"all frames together may have {limits.total_pixels}. Ask for smaller ones."
+            )
+        size = width, height
+    return size

@@ -1,0 +1,70 @@
+"""The steps that describe the output, such as `format` and `quality`. Each sets a field of `Processing`."""
+
+import re
+from collections.abc import Callable
+from typing import Any
+
+from common.domain.encoder_effort import Effort
+from common.domain.step_arguments import within
+from common.errors import InvalidProcessing
+from common.formats import OUTPUTS, Format
+
+# The largest argument of `max-bytes`.
+MAX_BYTES = 9_999_999_999
+MAX_PAGE = 999_999
+
+
+def _format(arguments: list[str]) -> Format:
+    if len(arguments) == 1 and arguments[0] in OUTPUTS:
+        return OUTPUTS[arguments[0]]
+    hint = " format:auto works in links only." if arguments == ["auto"] else ""
+    raise InvalidProcessing(f"takes one of {', '.join(OUTPUTS)}, as in format:webp.{hint}")
+
+
+def _quality(arguments: list[str]) -> int:
+    if len(arguments) != 1 or not re.fullmatch("[0-9]{1,9}", arguments[0]):
+        raise InvalidProcessing("takes a number from 1 to 100, as in quality:80.")
+    return within(int(arguments[0]), "the quality", 1, 100)
+
+
+def _background(arguments: list[str]) -> str:
+    if len(arguments) != 1 or not re.fullmatch("#?[0-9a-f]{6}", arguments[0]):
+        raise InvalidProcessing("takes a colour as RRGGBB, as in background:ffffff.")
+    return arguments[0].removeprefix("#")
+
+
+def _effort(arguments: list[str]) -> Effort:
+    for effort in Effort:
+        if arguments == [effort]:
+            return effort
+    raise InvalidProcessing("takes normal or high, as in effort:high.")
+
+
+def _frame(arguments: list[str]) -> bool:
+    if len(arguments) != 1 or arguments[0].lstrip("0") != "1":
+        raise InvalidProcessing("only the first frame can be chosen, as in frame:1.")
+    return True
+
+
+def _page(arguments: list[str]) -> int:
+    if len(arguments) != 1 or not re.fullmatch("[0-9]{1,9}", arguments[0]):
+        raise InvalidProcessing("takes the number of a PDF's page, counted from 1, as in page:2.")
+    return within(int(arguments[0]), "the page", 1, MAX_PAGE)
+
+
+def _max_bytes(arguments: list[str]) -> int:
+    if len(arguments) != 1 or not re.fullmatch("[0-9]{1,10}", arguments[0]):
+        raise InvalidProcessing("takes a number of bytes, as in max-bytes:50000.")
+    return within(int(arguments[0]), "the number of bytes", 1, MAX_BYTES)
+
+
+# The field of `Processing` that each of them sets, and what reads it. They may be given once, anywhere.
+OUTPUT: dict[str, tuple[str, Callable[[list[str]], Any]]] = {
+    "background": ("background", _background),
+    "format": ("format", _format),
+    "quality": ("quality", _quality),
+    "effort": ("effort", _effort),
+    "frame": ("first_frame", _frame),
+    "max-bytes": ("max_bytes", _max_bytes),
+    "page": ("page", _page),
+}
