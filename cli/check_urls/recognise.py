@@ -6,7 +6,7 @@ from typing import NamedTuple
 from cli.check_urls.access_log import Request
 from common.dialects.cloudinary.url import SIGNATURE
 from common.dialects.imgproxy.info import INFO
-from common.dialects.imgproxy.option_syntax import LONG_NAMES
+from common.dialects.imgproxy.option_names import LONG_NAMES
 from common.dialects.url_parser import CLOUDINARY, PREFIXES, UNSIGNED, UrlParser
 from common.domain.cloudinary import API_VERSION
 from common.domain.source import PREFIX

@@ -10,7 +10,7 @@ from cli.check_urls.trials import ANY_SOURCE, Trial, beginning_of
 from common.config.settings import Settings
 from common.dialects import Original
 from common.dialects.imgix.names import OPT_IN
-from common.dialects.imgproxy import option_syntax as imgproxy_names
+from common.dialects.imgproxy import option_names as imgproxy_names
 from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.dialects.url_parser import CLOUDINARY, NO_CLOUD, ParsedRequest
 from common.domain.image import Upload

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix.names import OPT_IN
-from common.dialects.imgproxy import option_syntax as imgproxy_names
+from common.dialects.imgproxy import option_names as imgproxy_names
 from common.domain.encoder_effort import Effort
 from common.domain.processing import Processing
 from common.domain.steps import STEPS, Crop, Margin, Pad, Resize, Watermark

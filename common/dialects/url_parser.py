@@ -13,7 +13,7 @@ from common.dialects.imgix.query import Query
 from common.dialects.imgix.url import WRONG_SIGNATURE, Signing, proxied_address, read_signing
 from common.dialects.imgix.watermark import read_marks
 from common.dialects.imgproxy.info import INFO
-from common.dialects.imgproxy.steps import as_stored, turned_back
+from common.dialects.stored_orientation import as_stored, turned_back
 from common.dialects.svg_output import CLEANED, drawn, only_scales
 from common.dialects.unsigned_sizes import bounded, within_sizes
 from common.dialects.unsigned_steps import check_unsigned

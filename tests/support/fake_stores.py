@@ -15,9 +15,10 @@ from common.domain.cost import turn_costs
 from common.domain.ids import uuid7
 from common.domain.image import ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
 from common.domain.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
-from common.domain.labels import compared_name, compared_tag, searched_form, searched_words
+from common.domain.labels import compared_name, compared_tag
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Result
+from common.domain.search_text import searched_form, searched_words
 from common.domain.sentinels import HIDDEN_VALIDATOR
 from common.domain.ticket import LATE_UPLOADS, TicketUsage
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture

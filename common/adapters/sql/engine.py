@@ -23,7 +23,8 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_en
 from common.adapters.sql.postgres_connections import Connector
 from common.adapters.sql.postgres_url import read_url
 from common.adapters.sql.sqlite_files import check_version
-from common.domain.labels import compared_name, searched_form
+from common.domain.labels import compared_name
+from common.domain.search_text import searched_form
 from common.errors import Unavailable, WrongConfiguration
 
 # These mean that the program or its data is wrong, so trying again wouldn't help.

@@ -13,8 +13,9 @@ from sqlalchemy import JSON, ColumnElement, LargeBinary, Text, all_, and_, case,
 from sqlalchemy.dialects.postgresql import ARRAY
 
 from common.adapters.sql.paging import written_out
-from common.adapters.sql.rows import IMAGES
-from common.domain.labels import ACCENTS, ACUTE, REPLACED, compared_name, searched_form, searched_words, stacked_marks
+from common.adapters.sql.tables import IMAGES
+from common.domain.labels import compared_name
+from common.domain.search_text import ACCENTS, ACUTE, REPLACED, searched_form, searched_words, stacked_marks
 
 _C = IMAGES.c
 # Common characters whose searched form doesn't depend on their neighbours, as ranges of a regular expression.
@@ -84,10 +85,10 @@ def _replaced(text: ColumnElement[str], replacements: dict[str, str]) -> ColumnE
 def _contains_on_postgres(text: ColumnElement[str], words: Sequence[str]) -> ColumnElement[bool]:
     once = _once(text.collate("C"))
     patterns = all_(literal(["%" + re.sub(r"[%_\\]", r"\\\g<0>", word) + "%" for word in words], ARRAY(Text)))
-    spellings = all_(literal([*map(_any_spelling, words)], ARRAY(Text)))
+    forms = all_(literal([*map(_any_form, words)], ARRAY(Text)))
     found = case(
         (_is_ascii(once, is_postgres=True), func.upper(once, type_=Text).like(patterns)),
-        (~once.regexp_match(not_plain()), once.bool_op("~")(spellings)),
+        (~once.regexp_match(not_plain()), once.bool_op("~")(forms)),
         else_=_searched_on_postgres(once).like(patterns),
     )
     return select(found).scalar_subquery()
@@ -111,7 +112,7 @@ def not_plain() -> str:
     return "[^" + "".join(rf"\u{first:04x}-\u{last:04x}" for first, last in zip(firsts, lasts, strict=True)) + _UNCHANGED + "]"
 
 
-def _any_spelling(word: str) -> str:
+def _any_form(word: str) -> str:
     """Returns a pattern that finds a word in a text that isn't normalized.
 
     The word is in searched form, and the text has only plain characters."""

@@ -12,7 +12,7 @@ from common.dialects.cloudinary.parameters import Parameters, checked_number, pr
 from common.dialects.cloudinary.sizing import Sizing, read_sizing
 from common.dialects.cloudinary.url import Url, delivery_path, is_signed, split
 from common.dialects.imgix import merged
-from common.dialects.imgix.query import on_white
+from common.dialects.values import on_white
 from common.dialects.watermarks import Mark
 from common.domain import processing as grammar
 from common.domain.processing import MAX_STEPS, Processing

@@ -3,8 +3,7 @@
 from fractions import Fraction
 
 from common.dialects.cloudinary.parameters import Parameters, checked_number, rgba
-from common.dialects.imgix.query import number_in
-from common.dialects.imgix.steps import thousandths
+from common.dialects.values import number_in, thousandths
 from common.domain.step_arguments import MAX_SIDE
 from common.domain.steps import (
     Blur,

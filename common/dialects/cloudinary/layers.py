@@ -10,7 +10,7 @@ from urllib.parse import quote, unquote
 from common.dialects.cloudinary.parameters import Parameters
 from common.dialects.cloudinary.sizing import COMPASS, MODES
 from common.dialects.cloudinary.url import without_extension
-from common.dialects.imgix.steps import Length, thousandths
+from common.dialects.values import Length, thousandths
 from common.dialects.watermarks import Mark
 from common.domain.step_arguments import MAX_SIDE, Point, coded
 from common.domain.steps import Step, Text

@@ -8,8 +8,7 @@ from collections.abc import Collection
 from fractions import Fraction
 
 from common.dialects.colour_names import NAMED_COLOURS
-from common.dialects.imgix.query import number_in
-from common.dialects.imgix.steps import Length
+from common.dialects.values import Length, number_in
 from common.domain.step_arguments import MAX_SIDE
 from common.errors import InvalidParameter
 

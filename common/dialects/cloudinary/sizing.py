@@ -5,8 +5,7 @@ from decimal import Decimal
 from fractions import Fraction
 
 from common.dialects.cloudinary.parameters import Parameters
-from common.dialects.imgix.query import number_in
-from common.dialects.imgix.steps import Length, thousandths
+from common.dialects.values import Length, number_in, thousandths
 from common.domain.step_arguments import CENTER, MAX_SIDE, POSITIONS, Point
 from common.domain.steps import Crop, Fit, Pad, Resize, Step
 from common.domain.steps.geometry import DEFAULT_ZOOM

@@ -12,11 +12,36 @@ from functools import partial
 
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix.description import AS_JSON
+from common.dialects.imgix.layout import (
+    _CROPS,
+    _FITS,
+    _FLIPS,
+    _NEAREST_FITS,
+    _STARTS,
+    _SUBJECTS,
+    _USUAL_RADIUS,
+    BLUR_PER_SIGMA,
+    SHARP_PER_AMOUNT,
+    _degrees,
+    _filters,
+    _fit,
+    _known_words,
+    _length,
+    _position,
+    _radii,
+    _ratio,
+    _rect,
+    _side,
+    read_edges,
+    read_face_zoom,
+    read_layout,
+)
 from common.dialects.imgix.names import is_ignored, is_refused
-from common.dialects.imgix.query import Query, number_in
-from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Length, Span, read_edges, steps_for, thousandths
+from common.dialects.imgix.query import Query
+from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Span, steps_for
 from common.dialects.imgix.text import read_text_steps
 from common.dialects.imgix.watermark import read_marks
+from common.dialects.values import Length, number_in, thousandths
 from common.domain.encoder_effort import Effort
 from common.domain.link import parse_linked
 from common.domain.processing import MAX_STEPS, Processing, resolve
@@ -29,8 +54,6 @@ from common.formats import OUTPUTS, Format
 
 # The quality that `auto=compress` stands for.
 COMPRESSED_QUALITY = 45
-# imgix doesn't say what its numbers measure, so these are estimates: `blur` for a sigma of 1 pixel, and `sharp` for an amount of 1.
-BLUR_PER_SIGMA, SHARP_PER_AMOUNT = 5, 20
 
 _FORMATS = OUTPUTS | {
     "jpg": Format.JPEG,
@@ -40,14 +63,7 @@ _FORMATS = OUTPUTS | {
     "tif": Format.TIFF,
 }
 _OTHER_FORMATS = ("jp2", "jxr", "mp4", "webm", "blurhash", "spritesheet")
-_FITS = ("clip", "max", "crop", "min", "scale", "fill", "fillmax")
-_NEAREST_FITS = {"clamp": "fill", "facearea": "crop"}
 _ENLARGING_FITS = {"max": "clip", "min": "crop", "fillmax": "fill"}
-_SUBJECTS = ("faces", "face", "entropy", "edges", "auto")
-_CROPS = ("top", "bottom", "left", "right", "center", "centre", "middle", "focalpoint", *_SUBJECTS)
-_FLIPS: dict[str, tuple[Step, ...]] = {"h": (Mirror(),), "v": (Flip(),), "hv": (Mirror(), Flip()), "vh": (Mirror(), Flip())}
-_STARTS = {"left": 0, "center": 1, "right": 2}, {"top": 0, "middle": 1, "center": 1, "bottom": 2}
-_USUAL_RADIUS = Length(Fraction(1, 5), is_relative=True)
 
 
 def is_signed(token: str, signature: str, path_and_query: str) -> bool:
@@ -69,9 +85,9 @@ def parse(
     marks, texts = read_marks(given), read_text_steps(given)
     _refuse_unsupported(given.rest)
     edges = read_edges(given)
-    face_zoom = _face_zoom(given)
+    face_zoom = read_face_zoom(given)
     ignored = [name for name, value in (given.rest | dropped).items() if value and is_ignored(name, value)]
-    layout = _layout(given, edges, face_zoom, ignored)
+    layout = read_layout(given, edges, face_zoom, ignored)
     ignored += ["fit=facearea without a shape"] if face_zoom and not (layout.ratio or (layout.width and layout.height)) else []
     ignored += ["trim with a size that depends on it"] if edges.trim and not layout.can_trim else []
     auto = given.words("auto")
@@ -141,134 +157,6 @@ def _refuse_unsupported(given: Mapping[str, str]) -> None:
                 names.append("".join(char if char.isprintable() else "?" for char in name[:40]))
     if names:
         raise UnsupportedOptions(names)
-
-
-def _layout(given: Query, edges: Edges, face_zoom: Decimal | None, ignored: list[str]) -> Layout:
-    """Adds to `ignored` what is only approximated."""
-    fit, crops = _fit(given, ignored), _known_words(given, "crop", _CROPS, ignored)
-    fit = _NEAREST_FITS.get(fit, fit)
-    ratio, zoom = _ratio(given), given.number("fp-z", 0, 100, "2") or Fraction(1)
-    return Layout(
-        rect=_rect(given),
-        width=_side(given, "w"),
-        height=_side(given, "h"),
-        dpr=given.number("dpr", 0, 10, "2") or Fraction(1),
-        ratio=ratio if fit in (*CUTS, *PADS) else None,
-        fit=fit,
-        position=_position(given, crops),
-        # The subject is always found, so what follows it in the list is never needed.
-        finds_subject=bool(face_zoom) or any(word in _SUBJECTS for word in crops[:1]),
-        face_zoom=face_zoom,
-        zoom=zoom if fit in CUTS and crops[:1] == ["focalpoint"] else Fraction(1),
-        flips=_FLIPS.get(given.choice("flip", _FLIPS), ()),
-        degrees=_degrees(given),
-        pivots=given.choice("rot-type", ("straighten", "pivot")) == "pivot",
-        filters=_filters(given),
-        radii=_radii(given),
-        edges=edges,
-    )
-
-
-def _face_zoom(given: Query) -> Decimal | None:
-    """Returns the zoom of `fit=facearea`, or None for another fit. As at imgix, the face fills the picture without `facepad`."""
-    fits = (word.strip() for word in given.rest.get("fit", "").lower().split(","))
-    if next((word for word in fits if word in (*_FITS, *_NEAREST_FITS)), "") != "facearea":
-        return None
-    # No value is refused: a page gets its picture with the nearest zoom.
-    return thousandths(min(max(number_in(given.text("facepad").lower()) or Fraction(1), Fraction(1)), Fraction(10)))
-
-
-def _fit(given: Query, ignored: list[str]) -> str:
-    """A second word is imgix's fallback for `facearea`."""
-    words = _known_words(given, "fit", (*_FITS, *_NEAREST_FITS), ignored) or ["clip"]
-    ignored += ["fit=clamp"] if words[0] == "clamp" else []
-    return words[0]
-
-
-def _known_words(given: Query, name: str, known: Collection[str], ignored: list[str]) -> list[str]:
-    """Pages send words that imgix doesn't know either, such as `crop=true`, and still get their picture there."""
-    words = given.words(name)
-    ignored += [f"an unknown value of {name}"] if any(word not in known for word in words) else []
-    return [word for word in words if word in known]
-
-
-def _length(text: str) -> Length | None:
-    """Between 0 and 1, a number is a fraction of a side. So is 1.0, but 1 is a pixel."""
-    number = number_in(text)
-    return None if number is None else Length(number, is_relative=0 < number < 1 or (number == 1 and "." in text))
-
-
-def _side(given: Query, name: str) -> Length | None:
-    length = _length(given.text(name).lower() or "0")
-    if length is None or length.number < 0:
-        raise InvalidParameter(name, f"takes pixels, or a fraction of the original, as in {name}=400 or {name}=0.5")
-    return length if length.number else None
-
-
-def _ratio(given: Query) -> Fraction | None:
-    if not (text := given.text("ar").lower()):
-        return None
-    sides = [number_in(side.strip(" ")) for side in re.split("[:x,/]", text, maxsplit=2)]
-    across, down, *more = [*sides, Fraction(1)]
-    if len(more) > 1 or not (across and down and down > 0 and Fraction(1, 10_000) <= across / down <= 10_000):
-        raise InvalidParameter("ar", "takes the ratio of width to height, as in ar=16:9")
-    return across / down
-
-
-def _rect(given: Query) -> tuple[Span, Span] | None:
-    if not (words := given.words("rect")):
-        return None
-    spans = []
-    for starts, start, length in zip(_STARTS, words, words[2:], strict=False):
-        at, size = Fraction(starts[start], 2) if start in starts else _length(start), _length("1.0" if length == "full" else length)
-        if at is not None and size and size.number > 0:
-            spans.append(Span(at, size))
-    if len(words) != 4 or len(spans) != 2:
-        raise InvalidParameter("rect", "takes x, y, width and height, as in rect=10,20,400,300 or rect=center,top,0.5,full")
-    return spans[0], spans[1]
-
-
-def _position(given: Query, crops: list[str]) -> Point | None:
-    x, y = given.number("fp-x", 0, 1, "0.3"), given.number("fp-y", 0, 1, "0.7")
-    if crops[:1] == ["focalpoint"]:
-        if x is None and y is None:
-            return None
-        return CENTER[0] if x is None else thousandths(x), CENTER[1] if y is None else thousandths(y)
-    sides = [next((word for word in crops if word in axis), "") for axis in (("top", "bottom"), ("left", "right"))]
-    return POSITIONS["-".join(filter(None, sides)) or "center"] if crops else None
-
-
-def _degrees(given: Query) -> int:
-    """Returns the angle clockwise. imgix turns anticlockwise."""
-    angle = given.number("rot", -360, 360, "90") or 0
-    if angle % 90:
-        raise InvalidParameter("rot", "takes a right angle: 0, 90, 180 or 270")
-    return int(-angle % 360)
-
-
-def _filters(given: Query) -> tuple[Step, ...]:
-    steps: list[Step] = []
-    for name, step in ("bri", Brightness), ("con", Contrast), ("sat", Saturation):
-        if amount := thousandths(given.number(name, -100, 100, "20") or Fraction(0)):
-            steps.append(Grayscale() if step is Saturation and amount == -100 else step(amount=amount))
-    minimum = Fraction(1, 10)
-    if sharp := given.number("sharp", 0, 100, "20"):
-        steps.append(Sharpen(amount=thousandths(max(minimum, sharp / SHARP_PER_AMOUNT))))
-    if blur := given.number("blur", 0, 2000, "50"):
-        steps.append(Blur(amount=thousandths(min(max(minimum, blur / BLUR_PER_SIGMA), Fraction(100)))))
-    if (side := round(given.number("px", 0, 1000, "10") or 0)) > 1:
-        steps.append(Pixelate(side=side))
-    return tuple(steps)
-
-
-def _radii(given: Query) -> tuple[Length, ...]:
-    words, is_masked = given.words("corner-radius"), given.text("mask").lower() == "corners"
-    radii = [radius for radius in map(_length, words[:4]) if radius and radius.number >= 0]
-    if len(radii) != len(words) or len(radii) not in (0, 1, 4):
-        raise InvalidParameter("corner-radius", "takes one radius, or four from the top left on, as in corner-radius=20,20,0,0")
-    if any(radius.number for radius in radii):
-        return tuple(radii * (4 // len(radii)))
-    return (_USUAL_RADIUS,) * 4 if is_masked and len(radii) < 4 else ()
 
 
 def _output(given: Query, layout: Layout, ignored: list[str]) -> Processing:

@@ -5,7 +5,7 @@ Parameters have a fixed order of steps, and fewer options. So a result is only a
 
 from decimal import Decimal
 
-from common.dialects.imgix import BLUR_PER_SIGMA, SHARP_PER_AMOUNT
+from common.dialects.imgix.layout import BLUR_PER_SIGMA, SHARP_PER_AMOUNT
 from common.domain.processing import Processing
 from common.domain.step_arguments import CENTER, POSITIONS, plain
 from common.domain.steps import (

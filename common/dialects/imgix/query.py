@@ -8,24 +8,13 @@ from urllib.parse import unquote, unquote_plus
 
 from common.dialects.colour_names import NAMED_COLOURS
 from common.dialects.imgix.names import ALIASES, OPT_IN, is_of_mark, is_placeholder
+from common.dialects.values import number_in, on_white
 from common.errors import InvalidParameter
 
 MAX_QUERY = 8_192
 MAX_PARAMETERS = 100
 
-# Browsers compute these numbers, so they may look like 0.30000000000000004 or 1e-7.
-_NUMBER = re.compile(r"[+-]?([0-9]{1,12}(\.[0-9]{0,24})?|\.[0-9]{1,24})(e-[0-9]{1,2})?")
 _COLOUR = re.compile(r"#?([0-9a-f]{3,4}|[0-9a-f]{6}|[0-9a-f]{8})")
-
-
-def number_in(text: str) -> Fraction | None:
-    return Fraction(text) if _NUMBER.fullmatch(text) else None
-
-
-def on_white(rgba: str) -> str | None:
-    """Returns RRGGBB, or None for a transparent colour. A background is opaque, so a translucent colour is mixed with white."""
-    *levels, alpha = bytes.fromhex(rgba)
-    return bytes(255 - round((255 - level) * alpha / 255) for level in levels).hex() if alpha else None
 
 
 class Query:

@@ -1,10 +1,6 @@
 """Turns imgix's parameters into steps for one picture.
 
 The picture is always cut to `rect`, trimmed, resized, flipped, turned, filtered, padded, and gets its corners.
-
-Reads imgix's parameters for the edges of a picture: `trim`, `pad`, `max-w` and `max-h`.
-
-A value that makes no sense stays in the query, so it is ignored and `check-urls` lists it.
 """
 
 from dataclasses import dataclass
@@ -12,23 +8,13 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import NamedTuple
 
-from common.dialects.imgix.query import Query, number_in
-from common.domain.step_arguments import CENTER, MAX_SIDE, Point, plain
+from common.dialects.values import Length, thousandths
+from common.domain.step_arguments import CENTER, MAX_SIDE, Point
 from common.domain.steps import Corners, Crop, Fit, Margin, Pad, Resize, Rotate, Step, Trim
 from common.formats import Size
 
 CUTS, PADS, NEVER_ENLARGES = ("crop", "min"), ("fill", "fillmax"), ("max", "min", "fillmax")
 _HALF = Fraction(1, 2)
-
-
-class Length(NamedTuple):
-    """In pixels, or as a fraction of a side."""
-
-    number: Fraction
-    is_relative: bool = False
-
-    def of(self, side: int) -> Fraction:
-        return self.number * side if self.is_relative else self.number
 
 
 class Span(NamedTuple):
@@ -137,11 +123,6 @@ def steps_for(layout: Layout, size: Size, focus: Point | None) -> list[Step]:
     return steps
 
 
-def thousandths(number: Fraction) -> Decimal:
-    """Rounds to the three decimals that steps take."""
-    return Decimal(plain(Decimal(round(number * 1000)) / 1000))
-
-
 def _box(layout: Layout, size: Size) -> tuple[int | None, int | None]:
     """Returns the width and the height that are asked for, in pixels."""
     width = layout.width.of(size[0]) * layout.dpr if layout.width else None
@@ -203,36 +184,3 @@ def _focus_in(crop: Crop, size: Size, focus: Point) -> Point:
 
 def _pixels(length: Fraction) -> int:
     return max(1, int(length + _HALF))
-
-
-def read_edges(given: Query) -> Edges:
-    trim = _trim(given)
-    around = (_number(given, "trim-pad") if trim else None) or 0
-    every = _number(given, "pad") or Fraction(0)
-    sides = (_number(given, f"pad-{side}") for side in ("top", "right", "bottom", "left"))
-    return Edges(
-        trim=trim,
-        padding=tuple(around + (every if side is None else side) for side in sides),
-        max_width=_number(given, "max-w"),
-        max_height=_number(given, "max-h"),
-    )
-
-
-def _trim(given: Query) -> Trim | None:
-    kind = given.rest.get("trim", "").lower()
-    if kind not in ("auto", "color"):
-        return None
-    given.text("trim")
-    return (
-        Trim.parse([])
-        if kind == "auto"
-        else Trim(amount=thousandths(min(_number(given, "trim-tol") or Fraction(0), Fraction(255))))
-    )
-
-
-def _number(given: Query, name: str) -> Fraction | None:
-    number = number_in(given.rest.get(name, ""))
-    if number is None or not 0 <= number <= MAX_SIDE:
-        return None
-    given.text(name)
-    return number

@@ -2,8 +2,8 @@
 
 from fractions import Fraction
 
-from common.dialects.imgix.query import Query, number_in
-from common.dialects.imgix.steps import thousandths
+from common.dialects.imgix.query import Query
+from common.dialects.values import number_in, thousandths
 from common.domain.step_arguments import MAX_SIDE, coded
 from common.domain.steps import Text
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions

@@ -4,7 +4,8 @@ import re
 from fractions import Fraction
 from urllib.parse import quote
 
-from common.dialects.imgix.query import Query, number_in
+from common.dialects.imgix.query import Query
+from common.dialects.values import number_in
 from common.dialects.watermarks import Mark
 from common.domain.steps.placement import MAX_MARK_SIDE, Align, Extent, Place, Placement
 from common.errors import InvalidParameter

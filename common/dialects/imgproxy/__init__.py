@@ -17,8 +17,9 @@ from urllib.parse import quote, unquote_to_bytes
 
 from common.dialects import UrlOptions
 from common.dialects.imgproxy.info import read_info
+from common.dialects.imgproxy.option_names import LONG_NAMES
 from common.dialects.imgproxy.option_parser import Presets, read_options, read_presets
-from common.dialects.imgproxy.option_syntax import LONG_NAMES, from_base64
+from common.dialects.imgproxy.option_syntax import from_base64
 from common.dialects.imgproxy.steps import ignored_with_trim, impossible_with_trim, processing_of
 from common.dialects.imgproxy.watermark import marks_of
 from common.domain.processing import Processing

@@ -8,7 +8,7 @@ from itertools import dropwhile, islice
 from typing import Any
 from urllib.parse import unquote
 
-from common.dialects.imgproxy import option_syntax as names
+from common.dialects.imgproxy import option_names as names
 from common.dialects.imgproxy.gravity import ANCHORS, Axis, Gravity
 from common.dialects.imgproxy.option_syntax import LARGEST, colour, factor, flag, from_base64, number, padded, whole
 from common.dialects.imgproxy.options import Options

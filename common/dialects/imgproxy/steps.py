@@ -1,7 +1,4 @@
-"""Writes the steps that make what imgproxy would make of a picture.
-
-Undoes EXIF's orientation, for imgproxy's `auto_rotate:0`. Workers always begin with the upright picture.
-"""
+"""Writes the steps that make what imgproxy would make of a picture."""
 
 from dataclasses import replace
 
@@ -10,10 +7,8 @@ from common.dialects.imgproxy.geometry import Layout, Margins, box_of, layout_of
 from common.dialects.imgproxy.gravity import Anchor, Axis, Gravity
 from common.dialects.imgproxy.options import LEAST_BLUR, LEAST_SHARPEN, Options
 from common.domain.processing import Processing, parse
-from common.domain.steps import Mirror, Rotate
 from common.domain.steps.output import MAX_BYTES
 from common.formats import Format, Size
-from common.formats.header import upright
 
 # imgproxy keeps only these formats, if the URL names none.
 _UNCHANGED_FORMATS = (Format.JPEG, Format.PNG, Format.GIF)
@@ -179,31 +174,3 @@ def _size(size: Size) -> str:
 
 def _position(gravity: Gravity) -> str:
     return "auto" if gravity.is_smart else f"{gravity.x.fraction:.3f}x{gravity.y.fraction:.3f}"
-
-
-# From upright to stored: whether to mirror, and then the degrees clockwise. Source: EXIF 2.32, 4.6.4 (orientation).
-_WAY_BACK = {2: (True, 0), 3: (False, 180), 4: (True, 180), 5: (True, 270), 6: (False, 270), 7: (True, 90), 8: (False, 90)}
-
-
-def as_stored(original: Original) -> Original:
-    """Returns the picture's size and focus after its orientation is undone."""
-    if original.orientation == 1:
-        return original
-    is_mirrored, degrees = _WAY_BACK[original.orientation]
-    if focus := original.focus:
-        focus = (1 - focus[0], focus[1]) if is_mirrored else focus
-        for _ in range(degrees // 90):
-            focus = 1 - focus[1], focus[0]
-    return replace(original, size=upright(original.size, original.orientation), focus=focus, orientation=1)
-
-
-def turned_back(processing: Processing, orientation: int) -> Processing:
-    """Puts the steps that undo the orientation first. Raises InvalidProcessing if that makes the processing too long."""
-    if orientation == 1:
-        return processing
-    is_mirrored, degrees = _WAY_BACK[orientation]
-    turns = *[Mirror()] * is_mirrored, *[Rotate(degrees=degrees)] * bool(degrees)
-    turned = replace(processing, steps=(*turns, *processing.steps))
-    # Workers parse the text, with a format that may be picked later.
-    parse(replace(turned, format=Format.AVIF).canonical)
-    return turned

@@ -12,7 +12,7 @@ from PIL import Image
 
 from common.dialects import Original
 from common.dialects.canonical import canonical
-from common.dialects.imgproxy import Config, is_signed, option_syntax, parse
+from common.dialects.imgproxy import Config, is_signed, option_names, parse
 from common.domain import processing
 from common.domain.size_limits import check_step_sizes
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
@@ -295,7 +295,7 @@ def test_any_path_gives_steps_that_fit_or_a_clear_refusal():
     numbers = ("0", "1", "1", "2", "7", "90", "270", "5000", "0.5", "0.000001", "999999999", "9" * 18, "-3", "")
     words = ("fill", "fill-down", "force", "auto", "sm", "fp", "soea", "png", "fff", "loop", "1e308", "é\ud800", "%", "\0", "|")
     starts = [
-        *option_syntax.SUPPORTED,
+        *option_names.SUPPORTED,
         *("rs:fill", "rs:fill-down", "rs:force", "rs:auto", "g:fp", "g:soea", "ex:1:no") * 5,
         "wm",
         "ar",

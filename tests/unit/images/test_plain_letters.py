@@ -4,7 +4,7 @@ import re
 import unicodedata
 
 from common.adapters.sql.search import not_plain, plain_letters
-from common.domain.labels import searched_form
+from common.domain.search_text import searched_form
 
 
 def test_each_plain_character_has_one_form_whatever_its_neighbours():

@@ -11,19 +11,20 @@ from typing import Any
 
 from common.domain.processing import Processing
 from common.domain.rendition import FailureCode
-from common.domain.size_limits import check_size, check_step_sizes
+from common.domain.size_limits import check_size
 from common.errors import InvalidProcessing, PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header
 from common.formats.header import Header
 from common.formats.jpeg import JpegHeader
 from worker.imaging.decoding.bmp import decode_bmp
+from worker.imaging.decoding.damage import Damaged
 from worker.imaging.decoding.gif import decode_gif
 from worker.imaging.decoding.heif import decode_heif
 from worker.imaging.decoding.ico import decode_ico
 from worker.imaging.decoding.jpeg import decode_jpeg
 from worker.imaging.decoding.jxl import decode_jxl
-from worker.imaging.decoding.picture import Damaged, Frame
+from worker.imaging.decoding.picture import Frame
 from worker.imaging.decoding.png import decode_png
 from worker.imaging.decoding.tiff import decode_tiff
 from worker.imaging.decoding.webp import decode_webp

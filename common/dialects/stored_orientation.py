@@ -1,0 +1,36 @@
+"""Undoes EXIF's orientation, for imgproxy's `auto_rotate:0` and Cloudinary's `a_ignore`. Workers begin with the upright picture."""
+
+from dataclasses import replace
+
+from common.dialects import Original
+from common.domain.processing import Processing, parse
+from common.domain.steps import Mirror, Rotate
+from common.formats import Format
+from common.formats.header import upright
+
+# From upright to stored: whether to mirror, and then the degrees clockwise. Source: EXIF 2.32, 4.6.4 (orientation).
+_WAY_BACK = {2: (True, 0), 3: (False, 180), 4: (True, 180), 5: (True, 270), 6: (False, 270), 7: (True, 90), 8: (False, 90)}
+
+
+def as_stored(original: Original) -> Original:
+    """Returns the picture's size and focus after its orientation is undone."""
+    if original.orientation == 1:
+        return original
+    is_mirrored, degrees = _WAY_BACK[original.orientation]
+    if focus := original.focus:
+        focus = (1 - focus[0], focus[1]) if is_mirrored else focus
+        for _ in range(degrees // 90):
+            focus = 1 - focus[1], focus[0]
+    return replace(original, size=upright(original.size, original.orientation), focus=focus, orientation=1)
+
+
+def turned_back(processing: Processing, orientation: int) -> Processing:
+    """Puts the steps that undo the orientation first. Raises InvalidProcessing if that makes the processing too long."""
+    if orientation == 1:
+        return processing
+    is_mirrored, degrees = _WAY_BACK[orientation]
+    turns = *[Mirror()] * is_mirrored, *[Rotate(degrees=degrees)] * bool(degrees)
+    turned = replace(processing, steps=(*turns, *processing.steps))
+    # Workers parse the text, with a format that may be picked later.
+    parse(replace(turned, format=Format.AVIF).canonical)
+    return turned

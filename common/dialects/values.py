@@ -1,0 +1,36 @@
+"""The numbers, lengths and colours that imgix's and Cloudinary's parameters have in common."""
+
+import re
+from decimal import Decimal
+from fractions import Fraction
+from typing import NamedTuple
+
+from common.domain.step_arguments import plain
+
+# Browsers compute these numbers, so they may look like 0.30000000000000004 or 1e-7.
+_NUMBER = re.compile(r"[+-]?([0-9]{1,12}(\.[0-9]{0,24})?|\.[0-9]{1,24})(e-[0-9]{1,2})?")
+
+
+def number_in(text: str) -> Fraction | None:
+    return Fraction(text) if _NUMBER.fullmatch(text) else None
+
+
+def on_white(rgba: str) -> str | None:
+    """Returns RRGGBB, or None for a transparent colour. A background is opaque, so a translucent colour is mixed with white."""
+    *levels, alpha = bytes.fromhex(rgba)
+    return bytes(255 - round((255 - level) * alpha / 255) for level in levels).hex() if alpha else None
+
+
+class Length(NamedTuple):
+    """In pixels, or as a fraction of a side."""
+
+    number: Fraction
+    is_relative: bool = False
+
+    def of(self, side: int) -> Fraction:
+        return self.number * side if self.is_relative else self.number
+
+
+def thousandths(number: Fraction) -> Decimal:
+    """Rounds to the three decimals that steps take."""
+    return Decimal(plain(Decimal(round(number * 1000)) / 1000))
