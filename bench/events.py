@@ -21,7 +21,7 @@ from rich.table import Table
 
 from bench.results import show, write_results
 from bench.running import Running, rss_bytes, running
-from common.adapters.redis.status_cache import CHANNEL
+from common.adapters.redis.notifier import CHANNEL
 from common.domain.job import Job
 from common.domain.rendition import Result
 from common.ports import Stores

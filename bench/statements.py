@@ -15,7 +15,7 @@ from sqlalchemy import bindparam, select
 from bench.results import show
 from bench.services import own_names
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import IMAGES
+from common.adapters.sql.tables import IMAGES
 from common.config.settings import load
 
 TURNS, READS = 9, 200

@@ -22,7 +22,7 @@ from bench import installed, processes
 from bench.accounts import ACCOUNTS, by_zipf, own_accounts
 from bench.running import Running, cpu_seconds_by_process, running, stopped_by_signals
 from bench.services import own_names, server_processes
-from common.adapters.redis.status_cache import CHANNEL
+from common.adapters.redis.notifier import CHANNEL
 from common.config.settings import Settings, load
 from common.runtime.connections import DIRECT
 from tests.support.direct_uploads import UPLOADS, announcement

@@ -16,8 +16,8 @@ from uvicorn.supervisors import Multiprocess
 from cli.running import scratch_folder
 from common.config.settings import Settings
 from common.errors import NotMigrated, Unavailable
-from common.observability.loop_errors import log_loop_error
-from common.observability.telemetry import configure_logging, log
+from common.observability.log_output import configure_logging, log_loop_error
+from common.observability.telemetry import log
 from common.observability.tracing import exporting
 from common.runtime.connections import is_loopback
 from common.runtime.freed_memory import releasing_freed_memory

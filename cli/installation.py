@@ -57,9 +57,9 @@ def served_folder() -> Path | None:
 
 def configure_logging(level: str, form: Literal["auto", "json", "text"]) -> None:
     """Imports the libraries for logging and metrics, which the help doesn't need, and sets up logging."""
-    from common.observability import telemetry
+    from common.observability import log_output
 
-    telemetry.configure_logging(level, form)
+    log_output.configure_logging(level, form)
 
 
 def quiet_settings(data: Path | None) -> "Settings":

@@ -18,7 +18,7 @@ import uvloop
 
 from cli.installation import configure_logging
 from cli.messages import FORESEEN
-from common.observability.loop_errors import log_loop_error
+from common.observability.log_output import log_loop_error
 from common.observability.tracing import exporting
 
 PREFIX = "image-processor-"

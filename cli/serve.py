@@ -34,7 +34,8 @@ from common.adapters.sql.sqlite_files import find_damage, has_log
 from common.config.links import DEVELOPMENT_LINK_KEY
 from common.config.settings import Settings, warn_of_overridden
 from common.errors import Full, Unavailable, WrongConfiguration
-from common.observability.telemetry import configure_logging, log
+from common.observability.log_output import configure_logging
+from common.observability.telemetry import log
 from common.ports import Ports
 from common.wiring import migrate_with_copy
 

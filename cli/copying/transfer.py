@@ -25,7 +25,7 @@ from cli.embedded.settings import LOCK
 from cli.messages import RequestFailed, counted, printable
 from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.snapshot import Snapshot, StoredObject, open_snapshot
-from common.adapters.sql.transfer import Target, open_target
+from common.adapters.sql.transfer import TransferTarget, open_target
 from common.config.settings import Settings, load
 from common.config.storage import SHARED_BUCKET
 from common.domain.variant import VariantId
@@ -109,7 +109,7 @@ async def _transfer(settings: Settings, data: Path, snapshot: Snapshot, fingerpr
     typer.echo(f"Transferred {counted(snapshot.count_images(), 'image')}. Rows: {rows}.")
 
 
-async def _check_is_empty(target: Target) -> None:
+async def _check_is_empty(target: TransferTarget) -> None:
     if tables := await target.tables_with_rows():
         raise WrongConfiguration("POSTGRES_URL", f"this database has other data ({', '.join(tables)}). Transfer to a new one")
 

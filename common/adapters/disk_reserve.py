@@ -28,12 +28,12 @@ class ReservingBlobStore:
 
     async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
         size_bytes = len(source) if isinstance(source, bytes) else _size_of(source)
-        with self._room_for(size_bytes, is_accepted=bucket is Bucket.PROCESSED and durable):
+        with self._space_for(size_bytes, is_accepted=bucket is Bucket.PROCESSED and durable):
             await self._blobs.put(bucket, key, source, content_type, durable=durable)
 
     async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str) -> None:
         size_bytes = (await self._blobs.head(bucket, source_key, 1)).size_bytes if self._is_on_disk else 0
-        with self._room_for(size_bytes, is_accepted=False):
+        with self._space_for(size_bytes, is_accepted=False):
             await self._blobs.copy(bucket, source_key, key, content_type)
 
     async def check(self) -> None:
@@ -48,7 +48,7 @@ class ReservingBlobStore:
         return getattr(self._blobs, name)
 
     @contextmanager
-    def _room_for(self, size_bytes: int, *, is_accepted: bool) -> Iterator[None]:
+    def _space_for(self, size_bytes: int, *, is_accepted: bool) -> Iterator[None]:
         """Counts the object until it is written, so that concurrent writes don't share the same room."""
         size_bytes = size_bytes if self._is_on_disk else 0
         self._require(self._writing_bytes + size_bytes, is_accepted=is_accepted)

@@ -19,7 +19,7 @@ from common.domain.message import JobMessage, dead_letter_headers, encode
 from common.errors import Unavailable
 from common.ports.broker import Delivery
 from common.ports.render_calls import AnyReply, AnyRequest, MeasureReply, MeasureRequest, RenderHandler, RenderReply, RenderRequest
-from common.ports.selection_store import HANDOVER_BYTES
+from common.ports.selection_store import MAX_SELECTION_BYTES
 from common.ports.status_cache import CACHED_SECONDS
 from common.runtime.waiters import Waiters
 
@@ -230,11 +230,11 @@ class SelectionBudget:
 
 
 class MemorySelectionStore:
-    def __init__(self, max_bytes: int = HANDOVER_BYTES) -> None:
-        self._room = SelectionBudget(max_bytes)
+    def __init__(self, max_bytes: int = MAX_SELECTION_BYTES) -> None:
+        self._budget = SelectionBudget(max_bytes)
 
     async def put(self, key: str, content: bytes, seconds: float) -> bool:
-        return bool(content) and self._room.reserve(key, len(content), seconds, content)
+        return bool(content) and self._budget.reserve(key, len(content), seconds, content)
 
     async def read(self, key: str) -> bytes | None:
-        return self._room.content(key)
+        return self._budget.content(key)

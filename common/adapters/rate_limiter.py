@@ -26,10 +26,10 @@ class WindowRateLimiter:
             raise await self._refusal(caller)
 
     async def _refusal(self, caller: str) -> RateLimited:
-        room = await self._strategy.get_window_stats(self._rate, caller)
-        if room.reset_time <= time.time():
+        window = await self._strategy.get_window_stats(self._rate, caller)
+        if window.reset_time <= time.time():
             # In a window's first millisecond, the library returns 0 instead of the window's length.
             await asyncio.sleep(0.002)
-            room = await self._strategy.get_window_stats(self._rate, caller)
-        seconds = max(0.0, room.reset_time - time.time())
+            window = await self._strategy.get_window_stats(self._rate, caller)
+        seconds = max(0.0, window.reset_time - time.time())
         return RateLimited(self._rate.amount, self._rate.get_expiry(), int(seconds) + 1)

@@ -1,10 +1,9 @@
 """Runs blocking calls in threads."""
 
 import asyncio
-import time
 from collections.abc import Callable
 from concurrent.futures import Executor
-from typing import Generic, TypeVar
+from typing import TypeVar
 
 T = TypeVar("T")
 
@@ -29,18 +28,3 @@ async def wait_to_end(running: asyncio.Future[T]) -> T:
         # Otherwise the event loop would log the exception as never retrieved.
         running.exception()
         raise
-
-
-class Timed(Generic[T]):
-    """A call that notes how much CPU time its thread took, also if it raises."""
-
-    def __init__(self, call: Callable[[], T]) -> None:
-        self._call = call
-        self.cpu_seconds = 0.0
-
-    def __call__(self) -> T:
-        began = time.thread_time()
-        try:
-            return self._call()
-        finally:
-            self.cpu_seconds = time.thread_time() - began

@@ -65,7 +65,7 @@ class OnePreset(BaseModel, extra="forbid", frozen=True, defer_build=True, coerce
             raise ValueError("must be the name of a folder, as in visitors") from None
 
     @model_validator(mode="after")
-    def _strangers_have_a_folder(self) -> Self:
+    def _visitors_have_a_folder(self) -> Self:
         if self.unsigned and self.folder == "":
             raise ValueError("folder: unsigned uploads need a folder of their own, as in visitors")
         return self

@@ -1,12 +1,10 @@
-"""Logging and metrics. Logs never contain a token, a secret or a picture's bytes, and metrics have no ids in their labels."""
+"""The metrics and the logger. Logs never contain a token, a secret or a picture's bytes, and metrics' labels have no ids."""
 
-import logging
 import math
-import sys
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from typing import Any, Literal, TextIO, TypeVar
+from typing import TypeVar
 
 from prometheus_client import Counter, Gauge, Histogram
 
@@ -18,8 +16,6 @@ from common.runtime.lazy_imports import without_extras
 
 with without_extras("structlog"):
     import structlog
-
-    from common.observability.json_line import JsonLine
 
 NAME = "image_processor"
 log: structlog.stdlib.BoundLogger = structlog.get_logger(NAME)
@@ -244,41 +240,6 @@ _from_zero(DELIVERIES, "hand-back", "defer")
 _from_zero(DISPATCHED, "put-off")
 _from_zero(RETRIES, FailureCode.TIME_LIMIT, FailureCode.MEMORY_LIMIT)
 
-# These libraries would repeat with a traceback what the adapters log in one line, or log the content of rows and pictures.
-QUIETENED = {
-    "aio_pika": logging.CRITICAL,
-    "aiokafka": logging.CRITICAL,
-    "aiormq": logging.CRITICAL,
-    "aiohttp": logging.WARNING,
-    "aiosqlite": logging.WARNING,
-    "alembic": logging.WARNING,
-    "asyncio": logging.WARNING,
-    "botocore": logging.WARNING,
-    "httpcore": logging.WARNING,
-    "httpx": logging.WARNING,
-    "opentelemetry": logging.WARNING,
-    "PIL": logging.WARNING,
-    "sqlalchemy": logging.WARNING,
-    "urllib3": logging.ERROR,
-    "uvicorn": logging.WARNING,
-}
-
-
-class _Lines:
-    """Writes lines. Like the standard library's handlers, it ignores errors: a closed terminal must not stop any work."""
-
-    def __init__(self, stream: TextIO) -> None:
-        self._stream = stream
-
-    def msg(self, line: str) -> None:
-        try:
-            self._stream.write(line + "\n")
-            self._stream.flush()
-        except (OSError, ValueError):
-            pass
-
-    debug = info = warning = error = critical = msg
-
 
 def count_source_from_zero(name: str) -> None:
     """Creates a source's series at once, so that rates are right from the first event on."""
@@ -294,55 +255,6 @@ def count_source_from_zero(name: str) -> None:
 def about(job: Job) -> AbstractContextManager[None]:
     """Adds the image's id, and that of the request that uploaded it, to every log line inside the `with` block."""
     return structlog.contextvars.bound_contextvars(request_id=job.request_id, image_id=str(job.image_id))
-
-
-def _add_trace(_: Any, __: str, event: structlog.typing.EventDict) -> structlog.typing.EventDict:
-    return {**event, **tracing.ids()}
-
-
-def _add_own_name(_: Any, __: str, event: structlog.typing.EventDict) -> structlog.typing.EventDict:
-    event["logger"] = NAME
-    return event
-
-
-def configure_logging(level: str, form: Literal["auto", "json", "text"]) -> None:
-    """Logs each event as one line to standard error, as JSON or as text. `auto` means text on a terminal.
-
-    Our own events don't go through the standard library's logging, which would take longer than the rest of many requests. Those of
-    libraries do."""
-    text = form == "text" or (form == "auto" and sys.stderr.isatty())
-    shared: list[structlog.typing.Processor] = [
-        structlog.contextvars.merge_contextvars,
-        _add_trace,
-        structlog.stdlib.add_log_level,
-        structlog.processors.TimeStamper(fmt="iso", utc=True),
-    ]
-    # By default, structlog adds local variables to tracebacks. They could contain tokens and pictures.
-    render_exception = structlog.processors.ExceptionRenderer(structlog.tracebacks.ExceptionDictTransformer(show_locals=False))
-    final: list[structlog.typing.Processor] = (
-        [structlog.dev.ConsoleRenderer(colors=sys.stderr.isatty(), exception_formatter=structlog.dev.plain_traceback)]
-        if text
-        else [render_exception, structlog.processors.JSONRenderer()]
-    )
-    structlog.configure(
-        processors=[*shared, _add_own_name, *final] if text else [JsonLine(NAME, render_exception)],
-        logger_factory=lambda *_: _Lines(sys.stderr),
-        wrapper_class=structlog.make_filtering_bound_logger(level),
-        cache_logger_on_first_use=True,
-    )
-    handler = logging.StreamHandler(sys.stderr)
-    handler.setFormatter(
-        structlog.stdlib.ProcessorFormatter(
-            foreign_pre_chain=[*shared, structlog.stdlib.add_logger_name],
-            processors=[structlog.stdlib.ProcessorFormatter.remove_processors_meta, *final],
-        )
-    )
-    root = logging.getLogger()
-    root.handlers[:] = [handler]
-    root.setLevel(level.upper())
-    for name, least in QUIETENED.items():
-        logging.getLogger(name).setLevel(least)
-    logging.getLogger("uvicorn.access").propagate = False
 
 
 _STAGE_SECONDS = {name: PROCESS_SECONDS.labels(name) for name in ("fetch", "render", "put", "complete")}

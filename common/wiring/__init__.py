@@ -167,7 +167,7 @@ def open_broker(settings: Settings) -> Broker:
 
             return RedisQueue(settings.redis_url.get_secret_value(), min(limit, 1.0), ca_file)
         case "kafka":
-            from common.adapters.kafka import Account, Cluster, KafkaQueue
+            from common.adapters.kafka import Cluster, KafkaQueue, SaslAccount
 
             user, password = settings.kafka_username, settings.kafka_password
             cluster = Cluster(
@@ -176,7 +176,9 @@ def open_broker(settings: Settings) -> Broker:
                 group_id=settings.kafka_group_id,
                 time_limit_seconds=limit,
                 tls=trusting(ca_file) if settings.kafka_tls else None,
-                account=Account(user, password.get_secret_value(), settings.kafka_sasl_mechanism) if user and password else None,
+                account=SaslAccount(user, password.get_secret_value(), settings.kafka_sasl_mechanism)
+                if user and password
+                else None,
             )
             return KafkaQueue(cluster)
 

@@ -10,7 +10,7 @@ import pytest
 from sqlalchemy import select, update
 
 from common.adapters.sql.migrate import upgrade
-from common.adapters.sql.rows import EVENTS, IMAGES
+from common.adapters.sql.tables import EVENTS, IMAGES
 from common.domain.job import Job
 from common.ports.event_log import BEGINNING
 from tests.support.image_stores import RESULT, claimed, completed

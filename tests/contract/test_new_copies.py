@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 from sqlalchemy import select
 
-from common.adapters.sql.rows import EVENTS, IMAGES
+from common.adapters.sql.tables import EVENTS, IMAGES
 from common.domain.rendition import AskedBy, ImageStatus
 from common.domain.sentinels import empty_result_key
 from tests.contract.keyed_images import COPY, KEY, add, copy_at, on_sql

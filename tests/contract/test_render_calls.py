@@ -20,7 +20,7 @@ from common.adapters.redis import RedisClient
 from common.adapters.redis.render_queue import RedisCallQueue
 from common.adapters.render_calls import gateway_side
 from common.adapters.render_calls.gateway_side import RemoteRenderCalls
-from common.adapters.render_calls.queue import MAX_FILE_BYTES, ROOM_BYTES
+from common.adapters.render_calls.queue import FILE_BUDGET_BYTES, MAX_FILE_BYTES
 from common.adapters.sql.database import Database
 from common.adapters.sql.render_queue import SqlCallQueue
 from common.domain.image import RawObject
@@ -122,7 +122,7 @@ async def stack(request, valkey, migrated, tmp_path):
             reply = await gateway.call(request)
             if reply.content:
                 return reply.content
-            stored = await blobs.read(Bucket.PROCESSED, request.large_key, ROOM_BYTES)
+            stored = await blobs.read(Bucket.PROCESSED, request.large_key, FILE_BUDGET_BYTES)
             assert Variant.from_trailer(request.large_key, stored[-TRAILER_BYTES:]).made_at == MADE_AT
             return stored[:-TRAILER_BYTES]
 
@@ -277,7 +277,7 @@ async def test_files_in_redis_expire_and_have_a_limit(stack):
     assert all(stack.admin.pttl(key) != -1 for key in stack.admin.scan_iter())
     worker.go.set()
     assert await calls == [file] * 6
-    assert sum(isinstance(request.original, bytes) for request in worker.seen) == ROOM_BYTES // MAX_FILE_BYTES
+    assert sum(isinstance(request.original, bytes) for request in worker.seen) == FILE_BUDGET_BYTES // MAX_FILE_BYTES
 
 
 async def test_replies_that_nobody_collects_have_a_limit(valkey, stack):

@@ -10,7 +10,7 @@ import pytest
 from sqlalchemy import select
 
 from common.adapters.sql.job_states import completing, failing
-from common.adapters.sql.rows import EVENTS
+from common.adapters.sql.tables import EVENTS
 from common.domain.change import Change
 from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey, Image, OriginCopy, Priority, Usage

@@ -18,7 +18,7 @@ from sqlalchemy import Connection, column, exc, inspect, select, table
 from common.adapters.sql.conversions import new_row
 from common.adapters.sql.engine import open_engine
 from common.adapters.sql.migrate import config_for, current_revision, head_revision, upgrade
-from common.adapters.sql.rows import FOLDERS, IMAGES, METADATA
+from common.adapters.sql.tables import FOLDERS, IMAGES, METADATA
 from common.config.settings import Settings
 from common.domain.image import IdempotencyKey
 from common.domain.rendition import ImageStatus

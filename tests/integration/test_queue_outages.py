@@ -15,7 +15,7 @@ from pamqp.commands import Connection
 from prometheus_client import REGISTRY
 
 from common.adapters.rabbitmq import RabbitMqQueue, consumer
-from common.adapters.rabbitmq.connection import Link
+from common.adapters.rabbitmq.connection import Session
 from common.domain.image import Priority
 from common.domain.message import JobMessage, decode
 from common.errors import Full, Unavailable
@@ -307,7 +307,7 @@ async def test_a_queue_that_cannot_be_consumed_keeps_no_other_from_it(
     """A quorum queue without a leader: consuming it ends in silence, or closes the connection."""
     consume = consumer.Consumer._consume
 
-    async def consume_but_not_high(self: consumer.Consumer, link: Link, priority: Priority, *arguments: Any) -> None:
+    async def consume_but_not_high(self: consumer.Consumer, link: Session, priority: Priority, *arguments: Any) -> None:
         if priority is Priority.HIGH:
             raise Unavailable("queue", "no leader")
         await consume(self, link, priority, *arguments)
@@ -360,7 +360,7 @@ async def test_a_receiver_waits_for_an_unavailable_broker(broker: Broker) -> Non
 async def test_a_receiver_ends_though_a_cancellation_was_swallowed(monkeypatch: pytest.MonkeyPatch, *, connects: bool) -> None:
     connecting = asyncio.Event()
 
-    async def go_on_when_cancelled(*_: object) -> Link:
+    async def go_on_when_cancelled(*_: object) -> Session:
         connecting.set()
         with suppress(asyncio.CancelledError):
             await asyncio.sleep(60)
@@ -371,7 +371,7 @@ async def test_a_receiver_ends_though_a_cancellation_was_swallowed(monkeypatch: 
     async def consume(*_: object) -> None:
         await asyncio.sleep(60)
 
-    monkeypatch.setattr(consumer, "open_link", go_on_when_cancelled)
+    monkeypatch.setattr(consumer, "open_session", go_on_when_cancelled)
     monkeypatch.setattr(consumer.Consumer, "_consume", consume)
     async with opened("amqp://127.0.0.1:1/") as queue, aclosing(queue.deliveries(1)) as deliveries:
         waiting = asyncio.create_task(take(deliveries))

@@ -21,7 +21,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql import image_rows
 from common.adapters.sql.migrate import upgrade
-from common.adapters.sql.rows import IMAGES
+from common.adapters.sql.tables import IMAGES
 from common.config.settings import Settings
 from common.domain.ids import uuid7
 from common.domain.image import Image

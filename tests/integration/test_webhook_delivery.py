@@ -13,7 +13,7 @@ import pytest
 from sqlalchemy import delete
 
 from common.adapters.sql.migrate import upgrade
-from common.adapters.sql.rows import CHORES
+from common.adapters.sql.tables import CHORES
 from common.adapters.web.client import HttpWebClient
 from common.config.settings import Settings
 from common.domain.cache_tags import key_tag

@@ -1,6 +1,6 @@
 """The job queue on Kafka."""
 
-from common.adapters.kafka.cluster import Account, Cluster
+from common.adapters.kafka.cluster import Cluster, SaslAccount
 from common.adapters.kafka.queue import KafkaQueue
 
-__all__ = ["Account", "Cluster", "KafkaQueue"]
+__all__ = ["Cluster", "KafkaQueue", "SaslAccount"]

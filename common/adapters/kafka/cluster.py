@@ -29,7 +29,7 @@ TLS_ALERT = 0x1503
 
 
 @dataclass(frozen=True, slots=True)
-class Account:
+class SaslAccount:
     """`mechanism`: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."""
 
     username: str
@@ -46,7 +46,7 @@ class Cluster:
     group_id: str
     time_limit_seconds: float
     tls: SSLContext | None = None
-    account: Account | None = None
+    account: SaslAccount | None = None
 
     def topic_of(self, queue: str) -> str:
         return f"{self.topic}.{queue}"

@@ -75,20 +75,20 @@ class Member(ConsumerRebalanceListener):  # type: ignore[misc]  # aiokafka ships
         self._fetched: PriorityBuffer[ConsumerRecord] = PriorityBuffer()
         self._borrowed: deque[ConsumerRecord] = deque()
         self._uncommitted: dict[TopicPartition, int] = {}
-        self._has_room = False
+        self._has_capacity = False
         self.is_receiving = False
         self.changed = asyncio.Event()
 
     def take(self) -> KafkaDelivery | None:
         """Returns None if there is no message. `changed` is set when there may be one."""
-        self._has_room = False
+        self._has_capacity = False
         if (record := self._fetched.take()) is not None:
             self._uncommitted[TopicPartition(record.topic, record.partition)] = record.offset + 1
             return KafkaDelivery(record, self._priority_of(record.topic), self._connection)
         if self._borrowed:
             record = self._borrowed.popleft()
             return KafkaDelivery(record, self._priority_of(record.topic), None)
-        self._has_room = True
+        self._has_capacity = True
         return None
 
     async def run(self) -> None:
@@ -160,7 +160,7 @@ class Member(ConsumerRebalanceListener):  # type: ignore[misc]  # aiokafka ships
         read_to: dict[TopicPartition, int] = {}
         while True:
             await asyncio.sleep(POLL_SECONDS)
-            if not self._has_room:
+            if not self._has_capacity:
                 continue
             now = await self._connection.waiting()
             overdue = {

@@ -28,7 +28,7 @@ _LONGEST_DOCUMENT_BYTES = 64 * 1024
 _SUCCESSES = (HTTPStatus.OK, HTTPStatus.NO_CONTENT, HTTPStatus.PARTIAL_CONTENT)
 
 
-class Body(NamedTuple):
+class ObjectBody(NamedTuple):
     """`pieces` starts from the beginning at each call, so that a request can be repeated. `md5` is in Base64."""
 
     size_bytes: int
@@ -60,7 +60,9 @@ class S3Client:
         if self._session:
             await self._session.close()
 
-    async def request(self, method: str, url: SplitResult, headers: Mapping[str, str], body: Body | None = None) -> ClientResponse:
+    async def request(
+        self, method: str, url: SplitResult, headers: Mapping[str, str], body: ObjectBody | None = None
+    ) -> ClientResponse:
         """Returns a successful response, which the caller releases. Raises one of `failures.FAILURES`."""
         if body:
             headers = {**headers, "Content-Length": str(body.size_bytes), "Content-MD5": body.md5}
@@ -92,7 +94,7 @@ class S3Client:
         """Reads a body that isn't an object, and releases the response."""
         return await self.content(response, _LONGEST_DOCUMENT_BYTES)
 
-    async def _send(self, method: str, url: SplitResult, headers: Mapping[str, str], body: Body | None) -> ClientResponse:
+    async def _send(self, method: str, url: SplitResult, headers: Mapping[str, str], body: ObjectBody | None) -> ClientResponse:
         signed = signed_headers(method, url, headers, self._region, await self._credentials())
         # Without `encoded`, yarl would change the path that was signed.
         target = URL(url.geturl(), encoded=True)
@@ -125,7 +127,7 @@ class S3Client:
 class _TimedPayload(Payload):
     """aiohttp has no timeout for sending. This has one for each piece, and suspends the request's `deadline` meanwhile."""
 
-    def __init__(self, body: Body, deadline: asyncio.Timeout, timeout_seconds: float) -> None:
+    def __init__(self, body: ObjectBody, deadline: asyncio.Timeout, timeout_seconds: float) -> None:
         super().__init__(body)
         self.deadline: asyncio.Timeout | None = deadline
         self._body = body

@@ -12,7 +12,7 @@ from urllib.parse import SplitResult
 
 from aiohttp import ClientPayloadError, ClientResponse
 
-from common.adapters.minio.client import Body, S3Client
+from common.adapters.minio.client import ObjectBody, S3Client
 from common.adapters.minio.retries import NO_BUCKET, NO_OBJECT, ErrorResponse
 from common.adapters.minio.signing import CHECKSUM, digest_of
 from common.adapters.threads import run_to_end
@@ -101,7 +101,7 @@ class Transfers:
             return error.status == HTTPStatus.NOT_FOUND
         return False
 
-    async def _body_of_file(self, source: Path) -> Body:
+    async def _body_of_file(self, source: Path) -> ObjectBody:
         size_bytes = source.stat().st_size  # noqa: ASYNC240 - the caller has just written it
 
         def md5() -> bytes:
@@ -113,7 +113,7 @@ class Transfers:
                 for start in range(0, size_bytes, PIECE_BYTES):
                     yield await self._on_disk(size_bytes, partial(file.read, min(PIECE_BYTES, size_bytes - start)))
 
-        return Body(size_bytes, base64.b64encode(await self._on_disk(size_bytes, md5)).decode(), pieces)
+        return ObjectBody(size_bytes, base64.b64encode(await self._on_disk(size_bytes, md5)).decode(), pieces)
 
     async def _on_disk(self, file_bytes: int, call: Callable[[], T]) -> T:
         """A small file is in the page cache, where a change of thread would cost more than the call."""
@@ -123,9 +123,9 @@ class Transfers:
 _md5 = partial(hashlib.md5, usedforsecurity=False)
 
 
-def _body_of_bytes(content: bytes) -> Body:
+def _body_of_bytes(content: bytes) -> ObjectBody:
     async def pieces() -> AsyncGenerator[memoryview, None]:
         for start in range(0, len(content), PIECE_BYTES):
             yield memoryview(content)[start : start + PIECE_BYTES]
 
-    return Body(len(content), base64.b64encode(_md5(content).digest()).decode(), pieces)
+    return ObjectBody(len(content), base64.b64encode(_md5(content).digest()).decode(), pieces)

@@ -17,7 +17,7 @@ from common.adapters.minio.credentials import AwsCredentials
 from common.adapters.minio.retries import FAILURES, NO_OBJECT, ErrorResponse, reason_of
 from common.adapters.origins import ask_for_missing_file, refusal, time_limit
 from common.adapters.origins.compression import decompressed, is_compressed
-from common.adapters.origins.web import proxy_for
+from common.adapters.origins.proxy import proxy_for
 from common.domain.source import NO_PICTURE
 from common.errors import ImageNotFound, OriginFailed, Unavailable
 from common.ports.blob_store import CHUNK_BYTES

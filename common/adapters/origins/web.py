@@ -2,23 +2,18 @@
 
 The operator has named this server, so it may be private, and its connections are kept. A redirect that leaves the origin's prefix
 is followed like an import, through its guard and without the origin's password.
-
-Chooses the proxy for an origin from HTTP_PROXY, HTTPS_PROXY and NO_PROXY.
 """
 
 import posixpath
 import re
-import socket
 import zlib
 from base64 import b64encode
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping
-from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from functools import cached_property, partial
 from http import HTTPStatus
-from ipaddress import ip_address, ip_network
 from pathlib import Path
 from urllib.parse import quote, unquote, urlsplit
-from urllib.request import getproxies_environment
 
 import httpcore
 from aiohttp import ClientError, ClientResponse, ClientSession, ClientTimeout, DummyCookieJar, TCPConnector
@@ -27,6 +22,7 @@ from yarl import URL
 
 from common.adapters.origins import ask_for_missing_file, refusal, time_limit
 from common.adapters.origins.compression import decompressed, is_compressed
+from common.adapters.origins.proxy import proxy_for
 from common.adapters.web.downloads import HEADERS, MAX_REDIRECTS, REDIRECTS, HttpDownloader, Response, target_of
 from common.domain.source import NO_PICTURE
 from common.errors import AddressRefused, ImageNotFound, ImportFailed, OriginFailed
@@ -34,42 +30,6 @@ from common.formats import sniff
 from common.ports.origin import OriginFile
 from common.ports.web_client import ResponseHead
 from common.runtime.connections import trusting_also
-
-_INTERNAL_NAME = re.compile(r"[^.]+|.+\.(?:localhost|local|internal|svc)")
-# An entry of NO_PROXY: a host, which for IPv6 has brackets, and maybe a port.
-_ENTRY = re.compile(r"\[?(?P<host>(?<=\[)[^\]]+|[^:]+)\]?(?::(?P<port>[0-9]{1,5}))?")
-
-
-def proxy_for(url: str) -> str | None:
-    """Returns the proxy's URL, or None to connect directly. A proxy can't be expected to reach this machine or its network."""
-    parts, variables = urlsplit(url), getproxies_environment()
-    host, port = (parts.hostname or "").rstrip("."), parts.port or (443 if parts.scheme == "https" else 80)
-    proxy, exceptions = variables.get(parts.scheme), variables.get("no", "").lower().replace(",", " ").split()
-    if not proxy or _is_internal(host) or any(_covers(entry, host, port) for entry in exceptions):
-        return None
-    return proxy if "://" in proxy else f"http://{proxy}"
-
-
-def _covers(entry: str, host: str, port: int) -> bool:
-    """Whether an entry of NO_PROXY matches the host and the port. Names aren't resolved.
-
-    An entry is `*`, an IP address, a network, or a domain with its subdomains."""
-    if found := _ENTRY.fullmatch(entry):
-        if int(found["port"] or port) != port:
-            return False
-        entry = found["host"]
-    with suppress(ValueError):
-        return ip_address(host) in ip_network(entry, strict=False)
-    return entry == "*" or f".{host}".endswith(f".{entry.removeprefix('*').strip('.')}")
-
-
-def _is_internal(host: str) -> bool:
-    try:
-        # This also reads short forms, such as 127.1.
-        return not ip_address(host if ":" in host else socket.inet_aton(host)).is_global
-    except (ValueError, OSError):
-        return _INTERNAL_NAME.fullmatch(host) is not None
-
 
 # The header of a response, and the one that asks whether it still holds. The first is preferred.
 _CONDITIONS = {"etag": "If-None-Match", "last-modified": "If-Modified-Since"}

@@ -2,72 +2,25 @@
 
 A lost connection isn't restored; its user opens another one. aio-pika's robust connections reconnect by themselves, but then a
 publisher waits without a limit while the broker is unavailable, and an upload must not.
-
-Makes pamqp, the decoder under aio-pika, accept any properties of a message.
-
-Its decoder fails on text that isn't UTF-8 and on times after the year 9999 (such as milliseconds since 1970, which other clients
-send), and then closes the whole connection. The broker would deliver the same message again and again, and no worker would get
-past it. So one message from any account that may publish would stop a whole priority. The error is raised while the frame is read,
-before aio-pika hands over a message that could be rejected, and pamqp has no option for it.
-tests/integration/test_strange_messages.py sends such messages.
 """
 
 import asyncio
-import struct
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
-from datetime import datetime
 from pathlib import Path
-from typing import Any
 
 from aio_pika import Connection, Message
 from aio_pika.abc import AbstractChannel
 from aio_pika.connection import make_url
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
 from aiormq.exceptions import InvalidFrameError
-from pamqp import decode
 from yarl import URL
 
+from common.adapters.rabbitmq.lenient_decoding import accept_any_properties
 from common.adapters.rabbitmq.topology import declare
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
-
-_LENGTH = struct.Struct(">I")
-
-
-def _time(value: bytes) -> tuple[int, datetime | None]:
-    """Returns None instead of a time that doesn't exist."""
-    try:
-        return decode.timestamp(value)
-    except (ValueError, OverflowError, OSError):
-        return 8, None
-
-
-def _short_text(value: bytes) -> tuple[int, str]:
-    end = 1 + value[0]
-    return end, value[1:end].decode(errors="replace")
-
-
-def _table(value: bytes) -> tuple[int, dict[str, Any]]:
-    """Returns the entries before the first one that can't be read."""
-    at = _LENGTH.size
-    end = at + _LENGTH.unpack_from(value)[0]
-    entries: dict[str, Any] = {}
-    with suppress(ValueError, LookupError, RecursionError):
-        while at < end:
-            name, at = value[at + 1 : at + 1 + value[at]], at + 1 + value[at]
-            used, entries[name.decode(errors="replace")] = decode.embedded_value(value[at:end])
-            at += used
-    return end, entries
-
-
-def accept_any_properties() -> None:
-    """Replaces a part of the SDK's decoder, for the whole process. Safe to repeat."""
-    of_properties: dict[str, Callable[[bytes], tuple[int, Any]]] = {"shortstr": _short_text, "timestamp": _time, "table": _table}
-    decode.METHODS.update(of_properties)
-    decode.TABLE_MAPPING.update({b"T": _time, b"F": _table})
-
 
 # Without a response the client closes the connection after three heartbeats, and the broker after two.
 HEARTBEAT_SECONDS = 15
@@ -77,14 +30,14 @@ CERTIFICATE_PARAMETERS = {"cafile", "capath", "cadata"}
 
 
 @dataclass(frozen=True, slots=True)
-class Broker:
+class BrokerAddress:
     """`declares`: whether this program declares the exchanges and queues, or an operator has."""
 
     url: URL
     declares: bool = True
 
 
-def broker_at(text: str, ca_file: Path | None = None, *, declares: bool = True) -> Broker:
+def broker_at(text: str, ca_file: Path | None = None, *, declares: bool = True) -> BrokerAddress:
     """Reads the broker's URL. `ca_file`: see common/runtime/connections.py. Raises WrongConfiguration."""
     try:
         url = make_url(text, heartbeat=HEARTBEAT_SECONDS)
@@ -94,7 +47,7 @@ def broker_at(text: str, ca_file: Path | None = None, *, declares: bool = True) 
         raise WrongConfiguration("RABBITMQ_URL", "names no host")
     if url.scheme == "amqps" and ca_file is not None and not CERTIFICATE_PARAMETERS & url.query.keys():
         url = url.update_query(cafile=str(ca_file))
-    return Broker(url, declares)
+    return BrokerAddress(url, declares)
 
 
 @contextmanager
@@ -122,7 +75,7 @@ def translated() -> Iterator[None]:
         raise Unavailable("queue", "the connection was closed") from None
 
 
-class Link:
+class Session:
     """An open connection and its channel."""
 
     def __init__(self, connection: Connection, channel: AbstractChannel) -> None:
@@ -164,7 +117,7 @@ class Link:
         await _close(self._connection)
 
 
-async def open_link(broker: Broker, name: str, time_limit_seconds: float) -> Link:
+async def open_session(broker: BrokerAddress, name: str, time_limit_seconds: float) -> Session:
     """Connects, then declares or checks the exchanges and queues. RabbitMQ's console shows `name`.
 
     Leaves nothing open if it fails. Raises Unavailable or WrongConfiguration."""
@@ -175,7 +128,7 @@ async def open_link(broker: Broker, name: str, time_limit_seconds: float) -> Lin
             async with asyncio.timeout(time_limit_seconds):
                 await connection.connect()
                 await declare(connection, passive=not broker.declares)
-                return Link(connection, await connection.channel(on_return_raises=True))
+                return Session(connection, await connection.channel(on_return_raises=True))
     except BaseException:
         await _close(connection)
         raise

@@ -14,7 +14,7 @@ from uuid import uuid4
 from aiormq.abc import DeliveredMessage
 
 from common.adapters.broker_messages import PriorityBuffer
-from common.adapters.rabbitmq.connection import Broker, Link, open_link, translated
+from common.adapters.rabbitmq.connection import BrokerAddress, Session, open_session, translated
 from common.adapters.rabbitmq.topology import queue_name
 from common.domain.image import Priority
 from common.domain.message import read_traceparent
@@ -60,10 +60,10 @@ class RabbitMqDelivery:
 
 
 class Consumer:
-    def __init__(self, broker: Broker, time_limit_seconds: float) -> None:
+    def __init__(self, broker: BrokerAddress, time_limit_seconds: float) -> None:
         self._broker = broker
         self._limit = time_limit_seconds
-        self._links: set[Link] = set()
+        self._sessions: set[Session] = set()
         self._receiving: set[Priority] = set()
 
     @property
@@ -102,20 +102,20 @@ class Consumer:
                 await delivery.requeue()
 
     async def close(self) -> None:
-        await asyncio.gather(*(link.close() for link in self._links))
-        self._links.clear()
+        await asyncio.gather(*(session.close() for session in self._sessions))
+        self._sessions.clear()
 
     async def _receive(self, priority: Priority, capacity: int, put: Callable[[RabbitMqDelivery], None]) -> None:
         """Consumes one queue, and connects again whenever the connection is lost."""
         while True:
             try:
-                link = await open_link(self._broker, "image-processor consumer", self._limit)
-                self._links.add(link)
+                session = await open_session(self._broker, "image-processor consumer", self._limit)
+                self._sessions.add(session)
                 try:
-                    await self._consume(link, priority, capacity, put)
+                    await self._consume(session, priority, capacity, put)
                 except Unavailable:
-                    self._links.discard(link)
-                    await link.close()
+                    self._sessions.discard(session)
+                    await session.close()
                     raise
             except Unavailable as error:
                 # A random pause, so that not all workers come back at the same moment when a broker restarts.
@@ -123,10 +123,10 @@ class Consumer:
                 log.warning("queue lost, connecting again", priority=priority, reason=error.reason, after_seconds=round(pause, 1))
                 await asyncio.sleep(pause)
 
-    async def _consume(self, link: Link, priority: Priority, capacity: int, put: Callable[[RabbitMqDelivery], None]) -> None:
+    async def _consume(self, session: Session, priority: Priority, capacity: int, put: Callable[[RabbitMqDelivery], None]) -> None:
         """Raises Unavailable when the connection is lost, or the broker cancels the consumer because the queue was deleted.
 
-        If this is cancelled, the link stays open, so that what was delivered can still be acknowledged."""
+        If this is cancelled, the session stays open, so that what was delivered can still be acknowledged."""
         lost = asyncio.Event()
 
         async def receive(message: DeliveredMessage) -> None:
@@ -134,11 +134,11 @@ class Consumer:
 
         with translated():
             async with asyncio.timeout(self._limit):
-                link.channel.close_callbacks.add(lambda *_: lost.set())
-                channel = await link.channel.get_underlay_channel()
+                session.channel.close_callbacks.add(lambda *_: lost.set())
+                channel = await session.channel.get_underlay_channel()
                 channel.on_consumer_cancel_callbacks.add(lambda _: lost.set())
                 # Quorum queues know a prefetch for each consumer only.
-                await link.channel.set_qos(prefetch_count=capacity)
+                await session.channel.set_qos(prefetch_count=capacity)
                 tag = uuid4().hex
                 await channel.basic_consume(queue_name(priority), receive, consumer_tag=tag)
         self._receiving.add(priority)

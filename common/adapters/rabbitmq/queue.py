@@ -22,7 +22,7 @@ from aio_pika.abc import AbstractIncomingMessage
 from aio_pika.exceptions import DeliveryError, PublishError
 
 from common.adapters.broker_messages import counted
-from common.adapters.rabbitmq.connection import Broker, Link, broker_at, open_link, translated
+from common.adapters.rabbitmq.connection import BrokerAddress, Session, broker_at, open_session, translated
 from common.adapters.rabbitmq.consumer import Consumer
 from common.adapters.rabbitmq.topology import DEAD_LETTERS, DEAD_QUEUE, JOBS, queue_name
 from common.domain.ids import uuid7
@@ -53,7 +53,7 @@ class RabbitMqQueue:
         self._broker = broker_at(url, ca_file, declares=declares)
         self._consumer = Consumer(self._broker, time_limit_seconds)
         self._limit = time_limit_seconds
-        self._link: Link | None = None
+        self._session: Session | None = None
         self._connecting: asyncio.Task[None] | None = None
         self._closing: set[asyncio.Task[None]] = set()
         self._error: Unavailable | WrongConfiguration | None = None  # why there is no connection; None if all is well
@@ -71,15 +71,15 @@ class RabbitMqQueue:
 
     async def depths(self) -> dict[str, int]:
         queues = {str(priority): queue_name(priority) for priority in Priority} | {"dead": DEAD_QUEUE}
-        async with self._ready() as link:
-            return dict(zip(queues, await link.depths(list(queues.values())), strict=True))
+        async with self._ready() as session:
+            return dict(zip(queues, await session.depths(list(queues.values())), strict=True))
 
     async def check(self) -> None:
         """Raises Unavailable if the broker can't be used, or WrongConfiguration if a wrong setting is the reason. `publish` treats
         both as an outage."""
         try:
-            async with self._ready() as link:
-                await link.depths([])
+            async with self._ready() as session:
+                await session.depths([])
         except Unavailable:
             if isinstance(self._error, WrongConfiguration):
                 raise self._error.with_traceback(None) from None
@@ -98,8 +98,8 @@ class RabbitMqQueue:
         if self._connecting is not None:
             self._connecting.cancel()
             await asyncio.wait([self._connecting])
-        if self._link is not None:
-            self._drop(self._link)
+        if self._session is not None:
+            self._drop(self._session)
         if self._closing:
             await asyncio.wait(self._closing)
         await self._consumer.close()
@@ -108,50 +108,50 @@ class RabbitMqQueue:
         """Returns when the broker has confirmed the message. Raises Unavailable, also if the broker refuses it or has no queue for
         it."""
         with counted(*RESULTS):
-            async with self._ready() as link:
+            async with self._ready() as session:
                 try:
-                    await link.publish(exchange_name, routing_key, message)
+                    await session.publish(exchange_name, routing_key, message)
                 except DeliveryError as error:
                     if not isinstance(error, PublishError):
-                        self._renew(link)
+                        self._renew(session)
                     raise
 
     @asynccontextmanager
-    async def _ready(self) -> AsyncIterator[Link]:
+    async def _ready(self) -> AsyncIterator[Session]:
         """Yields the connection for one request. Drops the connection if the broker doesn't respond within the time limit."""
-        link: Link | None = None
+        session: Session | None = None
         with translated():
             try:
                 async with asyncio.timeout(self._limit):
-                    link = await self._connected()
-                    await _check_not_blocked(link)
-                    yield link
+                    session = await self._connected()
+                    await _check_not_blocked(session)
+                    yield session
             except TimeoutError:
-                if link is not None:
-                    await _check_not_blocked(link)
-                    if self._link is link:
-                        self._drop(link)
+                if session is not None:
+                    await _check_not_blocked(session)
+                    if self._session is session:
+                        self._drop(session)
                         self._error = Unavailable("queue", "the broker did not respond before the timeout")
                 raise
 
-    async def _connected(self) -> Link:
+    async def _connected(self) -> Session:
         """Returns the connection, and connects if there is none. All callers wait for the same connect, which goes on when one of
         them gives up."""
-        if self._link is not None:
-            if self._link.is_open:
-                return self._link
-            self._drop(self._link)
+        if self._session is not None:
+            if self._session.is_open:
+                return self._session
+            self._drop(self._session)
         if self._connecting is None and (self._error is None or asyncio.get_running_loop().time() >= self._next_connect_at):
             self._connecting = asyncio.create_task(self._connect())
         if self._connecting is not None:
             await asyncio.wait([self._connecting], timeout=None if self._error is None else RETRY_SECONDS)
-        if self._link is None:
+        if self._session is None:
             raise Unavailable("queue", _reason(self._error))
-        return self._link
+        return self._session
 
     async def _connect(self) -> None:
         try:
-            self._link = await open_link(self._broker, "image-processor publisher", self._limit)
+            self._session = await open_session(self._broker, "image-processor publisher", self._limit)
             self._error = None
         except (Unavailable, WrongConfiguration) as error:
             if isinstance(error, WrongConfiguration):
@@ -161,24 +161,24 @@ class RabbitMqQueue:
             self._next_connect_at = asyncio.get_running_loop().time() + RETRY_SECONDS
             self._connecting = None
 
-    def _renew(self, link: Link) -> None:
+    def _renew(self, session: Session) -> None:
         """Drops a connection on which a full queue has refused a message. If an operator raises the limit then, RabbitMQ 3.10
         still refuses all that comes on the old connection."""
         now = asyncio.get_running_loop().time()
-        if self._link is link and now >= self._renew_at:
+        if self._session is session and now >= self._renew_at:
             self._renew_at = now + RENEW_SECONDS
-            self._drop(link)
+            self._drop(session)
 
-    def _drop(self, link: Link) -> None:
+    def _drop(self, session: Session) -> None:
         """Closes the connection in the background, as a broker that doesn't respond makes that slow."""
-        self._link = None
-        closing = asyncio.create_task(link.close())
+        self._session = None
+        closing = asyncio.create_task(session.close())
         self._closing.add(closing)
         closing.add_done_callback(self._closing.discard)
 
 
-async def _check_not_blocked(link: Link) -> None:
-    if await link.is_blocked():
+async def _check_not_blocked(session: Session) -> None:
+    if await session.is_blocked():
         raise Full("queue", "the broker takes no messages now: its memory or disk runs low")
 
 
@@ -205,13 +205,15 @@ def _message(job: JobMessage, headers: Mapping[str, str | int]) -> Message:
 Choice = Callable[[UUID | None, str, timedelta | None], bool]
 
 
-async def purge_dead(broker: Broker, chosen: Choice, limit: int | None, time_limit_seconds: float, *, dry_run: bool) -> list[str]:
+async def purge_dead(
+    broker: BrokerAddress, chosen: Choice, limit: int | None, time_limit_seconds: float, *, dry_run: bool
+) -> list[str]:
     """Returns the reason of each removed message. The others go back when the connection closes. Raises Unavailable."""
-    link = await open_link(broker, "image-processor purge", time_limit_seconds)
+    session = await open_session(broker, "image-processor purge", time_limit_seconds)
     reasons: list[str] = []
     try:
         with translated():
-            queue = await link.channel.get_queue(DEAD_QUEUE, ensure=False)
+            queue = await session.channel.get_queue(DEAD_QUEUE, ensure=False)
             while len(reasons) != limit and (message := await queue.get(fail=False, timeout=time_limit_seconds)):
                 image_id, reason, age = _about(message)
                 if chosen(image_id, reason, age):
@@ -221,7 +223,7 @@ async def purge_dead(broker: Broker, chosen: Choice, limit: int | None, time_lim
             # A response on the channel shows that the broker has read the acknowledgements.
             await queue.get(fail=False, timeout=time_limit_seconds)
     finally:
-        await link.close()
+        await session.close()
     return reasons
 
 

@@ -4,7 +4,8 @@ The limiter is imported from its module, so that workers don't load its library.
 """
 
 from common.adapters.redis.client import RedisClient
+from common.adapters.redis.notifier import RedisStatusNotifier
 from common.adapters.redis.selections import RedisSelectionStore
-from common.adapters.redis.status_cache import RedisStatusCache, RedisStatusNotifier
+from common.adapters.redis.status_cache import RedisStatusCache
 
 __all__ = ["RedisClient", "RedisSelectionStore", "RedisStatusCache", "RedisStatusNotifier"]

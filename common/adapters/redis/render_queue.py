@@ -18,8 +18,8 @@ from typing import Any
 from uuid import UUID, uuid4
 
 from common.adapters.redis.client import SERVICE, RedisClient
-from common.adapters.redis.status_cache import CHANNEL, listen
-from common.adapters.render_calls.queue import LEASE_SECONDS, MAX_FILE_BYTES, MAX_JSON_BYTES, ROOM_BYTES, NoReply, Taken
+from common.adapters.redis.notifier import CHANNEL, listen
+from common.adapters.render_calls.queue import FILE_BUDGET_BYTES, LEASE_SECONDS, MAX_FILE_BYTES, MAX_JSON_BYTES, NoReply, Taken
 from common.errors import Unavailable
 
 # Without a message for this long, a gateway checks whether its call still has a worker, or can get one.
@@ -81,7 +81,7 @@ elseif operation == 'reply' then
     if not call then return 1 end
     local used = ARGV[5] + 0
     for _, each in ipairs(calls) do used = used + (each.worker == ARGV[3] and each.bytes or 0) end
-    if used > {ROOM_BYTES} then return 0 end
+    if used > {FILE_BUDGET_BYTES} then return 0 end
     call.worker, call.bytes = ARGV[3], ARGV[5] + 0
     set(id, ARGV[4], {REPLY_SECONDS * 1000})
     save(1)

@@ -6,7 +6,7 @@ It uses only keys and commands that the programs' account has in every release. 
 from common.adapters.memory import SelectionBudget
 from common.adapters.redis.client import RedisClient
 from common.errors import Unavailable
-from common.ports.selection_store import HANDOVER_BYTES
+from common.ports.selection_store import MAX_SELECTION_BYTES
 
 PREFIX = "image:handover:"
 
@@ -14,12 +14,12 @@ PREFIX = "image:handover:"
 class RedisSelectionStore:
     """Give it a client of its own: megabytes would delay other commands, and a timeout would pause them all."""
 
-    def __init__(self, redis: RedisClient, max_bytes: int = HANDOVER_BYTES) -> None:
+    def __init__(self, redis: RedisClient, max_bytes: int = MAX_SELECTION_BYTES) -> None:
         self._redis = redis
-        self._room = SelectionBudget(max_bytes)
+        self._budget = SelectionBudget(max_bytes)
 
     async def put(self, key: str, content: bytes, seconds: float) -> bool:
-        if not content or not self._room.reserve(key, len(content), seconds):
+        if not content or not self._budget.reserve(key, len(content), seconds):
             return False
         try:
             await self._redis.set(PREFIX + key, content, px=int(seconds * 1000))

@@ -18,7 +18,16 @@ from structlog.contextvars import get_contextvars
 
 from common.adapters.redis.render_queue import RedisCallQueue
 from common.adapters.render_calls import queue as messages
-from common.adapters.render_calls.queue import MAX_FILE_BYTES, ROOM_BYTES, CallQueue, Measure, NoReply, Outage, Picture, Request
+from common.adapters.render_calls.queue import (
+    FILE_BUDGET_BYTES,
+    MAX_FILE_BYTES,
+    CallQueue,
+    MeasureMessage,
+    NoReply,
+    Outage,
+    PictureMessage,
+    RenderMessage,
+)
 from common.adapters.render_calls.worker_side import serve_queue
 from common.adapters.sql.render_queue import SqlCallQueue
 from common.domain.image import RawObject
@@ -56,7 +65,7 @@ class RemoteRenderCalls:
         self._table = table
         self._blobs = blobs
         self._timeout_seconds = timeout_seconds
-        self._free_bytes = ROOM_BYTES
+        self._free_bytes = FILE_BUDGET_BYTES
         # Runs while calls go through the table.
         self._probing: asyncio.Task[None] | None = None
         self._cleanups: set[asyncio.Task[None]] = set()
@@ -192,11 +201,11 @@ def _describe(key: str, file: bytes | Path) -> RawObject:
         return RawObject(key, opened.tell(), sha256)
 
 
-def _message_of(request: AnyRequest) -> Request | Measure:
+def _message_of(request: AnyRequest) -> RenderMessage | MeasureMessage:
     original = request.original if isinstance(request.original, RawObject) else None
     request_id = get_contextvars().get("request_id")
     if isinstance(request, MeasureRequest):
-        return Measure(
+        return MeasureMessage(
             asks="measure",
             account=request.account,
             original=original,
@@ -204,7 +213,7 @@ def _message_of(request: AnyRequest) -> Request | Measure:
             request_id=request_id,
             traceparent=traceparent(),
         )
-    return Request(
+    return RenderMessage(
         account=request.account,
         original=original,
         processing=request.processing,
@@ -221,6 +230,6 @@ def _reply_in(data: bytes) -> AnyReply | Outage:
     reply, content = messages.decode(data)
     if isinstance(reply, Measured | Failure | Outage):
         return reply
-    if isinstance(reply, Picture) and len(content) in (0, reply.rendered.size_bytes):
+    if isinstance(reply, PictureMessage) and len(content) in (0, reply.rendered.size_bytes):
         return RenderedPicture(rendered=reply.rendered, made_at=reply.made_at, content=content or None)
     return Outage(service="workers", reason="a render call has an unreadable reply")

@@ -19,7 +19,7 @@ LEASE_SECONDS = 3.0
 MAX_JSON_BYTES = 64 * 1024
 MAX_FILE_BYTES = 4 * 1024 * 1024
 # How many bytes of files one process may have in Redis.
-ROOM_BYTES = 16 * 1024 * 1024
+FILE_BUDGET_BYTES = 16 * 1024 * 1024
 
 
 class NoReply(Enum):
@@ -62,7 +62,7 @@ class CallQueue(Protocol):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Request:
+class RenderMessage:
     """A RenderRequest as a message. If `original` isn't set, the original's bytes follow the JSON."""
 
     account: Account
@@ -77,10 +77,10 @@ class Request:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Measure:
+class MeasureMessage:
     """A MeasureRequest as a message. If `original` isn't set, the original's bytes follow the JSON.
 
-    `asks` keeps a Request from being read as a Measure."""
+    `asks` keeps a RenderMessage from being read as a MeasureMessage."""
 
     asks: Literal["measure"]
     account: Account
@@ -91,7 +91,7 @@ class Measure:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Picture:
+class PictureMessage:
     """A RenderedPicture. Its content follows the JSON, unless it is in the store."""
 
     rendered: Rendered
@@ -106,7 +106,7 @@ class Outage:
     reason: str
 
 
-Message = Request | Measure | Picture | Measured | Failure | Outage
+Message = RenderMessage | MeasureMessage | PictureMessage | Measured | Failure | Outage
 _MESSAGE = TypeAdapter[Message](Message)
 
 

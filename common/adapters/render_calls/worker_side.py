@@ -10,11 +10,11 @@ from common.adapters.render_calls.queue import (
     LEASE_SECONDS,
     MAX_FILE_BYTES,
     CallQueue,
-    Measure,
+    MeasureMessage,
     Message,
     Outage,
-    Picture,
-    Request,
+    PictureMessage,
+    RenderMessage,
     Taken,
     decode,
     encode,
@@ -83,7 +83,7 @@ async def _serve_call(queue: CallQueue, blobs: BlobStore, handle: RenderHandler,
 
 async def _render_and_reply(queue: CallQueue, blobs: BlobStore, handle: RenderHandler, taken: Taken) -> None:
     message, file = decode(taken.message)
-    if not isinstance(message, Request | Measure):
+    if not isinstance(message, RenderMessage | MeasureMessage):
         await queue.reply(taken.call_id, encode(Outage(service="workers", reason="a render call has an unreadable request")))
         return
     bind_contextvars(request_id=message.request_id)
@@ -95,7 +95,7 @@ async def _render_and_reply(queue: CallQueue, blobs: BlobStore, handle: RenderHa
             if not isinstance(result, RenderedPicture):
                 reply = result
             else:
-                reply = Picture(rendered=result.rendered, made_at=result.made_at)
+                reply = PictureMessage(rendered=result.rendered, made_at=result.made_at)
                 if (content := result.content) and isinstance(request, RenderRequest):
                     if queue.carries_files and len(content) <= MAX_FILE_BYTES and await _has_replied(queue, taken, reply, content):
                         return
@@ -106,8 +106,8 @@ async def _render_and_reply(queue: CallQueue, blobs: BlobStore, handle: RenderHa
         await queue.reply(taken.call_id, encode(reply))
 
 
-def _request_in(message: Request | Measure, file: bytes) -> AnyRequest:
-    if isinstance(message, Measure):
+def _request_in(message: RenderMessage | MeasureMessage, file: bytes) -> AnyRequest:
+    if isinstance(message, MeasureMessage):
         return MeasureRequest(account=message.account, original=message.original or file, page=message.page)
     return RenderRequest(
         account=message.account,
@@ -120,7 +120,7 @@ def _request_in(message: Request | Measure, file: bytes) -> AnyRequest:
     )
 
 
-async def _has_replied(queue: CallQueue, taken: Taken, picture: Picture, content: bytes) -> bool:
+async def _has_replied(queue: CallQueue, taken: Taken, picture: PictureMessage, content: bytes) -> bool:
     with suppress(Unavailable):
         return await queue.reply(taken.call_id, encode(picture, content))
     return False

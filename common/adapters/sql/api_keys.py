@@ -6,7 +6,7 @@ from datetime import date
 from sqlalchemy import delete, select, update
 
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import API_KEYS
+from common.adapters.sql.tables import API_KEYS
 from common.domain.api_key import ApiKey
 from common.domain.principal import Role
 

@@ -16,8 +16,8 @@ from common.adapters.sql.image_rows import whole_images
 from common.adapters.sql.mark_queued import PublishedBatch
 from common.adapters.sql.owner_limits import usage_of
 from common.adapters.sql.paging import Paging, written_out
-from common.adapters.sql.rows import IMAGES, NOT_COMPLETED, TAGS
 from common.adapters.sql.search import has_words, name_contains
+from common.adapters.sql.tables import IMAGES, NOT_COMPLETED, TAGS
 from common.adapters.sql.tags import is_any_rarer, stored_variants, tagged
 from common.adapters.sql.trash_and_versions import IS_EARLIER, counted_tags, trash_page
 from common.domain.image import Image, Usage

@@ -15,7 +15,7 @@ from common.adapters.sql.events import write_invalidation
 from common.adapters.sql.image_keys import LOCKING_KEYS, leave_without_key, lock_holder, this_moment, waiting_upload
 from common.adapters.sql.image_rows import lock_further_rows, locked_image, whole_images
 from common.adapters.sql.pins import is_pinned
-from common.adapters.sql.rows import IMAGES, IN_TRASH, KEYS, UtcDateTime
+from common.adapters.sql.tables import IMAGES, IN_TRASH, KEYS, UtcDateTime
 from common.domain import image_keys
 from common.domain.change import Change
 from common.domain.image import Image
@@ -61,8 +61,8 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
         if holder and holder.is_copy:
             holder = await waiting_upload(connection, image.owner, changed.key) or holder
         if holder and not change.replaces(holder):
-            has_work = await is_pinned(connection, holder.id)
-            image_keys.check_arrival(changed, holder, is_move=is_move, is_pinned=has_work, is_readable=change.is_readable)
+            pinned = await is_pinned(connection, holder.id)
+            image_keys.check_arrival(changed, holder, is_move=is_move, is_pinned=pinned, is_readable=change.is_readable)
         if holder:
             affected.append(await leave_without_key(db, connection, holder, changed))
     if is_move:

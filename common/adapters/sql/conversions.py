@@ -6,7 +6,7 @@ from dataclasses import fields
 from decimal import Decimal
 from typing import Any
 
-from common.adapters.sql.rows import IMAGES, Row
+from common.adapters.sql.tables import IMAGES, Row
 from common.domain import sentinels
 from common.domain.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy, Priority, Upload
 from common.domain.job import AttemptError, Job

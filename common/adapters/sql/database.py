@@ -21,10 +21,10 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from common.adapters.sql.conversions import to_job
 from common.adapters.sql.engine import connected, open_engine, translated
-from common.adapters.sql.postgres_executor import PostgresCalls
+from common.adapters.sql.postgres_executor import PostgresExecutor
 from common.adapters.sql.prepared import Parameters, PreparedStatement, Script, Statement
-from common.adapters.sql.rows import IMAGES, Row, UtcDateTime
-from common.adapters.sql.sqlite_executor import SqliteCalls
+from common.adapters.sql.sqlite_executor import SqliteExecutor
+from common.adapters.sql.tables import IMAGES, Row, UtcDateTime
 from common.domain.job import Job
 
 T = TypeVar("T")
@@ -44,9 +44,9 @@ class Database:
         self._engines = {self._engine, self._scans}
         self._write_lock = asyncio.Lock()
         self._calls = (
-            PostgresCalls(self._engine)
+            PostgresExecutor(self._engine)
             if self.is_postgres
-            else SqliteCalls(url.removeprefix("sqlite:///"), time_limit_seconds, self._write_lock)
+            else SqliteExecutor(url.removeprefix("sqlite:///"), time_limit_seconds, self._write_lock)
         )
         self._before_close: list[Callable[[], Awaitable[None]]] = []
 
@@ -66,7 +66,7 @@ class Database:
 
     @asynccontextmanager
     async def _from_pool(self, engine: AsyncEngine) -> AsyncIterator[AsyncConnection]:
-        with self._calls.using_pool() if isinstance(self._calls, PostgresCalls) else nullcontext():
+        with self._calls.using_pool() if isinstance(self._calls, PostgresExecutor) else nullcontext():
             async with connected(engine, self.time_limit_seconds) as connection:
                 yield connection
 

@@ -22,7 +22,7 @@ from common.adapters.sql.job_states import (
 )
 from common.adapters.sql.mark_queued import PublishedBatch
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES
+from common.adapters.sql.tables import IMAGES
 from common.domain.job import Job
 from common.domain.rendition import AskedBy, ImageStatus
 

@@ -13,7 +13,7 @@ from sqlalchemy import Column, Connection, Select, delete, func, insert, literal
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import EVENTS
+from common.adapters.sql.tables import EVENTS
 from common.domain.cache_tags import key_digest
 from common.domain.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7

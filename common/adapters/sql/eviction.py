@@ -13,8 +13,8 @@ from sqlalchemy.sql import literal_column, text
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import locked_image, mark_rows_deleted
 from common.adapters.sql.pins import is_pinned
-from common.adapters.sql.rows import IMAGES, Row
 from common.adapters.sql.scheduler import account_name, new_turn
+from common.adapters.sql.tables import IMAGES, Row
 from common.domain import sentinels
 from common.domain.image import Priority
 from common.domain.job import Account, Job
@@ -65,7 +65,7 @@ def least_used_rows(source: str, limit: int, *, of_copies: bool) -> Select[Any]:
     return of_kind.order_by(_C.use_score, _BYTES.desc()).limit(limit)
 
 
-async def evict_sizes(db: Database, job_ids: Collection[UUID], *, skip_locked: bool) -> list[UUID]:
+async def evict_legacy_variants(db: Database, job_ids: Collection[UUID], *, skip_locked: bool) -> list[UUID]:
     """Evicts the jobs that are still earlier sizes, and returns their ids.
 
     Use `skip_locked` for the rows of several images, because waiting for them could deadlock."""

@@ -14,7 +14,7 @@ from sqlalchemy import ColumnElement, Select, TextClause, bindparam, case, func,
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.paging import Order, Paging, written_out
-from common.adapters.sql.rows import FOLDERS, IMAGES
+from common.adapters.sql.tables import FOLDERS, IMAGES
 from common.domain.labels import LONGEST_KEY
 
 _F = FOLDERS.c

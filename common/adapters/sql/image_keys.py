@@ -18,7 +18,7 @@ from common.adapters.sql.events import write_invalidation
 from common.adapters.sql.image_rows import discard, locked_image, whole_images
 from common.adapters.sql.pins import IS_PINNED, is_in_use, is_pinned
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES, IN_TRASH, LINKED_COPIES
+from common.adapters.sql.tables import IMAGES, IN_TRASH, LINKED_COPIES
 from common.adapters.sql.trash_and_versions import HAS_FORMER_KEY
 from common.domain import image_keys
 from common.domain.image import Image, OriginCopy, Upload

@@ -12,8 +12,8 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.conversions import new_row, to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.events import write_invalidation
-from common.adapters.sql.rows import IMAGES, KEYS, LINKED_COPIES, UPLOAD_FIRST
 from common.adapters.sql.scheduler import OF_ACCOUNT, account_name, new_turn
+from common.adapters.sql.tables import IMAGES, KEYS, LINKED_COPIES, UPLOAD_FIRST
 from common.domain.cost import turn_costs
 from common.domain.image import Image
 from common.domain.job import Job, image_of

@@ -24,7 +24,7 @@ from common.adapters.sql.migrate import current_revision, head_revision
 from common.adapters.sql.new_copies import CopyBatch
 from common.adapters.sql.owner_limits import OwnerLimiter, check_quota
 from common.adapters.sql.placeholders import PlaceholderLender
-from common.adapters.sql.rows import IMAGES, KEY_LIFE, KEYS
+from common.adapters.sql.tables import IMAGES, KEY_LIFE, KEYS
 from common.adapters.sql.tickets import use_ticket
 from common.domain import image_keys
 from common.domain.change import Change

@@ -6,7 +6,7 @@ from datetime import timedelta
 from sqlalchemy import func, select
 
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import ISSUER_KEYS
+from common.adapters.sql.tables import ISSUER_KEYS
 from common.ports.issuer import MAX_DOCUMENT_CHARACTERS
 
 _K = ISSUER_KEYS.c

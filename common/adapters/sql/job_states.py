@@ -22,7 +22,7 @@ from sqlalchemy import (
 
 from common.adapters.sql import scheduler
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST
+from common.adapters.sql.tables import IMAGES, UPLOAD_FIRST
 from common.domain import sentinels
 from common.domain.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED
 from common.domain.rendition import FINAL, Failure, ImageStatus

@@ -32,7 +32,7 @@ from common.adapters.sql.job_states import (
 )
 from common.adapters.sql.placeholders import PLACEHOLDER_STATE, PlaceholderLender
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES, UPLOAD_FIRST
+from common.adapters.sql.tables import IMAGES, UPLOAD_FIRST
 from common.domain.job import Account, Job
 from common.domain.rendition import FINAL, Failure, ImageStatus, Result
 from common.errors import Unavailable

@@ -11,7 +11,7 @@ from sqlalchemy import ARRAY, any_, bindparam, func, or_, select, update
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import IMAGES
+from common.adapters.sql.tables import IMAGES
 from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable
 

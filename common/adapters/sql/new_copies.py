@@ -15,7 +15,7 @@ from common.adapters.sql.image_keys import LOCKING_KEYS, this_moment
 from common.adapters.sql.image_rows import inserting, new_rows
 from common.adapters.sql.job_states import JOB_ID
 from common.adapters.sql.prepared import PreparedStatement, Steps
-from common.adapters.sql.rows import IMAGES
+from common.adapters.sql.tables import IMAGES
 from common.domain.image import Image
 from common.domain.job import jobs_of
 from common.domain.rendition import ImageStatus

@@ -13,7 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.eviction import OUTSIDE_QUOTA
-from common.adapters.sql.rows import IMAGES
+from common.adapters.sql.tables import IMAGES
 from common.domain.image import Usage
 from common.errors import QuotaExceeded, Unavailable
 from common.observability.telemetry import QUOTA_USED

@@ -8,7 +8,7 @@ from uuid import UUID
 from sqlalchemy import ColumnElement, exists, or_, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from common.adapters.sql.rows import IMAGES, LINKED_COPIES
+from common.adapters.sql.tables import IMAGES, LINKED_COPIES
 
 _C = IMAGES.c
 _FURTHER = IMAGES.alias("further").c

@@ -10,7 +10,7 @@ from common.adapters.sql.conversions import OLD_SUFFIX, to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import ROWS_OF_IMAGE
 from common.adapters.sql.prepared import Steps
-from common.adapters.sql.rows import IMAGES
+from common.adapters.sql.tables import IMAGES
 from common.domain import sentinels
 from common.domain.image import NO_PROCESSING, Image
 from common.domain.job import Job, image_of

@@ -14,7 +14,7 @@ from sqlalchemy import PoolProxiedConnection, exc
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from common.adapters.sql.prepared import Parameters, PreparedStatement, Script
-from common.adapters.sql.rows import Row
+from common.adapters.sql.tables import Row
 
 T = TypeVar("T")
 CLOSE_SECONDS = 2
@@ -22,7 +22,7 @@ _NOT_DURABLE = "SET LOCAL synchronous_commit = off"
 _BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED"
 
 
-class PostgresCalls:
+class PostgresExecutor:
     def __init__(self, engine: AsyncEngine) -> None:
         self._engine = engine
         self._kept: list[PoolProxiedConnection] = []

@@ -60,7 +60,7 @@ def read_url(url: str, ca_file: Path | None) -> PostgresUrl:
     server, _, query = url.partition("?")
     asked = dict(parse_qsl(query))
     without_effect = {name: why for name, why in WITHOUT_EFFECT.items() if asked.pop(name, None)}
-    _take_other_spellings(asked)
+    _take_synonyms(asked)
     tls = _take_trust(asked, ca_file)
     without_effect |= _take_protections(asked)
     socket_options = _take_socket_options(asked, without_effect)
@@ -76,7 +76,7 @@ def read_url(url: str, ca_file: Path | None) -> PostgresUrl:
     )
 
 
-def _take_other_spellings(asked: dict[str, str]) -> None:
+def _take_synonyms(asked: dict[str, str]) -> None:
     if name := asked.pop("fallback_application_name", None):
         asked.setdefault("application_name", name)
     if _take_switch(asked, "requiressl"):

@@ -13,7 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from sqlalchemy.sql.dml import Delete, Insert, Update
 from sqlalchemy.sql.selectable import Select
 
-from common.adapters.sql.rows import Row
+from common.adapters.sql.tables import Row
 
 T = TypeVar("T")
 Statement = Select[Any] | Insert | Update | Delete
@@ -38,14 +38,14 @@ class PreparedStatement:
         self._columns = [(str(name), column) for name, column in statement.exported_columns.items()]
         self.returns_rows = bool(self._columns)
         self._dialect = dialect
-        self._forms: dict[tuple[bool, frozenset[str]], Form] = {}
+        self._forms: dict[tuple[bool, frozenset[str]], CompiledStatement] = {}
 
-    def form(self, parameters: Parameters, *, durable: bool = True) -> "Form":
+    def form(self, parameters: Parameters, *, durable: bool = True) -> "CompiledStatement":
         """Returns the statement for these parameters. Only PostgreSQL has a form that isn't `durable`."""
         key = durable, frozenset(parameters)
         if (form := self._forms.get(key)) is None:
             statement = self.statement if durable else self._not_waiting()
-            form = self._forms[key] = Form(statement, self._dialect, parameters, self._columns)
+            form = self._forms[key] = CompiledStatement(statement, self._dialect, parameters, self._columns)
         return form
 
     def _not_waiting(self) -> Statement:
@@ -69,7 +69,7 @@ class PreparedStatement:
         return row
 
 
-class Form:
+class CompiledStatement:
     """A statement's text, and the conversion of its parameters and rows for the driver."""
 
     def __init__(self, statement: Statement, dialect: Dialect, parameters: Parameters, columns: _Columns) -> None:

@@ -15,7 +15,7 @@ from sqlalchemy.dialects.postgresql import insert
 
 from common.adapters.render_calls.queue import LEASE_SECONDS, NoReply, Taken
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import RENDER_CALLS
+from common.adapters.sql.tables import RENDER_CALLS
 from common.errors import Unavailable
 
 _C = RENDER_CALLS.c

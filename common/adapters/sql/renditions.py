@@ -14,8 +14,8 @@ from common.adapters.sql.eviction import IS_LEGACY_VARIANT, is_legacy_variant, t
 from common.adapters.sql.image_rows import first_row, inserting, locked_image, new_rows
 from common.adapters.sql.job_states import JOB_ID, retrying
 from common.adapters.sql.owner_limits import OwnerLimiter, check_quota
-from common.adapters.sql.rows import IMAGES, LINKED_COPIES, Row
 from common.adapters.sql.scheduler import account_name, new_turn
+from common.adapters.sql.tables import IMAGES, LINKED_COPIES, Row
 from common.domain import sentinels
 from common.domain.image import Image
 from common.domain.job import Account, Job

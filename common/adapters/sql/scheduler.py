@@ -9,7 +9,7 @@ from uuid import UUID
 
 from sqlalchemy import CTE, ColumnElement, Integer, Select, Text, Update, bindparam, func, literal_column, select, text, update
 
-from common.adapters.sql.rows import IMAGES
+from common.adapters.sql.tables import IMAGES
 from common.domain.job import Account
 from common.ports.job_store import NEXT_TURNS
 

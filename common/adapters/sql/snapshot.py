@@ -11,7 +11,7 @@ from sqlalchemy import select
 from sqlalchemy.dialects import sqlite
 
 from common.adapters.sql.pins import IS_PINNED
-from common.adapters.sql.rows import IMAGES, LINKED_COPIES, VARIANTS
+from common.adapters.sql.tables import IMAGES, LINKED_COPIES, VARIANTS
 from common.domain.ticket import INCOMING
 from common.domain.variant import VariantId
 from common.errors import Unavailable

@@ -16,13 +16,13 @@ from sqlalchemy import exc
 
 from common.adapters.sql.engine import connect_sqlite
 from common.adapters.sql.prepared import Parameters, PreparedStatement, Script, Steps
-from common.adapters.sql.rows import Row
+from common.adapters.sql.tables import Row
 
 T = TypeVar("T")
 CALLS_PER_HOP = 64
 
 
-class SqliteCalls:
+class SqliteExecutor:
     """`write_lock`: held by whoever writes in this process, because SQLite itself only polls for its lock."""
 
     def __init__(self, path: str, time_limit_seconds: float, write_lock: asyncio.Lock) -> None:

@@ -18,7 +18,7 @@ from sqlalchemy import (
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.paging import Order, Paging, written_out
-from common.adapters.sql.rows import IMAGES, TAGS
+from common.adapters.sql.tables import IMAGES, TAGS
 from common.domain.labels import OTHER_LOWER_CASE, compared_tag
 
 # How many images of each tag are sampled to tell which tag is the rarest.

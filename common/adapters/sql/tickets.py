@@ -14,7 +14,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.database import Database
 from common.adapters.sql.owner_limits import check_quota, lock_quota
 from common.adapters.sql.prepared import PreparedStatement
-from common.adapters.sql.rows import TICKETS, Row
+from common.adapters.sql.tables import TICKETS, Row
 from common.domain.ticket import LATE_UPLOADS, Ticket, TicketUsage
 from common.errors import TicketExpired
 
@@ -38,10 +38,10 @@ class SqlTicketStore:
                 is_open = _T.sha256.is_not(None) & (_T.image_ids == "") & (_T.expires_at > self._db.current_time())
                 announced = await connection.scalar(select(func.sum(_T.max_bytes)).where(_T.owner == ticket.owner, is_open))
                 await check_quota(connection, ticket.owner, ticket.max_bytes, max_stored_bytes, int(announced or 0))
-            await self._make_room(connection, ticket, max_stored_bytes)
+            await self._evict_old_tickets(connection, ticket, max_stored_bytes)
             await connection.execute(self._adding_ticket.statement, _to_row(ticket))
 
-    async def _make_room(self, connection: AsyncConnection, ticket: Ticket, max_stored_bytes: int) -> None:
+    async def _evict_old_tickets(self, connection: AsyncConnection, ticket: Ticket, max_stored_bytes: int) -> None:
         usage = await _usage(connection, ticket.owner)
         if not usage.has_room_for(ticket, max_stored_bytes):
             await _forget(connection, ticket.owner, _T.expires_at <= self._db.current_time())

@@ -39,7 +39,7 @@ _COLUMNS = """
 
 
 @asynccontextmanager
-async def open_target(url: str, ca_file: Path | None, snapshot: Snapshot, fingerprint: str) -> AsyncIterator["Target"]:
+async def open_target(url: str, ca_file: Path | None, snapshot: Snapshot, fingerprint: str) -> AsyncIterator["TransferTarget"]:
     """`fingerprint` identifies the snapshot's content. Raises Unavailable, or NotMigrated at another revision."""
     engine = open_engine(url, 1, 0, ca_file)
     try:
@@ -50,12 +50,12 @@ async def open_target(url: str, ca_file: Path | None, snapshot: Snapshot, finger
                     "Run `image-processor migrate` and `transfer` of the same version."
                 )
             driver: Any = (await connection.get_raw_connection()).driver_connection
-            yield Target(driver, snapshot, fingerprint)
+            yield TransferTarget(driver, snapshot, fingerprint)
     finally:
         await engine.dispose()
 
 
-class Target:
+class TransferTarget:
     def __init__(self, connection: asyncpg.Connection, snapshot: Snapshot, fingerprint: str) -> None:
         self._postgres = connection
         self._snapshot = snapshot

@@ -5,7 +5,7 @@ from typing import Any
 from sqlalchemy import JSON, ColumnElement, Select, cast, func, select, text, true, union_all
 
 from common.adapters.sql.paging import Paging, written_out
-from common.adapters.sql.rows import IMAGES, IN_TRASH, TAGS
+from common.adapters.sql.tables import IMAGES, IN_TRASH, TAGS
 
 _C = IMAGES.c
 IS_EARLIER = _C.former_key.is_not(None) & _C.key.is_(None) & _C.trashed_key.is_(None)

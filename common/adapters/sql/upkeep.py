@@ -11,7 +11,7 @@ from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import mark_rows_deleted
 from common.adapters.sql.pins import IS_PINNED
-from common.adapters.sql.rows import (
+from common.adapters.sql.tables import (
     CHORES,
     DELIVERIES,
     IMAGES,

@@ -12,7 +12,7 @@ from common.adapters.sql import eviction
 from common.adapters.sql.database import Database
 from common.adapters.sql.eviction import IS_LEGACY_VARIANT, TODAY, least_used_rows, raised
 from common.adapters.sql.prepared import Steps
-from common.adapters.sql.rows import IMAGES, PURGES, VARIANTS
+from common.adapters.sql.tables import IMAGES, PURGES, VARIANTS
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used
 from common.ports.variant_store import PURGES_KEPT, Freed, Recorded, VariantUse
 
@@ -72,7 +72,7 @@ class SqlVariantStore:
 
     async def free_bytes(self, source: str, wanted_bytes: int, limit: int) -> Freed:
         earlier = _enough((await self._db.scan(least_used_rows(source, limit, of_copies=False))).all(), wanted_bytes)
-        if earlier and (gone := await eviction.evict_sizes(self._db, [row.id for row in earlier], skip_locked=True)):
+        if earlier and (gone := await eviction.evict_legacy_variants(self._db, [row.id for row in earlier], skip_locked=True)):
             return Freed(sum(row.size_bytes for row in earlier if row.id in gone), [], len(gone), [])
         own = select(VARIANTS).where(_C.source == source).order_by(_C.use_score, _C.size_bytes.desc()).limit(limit)
         rows = [*await self._db.scan(own), *await self._db.scan(least_used_rows(source, limit, of_copies=True))]
@@ -93,7 +93,7 @@ class SqlVariantStore:
             await self._db.run(script, durable=False)
 
     async def evict_legacy_variant(self, job_id: UUID) -> None:
-        await eviction.evict_sizes(self._db, [job_id], skip_locked=False)
+        await eviction.evict_legacy_variants(self._db, [job_id], skip_locked=False)
 
     async def evict_legacy_variants_of(self, image_id: UUID) -> None:
         sizes = select(IMAGES.c.id).where(IMAGES.c.upload_id == image_id, IS_LEGACY_VARIANT)

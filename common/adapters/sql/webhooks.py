@@ -9,7 +9,7 @@ from uuid import UUID
 from sqlalchemy import ColumnElement, and_, case, delete, func, insert, select, update
 
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import DELIVERIES, KNOWN_EVENTS, WEBHOOKS, Row
+from common.adapters.sql.tables import DELIVERIES, KNOWN_EVENTS, WEBHOOKS, Row
 from common.domain.event import Event, EventType
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.errors import TooManyWebhooks

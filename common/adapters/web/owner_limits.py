@@ -1,11 +1,12 @@
 """Limits what the servers that one owner chose may cost. Their DNS responses and certificates can be made to take long."""
 
 import asyncio
+import time
 from collections.abc import Callable
 from concurrent.futures import Executor
-from typing import TypeVar
+from typing import Generic, TypeVar
 
-from common.adapters.threads import Timed, run_to_end
+from common.adapters.threads import run_to_end
 
 # Lookups mostly wait for DNS, so several may run at once.
 LOOKUPS_AT_ONCE = 8
@@ -41,7 +42,7 @@ class Share:
         """Runs `work` in a thread. It holds its slot until the pause after it is over.
 
         `at_once`: how many slots there are. Each pauses by itself, so several need longer pauses."""
-        timed = Timed(work)
+        timed = _Timed(work)
         await slots.acquire()
         try:
             return await run_to_end(self._threads, timed)
@@ -53,3 +54,18 @@ class Share:
 
     def _end_pause(self, slots: asyncio.Semaphore) -> None:
         slots.release()
+
+
+class _Timed(Generic[T]):
+    """A call that notes how much CPU time its thread took, also if it raises."""
+
+    def __init__(self, call: Callable[[], T]) -> None:
+        self._call = call
+        self.cpu_seconds = 0.0
+
+    def __call__(self) -> T:
+        began = time.thread_time()
+        try:
+            return self._call()
+        finally:
+            self.cpu_seconds = time.thread_time() - began

@@ -13,7 +13,7 @@ from sqlalchemy import select, update
 
 from cli.embedded.settings import folder_settings
 from common.adapters.sql.database import Database
-from common.adapters.sql.rows import IMAGES, TICKETS
+from common.adapters.sql.tables import IMAGES, TICKETS
 from common.wiring import database_url
 from tests.support.chaos.inventory import Inventory
 from tests.support.chaos.proxy import Proxy

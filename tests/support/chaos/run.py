@@ -18,7 +18,7 @@ import httpx
 import typer
 from rich.console import Console
 
-from common.observability.telemetry import configure_logging
+from common.observability.log_output import configure_logging
 from tests.support.chaos.faults import faults_of_serve, faults_with, in_turn, make_schedule
 from tests.support.chaos.injection import Injection
 from tests.support.chaos.ledger import FINAL, Row, judge

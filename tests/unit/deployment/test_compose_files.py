@@ -5,7 +5,7 @@ import re
 import pytest
 import yaml
 
-from common.adapters.render_calls.queue import ROOM_BYTES
+from common.adapters.render_calls.queue import FILE_BUDGET_BYTES
 from tests.support.manifests import ROOT, composed
 
 PRODUCTION = dict(composed("docker-compose.prod.yml"))
@@ -75,4 +75,4 @@ def test_redis_has_room_for_24_processes_and_the_cache(file):
     data = re.fullmatch(r"\$\{REDIS_MAXMEMORY:-(\d+)mb\}", redis["command"][redis["command"].index("--maxmemory") + 1])
     container = re.fullmatch(r"\$\{REDIS_MEMORY:-(\d+)m\}", PRODUCTION["redis"]["mem_limit"])
 
-    assert 24 * ROOM_BYTES / 2**20 + 128 <= int(data[1]) <= int(container[1]) / 1.5
+    assert 24 * FILE_BUDGET_BYTES / 2**20 + 128 <= int(data[1]) <= int(container[1]) / 1.5

@@ -2,7 +2,7 @@ import random
 
 import pytest
 
-from common.adapters.origins.web import proxy_for
+from common.adapters.origins.proxy import proxy_for
 from common.config.settings import load
 from common.domain.source import Source
 from common.domain.source_addresses import locate

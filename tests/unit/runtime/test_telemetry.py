@@ -10,7 +10,7 @@ import pytest
 import structlog
 from prometheus_client import Gauge
 
-from common.observability import telemetry
+from common.observability import log_output, telemetry
 
 
 def judge(token: str) -> None:
@@ -22,7 +22,7 @@ def test_a_traceback_without_what_the_variables_held(
     form: Literal["json", "text"], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(logging.getLogger(), "handlers", [])
-    telemetry.configure_logging("info", form)
+    log_output.configure_logging("info", form)
     token = secrets.token_hex()
 
     try:
@@ -38,7 +38,7 @@ def test_a_traceback_without_what_the_variables_held(
 
 def test_json_line_has_fields_context_and_time(capsys, monkeypatch):
     monkeypatch.setattr(logging.getLogger(), "handlers", [])
-    telemetry.configure_logging("info", "json")
+    log_output.configure_logging("info", "json")
 
     before = datetime.now(UTC)
     with structlog.contextvars.bound_contextvars(request_id="abc"):

@@ -7,7 +7,7 @@ import structlog
 
 from common.config.settings import load
 from common.observability import tracing
-from common.observability.telemetry import configure_logging
+from common.observability.log_output import configure_logging
 from tests.support.gateway import running
 from tests.support.spans import recorded, tree
 

@@ -1,0 +1,51 @@
+"""Makes pamqp, the decoder under aio-pika, accept any properties of a message.
+
+Its decoder fails on text that isn't UTF-8 and on times after the year 9999 (such as milliseconds since 1970, which other clients
+send), and then closes the whole connection. The broker would deliver the same message again and again, and no worker would get
+past it. So one message from any account that may publish would stop a whole priority. The error is raised while the frame is read,
+before aio-pika hands over a message that could be rejected, and pamqp has no option for it.
+tests/integration/test_strange_messages.py sends such messages.
+"""
+
+import struct
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime
+from typing import Any
+
+from pamqp import decode
+
+_LENGTH = struct.Struct(">I")
+
+
+def _time(value: bytes) -> tuple[int, datetime | None]:
+    """Returns None instead of a time that doesn't exist."""
+    try:
+        return decode.timestamp(value)
+    except (ValueError, OverflowError, OSError):
+        return 8, None
+
+
+def _short_text(value: bytes) -> tuple[int, str]:
+    end = 1 + value[0]
+    return end, value[1:end].decode(errors="replace")
+
+
+def _table(value: bytes) -> tuple[int, dict[str, Any]]:
+    """Returns the entries before the first one that can't be read."""
+    at = _LENGTH.size
+    end = at + _LENGTH.unpack_from(value)[0]
+    entries: dict[str, Any] = {}
+    with suppress(ValueError, LookupError, RecursionError):
+        while at < end:
+            name, at = value[at + 1 : at + 1 + value[at]], at + 1 + value[at]
+            used, entries[name.decode(errors="replace")] = decode.embedded_value(value[at:end])
+            at += used
+    return end, entries
+
+
+def accept_any_properties() -> None:
+    """Replaces a part of the SDK's decoder, for the whole process. Safe to repeat."""
+    of_properties: dict[str, Callable[[bytes], tuple[int, Any]]] = {"shortstr": _short_text, "timestamp": _time, "table": _table}
+    decode.METHODS.update(of_properties)
+    decode.TABLE_MAPPING.update({b"T": _time, b"F": _table})
