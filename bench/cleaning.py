@@ -15,7 +15,7 @@ from bench.results import show, write_results
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits
 from tests.browser.conftest import started_browser
-from worker.imaging.decoding.picture import Damaged
+from worker.imaging.decoding.damage import Damaged
 from worker.imaging.svg.cleaning import cleaned
 
 SIDE, COLUMNS, ROWS = 256, 8, 5

@@ -7,8 +7,8 @@ import typer
 
 from cli.api_client import Login, check_login, connect
 from cli.messages import RequestFailed
-from cli.push.command import service_address
 from cli.running import finishes
+from cli.session import service_address
 from common.config.settings import Settings
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 

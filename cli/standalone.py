@@ -19,8 +19,8 @@ from cli.embedded.settings import embedded_settings, on_free_port, only_user_of,
 from cli.embedded.source_options import how_to_see
 from cli.gateway import SWITCH_SECONDS
 from cli.messages import RequestFailed
-from cli.push import push
 from cli.push.report import Report
+from cli.push.send_files import push
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.errors import WrongConfiguration

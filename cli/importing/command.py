@@ -12,8 +12,8 @@ from cli.importing.entry import Source
 from cli.importing.report import open_report
 from cli.importing.store_files import ImportOptions, Storing
 from cli.messages import RequestFailed, WrongUsage
-from cli.push.command import EXIT_FAILED, EXIT_STOPPED, check_steps, service_address
 from cli.running import finishes
+from cli.session import EXIT_FAILED, EXIT_STOPPED, check_steps, service_address
 from common.config.settings import Settings
 from common.domain.link import asks_for_auto, parse_linked
 from common.errors import InvalidProcessing

@@ -1,25 +1,21 @@
 """What the command `push` does with its options."""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Sequence
 from pathlib import Path
 
 import typer
 
-from cli.api_client import Login, check_login, connect, is_service, with_scheme
-from cli.embedded.settings import on_free_port, service_using
-from cli.messages import RequestFailed, WrongUsage
-from cli.push import push
+from cli.api_client import Login, check_login, connect
+from cli.messages import WrongUsage
 from cli.push.report import Report
+from cli.push.send_files import push
+from cli.session import EXIT_FAILED, EXIT_STOPPED, check_steps, service_address
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.domain.labels import checked_tags
 from common.domain.upload_options import check_name
 from common.errors import InvalidParameter
-from image_processor_client import AsyncClient, ImageProcessorError, Refused
-
-EXIT_FAILED, EXIT_STOPPED = 1, 130
 
 
 def requested_renditions(processing: str | None, given: Sequence[str]) -> dict[str, str]:
@@ -81,41 +77,3 @@ async def run_push(
         raise typer.Exit(EXIT_STOPPED)
     if report.failed:
         raise typer.Exit(EXIT_FAILED)
-
-
-async def check_steps(client: AsyncClient, processings: Iterable[str]) -> None:
-    """Raises WrongUsage, so that a mistake in the steps doesn't fail each picture. Raises RequestFailed, too."""
-    try:
-        for steps in processings:
-            await client.check(steps)
-    except ImageProcessorError as error:
-        if isinstance(error, Refused) and error.slug == "invalid-processing":
-            raise WrongUsage(error.detail) from None
-        raise RequestFailed(str(error)) from None
-
-
-@asynccontextmanager
-async def service_address(settings: Settings, url: str | None, stop: asyncio.Event) -> AsyncIterator[str]:
-    """Yields the address of the service: the given one, that of the one on this machine, or else of one that runs only for this."""
-    usual = f"http://localhost:{settings.gateway_port}"
-    if url or is_service(usual):
-        yield with_scheme(url or usual)
-        return
-    # This loads the whole service.
-    from cli.standalone import address_of, embedded_service
-
-    own = on_free_port(settings)
-    is_told = False
-    while (other := service_using(own.data_dir)) is not None and not stop.is_set():
-        if other and is_service(other):
-            yield other
-            return
-        if not is_told:
-            typer.echo(f"Another process is using {own.data_dir}. Waiting until it has ended …", err=True)
-            is_told = True
-        await asyncio.sleep(0.5)
-    typer.echo(
-        f"No service responds at {usual}, so this runs one until it is done. It keeps the pictures in {own.data_dir}.", err=True
-    )
-    async with embedded_service(own, stop):
-        yield address_of(own)

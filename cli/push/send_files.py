@@ -5,18 +5,21 @@ import mimetypes
 import re
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from pathlib import Path
 from typing import cast
 from uuid import uuid4
 
-from cli.push.find_files import NO_PDF, Source, format_of, is_taken
-from cli.push.notes import Made, Notes, Owner
+from cli.messages import RequestFailed, WrongUsage
+from cli.push.find_files import NO_PDF, Source, find, format_of, is_taken
+from cli.push.notes import Made, Notes, Owner, open_notes
 from cli.push.report import Report
+from cli.running import finishes
 from common.domain.image import DEFAULT_NAME
 from common.domain.labels import folded
 from common.domain.rendition import FailureCode
 from common.formats import Format
-from image_processor_client import AsyncClient, Image, NotFinished, ProcessingFailed, Refused, Result
+from image_processor_client import AsyncClient, Image, ImageProcessorError, NotFinished, ProcessingFailed, Refused, Result
 
 # Enough to keep a dozen workers busy. The HTTP library takes longer for each request if there are more connections.
 PICTURES_AT_ONCE = 16
@@ -196,3 +199,36 @@ def _fingerprint(source: Source) -> str:
     """Returns a text that changes with the file and its relative path. With the steps after it, it is a version in the notes."""
     file = source.path.stat()
     return f"{file.st_size}\n{file.st_mtime_ns}\n{str(source.relative_path)!a}\n"
+
+
+async def push(
+    client: AsyncClient,
+    given: Sequence[Path],
+    out: Path,
+    renditions: Mapping[str, str],
+    report: Report,
+    stop: asyncio.Event,
+    *,
+    again: bool = False,
+    tags: Sequence[str] = (),
+    exclude: Sequence[str] = (),
+    pdf: bool = False,
+) -> bool:
+    """Sends files and folders, writes the results to `out`, and reports on each file. Returns False if `stop` ended it early.
+
+    `renditions`: what to make from each picture, by name. `again`: also make what is there already. Raises RequestFailed if the
+    service doesn't let this go on, and WrongUsage if `out` or a rendition's name can't be used."""
+    with open_notes(out) as notes:
+        is_counted = report.may_have_bar and any(path.is_dir() for path in given)
+        total = await asyncio.to_thread(lambda: sum(1 for _ in find(given, out, exclude))) if is_counted else 0
+        with report.bar(total) if is_counted else nullcontext():
+            pushing = Pushing(client, out, renditions, notes, report, again=again, tags=tags, pdf=pdf)
+            try:
+                return await finishes(pushing.run(find(given, out, exclude)), stop)
+            except ExceptionGroup as group:
+                error = group.exceptions[0]
+                if isinstance(error, Refused) and error.slug == "validation":
+                    raise WrongUsage(error.detail) from None
+                if isinstance(error, ImageProcessorError):
+                    raise RequestFailed(f"{error} Then run the same command again to go on.") from None
+                raise

@@ -10,7 +10,8 @@ from collections import Counter
 from dataclasses import dataclass
 
 from common.observability.telemetry import CHILDREN_KEPT
-from worker.pool.process_handles import RenderProcess, machine_bytes
+from worker.pool.memory_usage import machine_bytes
+from worker.pool.process_handles import RenderProcess
 
 # Fits into the 512 MiB that Compose and Kubernetes allow for the worker itself.
 _DEFAULT_BYTES = 192 << 20

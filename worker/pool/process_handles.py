@@ -1,11 +1,7 @@
-"""The worker's ends of its fork server (see forking.py) and of its render processes (see child.py).
-
-Measures memory from outside, because a render process could lie about its own. Sources: proc(5), cgroups(7).
-"""
+"""The worker's handles on its fork server (see fork_server.py) and on its render processes (see render_process.py)."""
 
 import asyncio
 import os
-import resource
 import signal
 import socket
 import sys
@@ -18,51 +14,9 @@ from common.errors import Unavailable
 from common.observability.telemetry import CHILDREN_OUTGROWN
 from worker.pool.files import Files
 from worker.pool.fork_server import REQUEST
+from worker.pool.memory_usage import PrivateMemory
 from worker.pool.render_process import MESSAGE_BYTES, OUTGROWN, REST, STARTED, Outcome
 from worker.pool.responses import parse_response
-
-# A container's limit, in cgroups 2 and 1.
-_LIMITS = (Path("/sys/fs/cgroup/memory.max"), Path("/sys/fs/cgroup/memory/memory.limit_in_bytes"))
-_TOLERANCE_BYTES = 1 << 19
-# About what a small picture takes again after a rest.
-_MAX_ESTIMATED_BYTES = 3 << 20
-
-
-def machine_bytes() -> int:
-    """Returns the memory of this machine, or its container's limit if that is less."""
-    sizes = [os.sysconf("SC_PHYS_PAGES") * resource.getpagesize()]
-    for limit in _LIMITS:
-        with suppress(OSError, ValueError):  # no limit reads "max"
-            sizes.append(int(limit.read_bytes()))
-    return min(sizes)
-
-
-class PrivateMemory:
-    """The memory that a process has written, and doesn't share with its fork server. Ending the process frees that much."""
-
-    def __init__(self, pid: int) -> None:
-        self._folder = Path(f"/proc/{pid}")
-        self._bytes = 0
-        self._pages_then = 0, 0
-
-    def measure(self) -> int | None:
-        """Returns the bytes, or None if the process has ended or this system doesn't tell.
-
-        The kernel walks through all pages for this. So while the process has touched few new ones, and has released next to
-        none, they are added to the last result."""
-        try:
-            fields = (self._folder / "stat").read_bytes().rpartition(b")")[2].split()
-            pages = int(fields[7]), int(fields[21])  # page faults, and resident pages
-            touched, grown = ((now - then) * resource.getpagesize() for now, then in zip(pages, self._pages_then, strict=True))
-            added = max(touched, grown)
-            if added > _MAX_ESTIMATED_BYTES or added - grown > _TOLERANCE_BYTES:
-                added = 0
-                rollup = (self._folder / "smaps_rollup").read_bytes()
-                self._bytes, self._pages_then = 1024 * int(rollup.partition(b"Private_Dirty:")[2].split()[0]), pages
-        except (OSError, IndexError):
-            return None
-        return self._bytes + added
-
 
 # How long a fork server may take to load the decoders, and to end.
 START_SECONDS = 60

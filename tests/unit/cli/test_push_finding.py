@@ -5,9 +5,9 @@ import os
 from pathlib import Path
 from unittest.mock import AsyncMock
 
-from cli.push import push
 from cli.push.find_files import find, is_picture
 from cli.push.report import Report
+from cli.push.send_files import push
 
 JPEG = b"\xff\xd8\xff\xe0"
 

@@ -36,7 +36,8 @@ from tests.support.pictures import (
 )
 from tests.support.rendering import QUARTERS, corners, image, is_near, is_refused, quarters, refusal, render
 from worker.imaging.decoding import DECODERS
-from worker.imaging.decoding.picture import Frame, check_memory
+from worker.imaging.decoding.damage import check_memory
+from worker.imaging.decoding.picture import Frame
 
 REFUSED = [
     *("arithmetic.jpg", "bigtiff.tif", "planes.tif", "planes-tiles.tif", "alpha-planes.tif"),

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from worker.pool.idle_processes import BUSY_REST_SECONDS, HALF_LIFE_RENDERS, REST_SECONDS, IdleProcesses
-from worker.pool.process_handles import PrivateMemory
+from worker.pool.memory_usage import PrivateMemory
 
 
 def _render(idle: IdleProcesses, owners: str) -> dict[str, Mock]:

@@ -14,7 +14,8 @@ from common.domain.processing import Processing
 from common.formats import Size
 from common.formats.bmp import BmpHeader
 from worker.imaging.decoding.colour import profile_in, to_srgb
-from worker.imaging.decoding.picture import Damaged, Frame, errors_as_damage, still
+from worker.imaging.decoding.damage import Damaged, errors_as_damage
+from worker.imaging.decoding.picture import Frame, still
 
 _PIXELS_AT, _COMPRESSION_AT = 10, 30
 # What follows a zero in place of a run.

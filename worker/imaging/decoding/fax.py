@@ -8,7 +8,7 @@ Sources: ITU-T T.4, tables 2 and 3 and section 4.2, and T.6, table 1; TIFF 6.0, 
 from itertools import count, repeat
 
 from common.formats import Size
-from worker.imaging.decoding.picture import Damaged
+from worker.imaging.decoding.damage import Damaged
 
 # Codes for runs of 0 to 63 pixels, and then for runs of 64, 128 and so on. After one of the latter, another code says how many
 # pixels to add.

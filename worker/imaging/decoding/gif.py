@@ -14,8 +14,9 @@ from PIL.GifImagePlugin import GifImageFile
 from common.domain.processing import Processing
 from common.formats.gif import GifFrame, GifHeader
 from worker.imaging.decoding.colour import to_srgb
+from worker.imaging.decoding.damage import errors_as_damage
 from worker.imaging.decoding.frame_compositing import composed
-from worker.imaging.decoding.picture import Frame, errors_as_damage
+from worker.imaging.decoding.picture import Frame
 
 _HAS_COLOURS, _IS_INTERLACED = 0x80, 0x40
 _END = b"\0;"

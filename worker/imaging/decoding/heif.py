@@ -23,8 +23,9 @@ from common.errors import UnsupportedMedia
 from common.formats import Size
 from common.formats.heif import HeifHeader, Layer, Tile
 from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
 from worker.imaging.decoding.icc_profiles import numbered
-from worker.imaging.decoding.picture import Damaged, Frame, check_memory, errors_as_damage, still, turned_upright
+from worker.imaging.decoding.picture import Frame, still, turned_upright
 
 # By words in the libraries' errors.
 _CAUSES = {

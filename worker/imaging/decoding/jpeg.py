@@ -14,9 +14,10 @@ from common.formats.exif import is_adobe_rgb
 from common.formats.header import upright
 from common.formats.jpeg import JpegHeader
 from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.damage import Damaged, check_memory
 from worker.imaging.decoding.icc_profiles import adobe_rgb
 from worker.imaging.decoding.jpeg_scans import Scans, ceil_div, coefficient_bytes
-from worker.imaging.decoding.picture import Damaged, Frame, as_stored, blank, check_memory, pillows_decoder, still, turned_upright
+from worker.imaging.decoding.picture import Frame, as_stored, blank, pillows_decoder, still, turned_upright
 from worker.imaging.faces.framing import Closeup, closeness, framed
 from worker.imaging.steps import lanczos
 from worker.imaging.steps.drawing import carried_out

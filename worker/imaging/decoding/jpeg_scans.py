@@ -7,7 +7,7 @@ import re
 
 from common.formats import Size
 from common.formats.jpeg import FRAMES, RESTART_INTERVAL, SCAN, JpegHeader, find_marker
-from worker.imaging.decoding.picture import Damaged
+from worker.imaging.decoding.damage import Damaged
 
 _END = 0xD9
 _STANDALONE = (0x01, *range(0xD0, 0xD9))

@@ -19,8 +19,9 @@ from common.errors import PictureRefused
 from common.formats import Size
 from common.formats.header import Header
 from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.damage import Damaged, check_memory
 from worker.imaging.decoding.icc_profiles import numbered
-from worker.imaging.decoding.picture import Damaged, Frame, check_memory, still
+from worker.imaging.decoding.picture import Frame, still
 
 _NEEDS_BUFFER, _COLOURS_KNOWN, _FRAME_DONE = 5, 0x100, 0x1000
 _OF_PIXELS = 1  # which profile: not the original's

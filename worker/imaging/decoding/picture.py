@@ -1,13 +1,7 @@
-"""What the decoders return, and functions that several of them use.
-
-What the decoders raise for a file that can't be decoded as a whole picture, and what libraries raise without enough memory.
-"""
+"""The frames that decoders return, their orientation, and the memory that decoders draw on."""
 
 import mmap
-import re
-import zlib
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -80,15 +74,6 @@ def as_stored(point: Point, orientation: int) -> Point:
     return stored.get(orientation, point)
 
 
-def check_memory(size_bytes: int) -> None:
-    """Raises MemoryError if this many bytes aren't free. Some libraries report damage when they run out of memory, so this comes
-    first."""
-    try:
-        mmap.mmap(-1, max(1, size_bytes)).close()
-    except OSError:
-        raise MemoryError(f"{size_bytes} bytes") from None
-
-
 def mapped(mode: str, size: Size, pixels: bytes | mmap.mmap, offset: int = 0) -> Image.Image:
     """Returns a picture that uses the memory of `pixels`, where an RGB pixel takes four bytes. Pillow's public `frombuffer` would
     copy an RGB picture."""
@@ -114,48 +99,3 @@ def pillows_decoder(name: str, image: Image.Image, *arguments: object) -> Any:
     decoder = Image._getdecoder(image.mode, name, arguments)
     decoder.setimage(image.im, (0, 0, *image.size))
     return decoder
-
-
-# How libraries report that they ran out of memory: Pillow, libheif, libwebp (encoding errors 1 and 2, and 0 if it happens while it
-# compresses transparency), and libavif, which gives no other reason.
-_OUT_OF_MEMORY = re.compile(
-    r"out of memory|decoder error -9\b|Allocating \d+ bytes failed|^encoding error [012]\b|WebPEncodingError: [12]\b"
-    r"|^could not create encoder|Encoding of \w+ planes failed",
-    re.IGNORECASE,
-)
-
-
-class Damaged(Exception):
-    """Part of the picture is missing or was changed on its way."""
-
-
-@contextmanager
-def lack_of_memory_is_told() -> Iterator[None]:
-    """Turns what a library raises when it runs out of memory into MemoryError."""
-    try:
-        yield
-    except (OSError, RuntimeError, ValueError) as error:
-        if _OUT_OF_MEMORY.search(str(error)):
-            raise MemoryError from error
-        raise
-
-
-@contextmanager
-def errors_as_damage() -> Iterator[None]:
-    """Turns what a library's decoder raises for a broken file into Damaged. Wrap it around that call, and nothing else."""
-    try:
-        with lack_of_memory_is_told():
-            yield
-    except (EOFError, LookupError, OSError, RuntimeError, SyntaxError, ValueError) as error:
-        raise Damaged(str(error)) from error
-
-
-def inflated_bytes(pieces: Iterable[bytes], enough: int) -> int:
-    """Returns how many bytes the deflated pieces have together once they are inflated, and stops counting at `enough`. Raises
-    zlib.error if they are damaged."""
-    inflater, count = zlib.decompressobj(), 0
-    for piece in pieces:
-        while piece and count < enough and not inflater.eof:
-            count += len(inflater.decompress(piece, 1 << 16))
-            piece = inflater.unconsumed_tail
-    return count

@@ -8,7 +8,8 @@ The decoders never see metadata, however damaged or large these are.
 
 import io
 import struct
-from collections.abc import Iterator
+import zlib
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 
@@ -21,9 +22,10 @@ from common.formats import Size, png
 from common.formats.header import StoredFrame
 from common.formats.png import PngHeader, chunk_of
 from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
 from worker.imaging.decoding.frame_compositing import composed
 from worker.imaging.decoding.icc_profiles import profile_of_png
-from worker.imaging.decoding.picture import Damaged, Frame, check_memory, errors_as_damage, inflated_bytes, still, turned_upright
+from worker.imaging.decoding.picture import Frame, still, turned_upright
 
 # Pillow's raw modes of gray PNGs with 2 and 4 bits, and the distance between their levels in 8 bits.
 _GRAY_STEPS = {"L;2": 85, "L;4": 17}
@@ -121,3 +123,14 @@ def _scale_key(picture: ImageFile, raw_mode: str) -> None:
         picture.info["transparency"] = key * _GRAY_STEPS[raw_mode]
     elif raw_mode == "RGB;16B" and isinstance(key, tuple):
         picture.info["transparency"] = tuple(level >> 8 for level in key)
+
+
+def inflated_bytes(pieces: Iterable[bytes], enough: int) -> int:
+    """Returns how many bytes the deflated pieces have together once they are inflated, and stops counting at `enough`. Raises
+    zlib.error if they are damaged."""
+    inflater, count = zlib.decompressobj(), 0
+    for piece in pieces:
+        while piece and count < enough and not inflater.eof:
+            count += len(inflater.decompress(piece, 1 << 16))
+            piece = inflater.unconsumed_tail
+    return count

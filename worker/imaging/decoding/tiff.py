@@ -20,9 +20,10 @@ from common.formats.header import FileBytes
 from common.formats.jpeg import read_jpeg
 from common.formats.tiff import TiffHeader
 from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.damage import Damaged, errors_as_damage
 from worker.imaging.decoding.fax import decode_fax
 from worker.imaging.decoding.jpeg import check_whole_jpeg
-from worker.imaging.decoding.picture import Damaged, Frame, errors_as_damage, still
+from worker.imaging.decoding.picture import Frame, still
 
 # Turns off Pillow's limit, because common.formats checks the service's own.
 Image.MAX_IMAGE_PIXELS = None

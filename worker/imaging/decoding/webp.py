@@ -19,7 +19,8 @@ from common.domain.processing import Processing
 from common.formats import Size
 from common.formats.webp import WebpHeader
 from worker.imaging.decoding.colour import profile_in, to_srgb
-from worker.imaging.decoding.picture import Damaged, Frame, check_memory, errors_as_damage, mapped, still, turned_upright
+from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
+from worker.imaging.decoding.picture import Frame, mapped, still, turned_upright
 from worker.imaging.steps.resampling import unfilled
 
 # Luma is stored from 16 for black to 235 for white (BT.601).

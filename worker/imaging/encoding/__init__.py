@@ -15,7 +15,8 @@ from PIL import Image
 
 from common.domain.encoder_effort import Effort
 from common.formats import Format
-from worker.imaging.decoding.picture import Frame, lack_of_memory_is_told
+from worker.imaging.decoding.damage import lack_of_memory_is_told
+from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding.avif import write_animated_avif
 from worker.imaging.encoding.gif import write_gif
 from worker.imaging.encoding.ico import write_ico

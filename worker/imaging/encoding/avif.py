@@ -13,7 +13,8 @@ from common.formats import Format, Limits
 from common.formats.header import FileBytes
 from common.formats.heif_boxes import Span
 from common.formats.heif_tracks import inside
-from worker.imaging.decoding.picture import Frame, check_memory
+from worker.imaging.decoding.damage import check_memory
+from worker.imaging.decoding.picture import Frame
 
 _SPEEDS = {Effort.NORMAL: 9, Effort.HIGH: 7}
 # libaom keeps several frames, and may crash if it lacks the memory. Transparency has an encoder of its own.

@@ -6,8 +6,8 @@ from PIL import Image
 
 from common.domain.encoder_effort import Effort, level_of
 from common.formats import Format
+from worker.imaging.decoding.damage import check_memory
 from worker.imaging.decoding.jxl import codec
-from worker.imaging.decoding.picture import check_memory
 
 # At 100, libjxl would want to be lossless.
 _BEST_QUALITY = 99

@@ -11,7 +11,7 @@ from PIL import Image, ImageFile
 from common.domain.encoder_effort import Effort, level_of
 from common.domain.quality import FULL_COLOUR_QUALITY
 from common.formats import Format
-from worker.imaging.decoding.picture import check_memory
+from worker.imaging.decoding.damage import check_memory
 from worker.imaging.encoding.preparation import has_alpha
 
 # For each channel of a JPEG (luma, blue, red): the quantization step of a block's mean, that of its lowest frequencies, and

@@ -4,7 +4,7 @@ import io
 
 from PIL import Image, TiffImagePlugin
 
-from worker.imaging.decoding.picture import check_memory
+from worker.imaging.decoding.damage import check_memory
 
 # Stores the differences between neighbouring pixels, which compress better. Source: TIFF 6.0, section 14.
 _PREDICTOR, _HORIZONTAL = 317, 2

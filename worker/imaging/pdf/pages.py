@@ -18,7 +18,7 @@ from common.domain.rendition import FailureCode, Measured
 from common.errors import PictureRefused
 from common.formats import Limits, Size
 from common.formats.header import Box
-from worker.imaging.decoding.picture import check_memory
+from worker.imaging.decoding.damage import check_memory
 from worker.imaging.pdf.annotations import cover_redactions, show_unknown_fields
 from worker.imaging.pdf.library import choosing_fonts, pdfium, raise_font_error
 from worker.imaging.pdf.missing_glyphs import LetterSurvey

@@ -13,11 +13,12 @@ from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits, Size
 from common.formats.header import Box
-from worker.imaging.decoding.picture import check_memory
+from worker.imaging.decoding.damage import check_memory
 from worker.imaging.svg.document import read_document, written
 from worker.imaging.svg.filter_cost import Filters, limit_octaves, numbers
 from worker.imaging.svg.libraries import library, refused_if_it_fails, resvg_options
-from worker.imaging.svg.preparation import canvas_for_layers, has_deep_layers, prepare
+from worker.imaging.svg.nested_layers import canvas_for_layers, has_deep_layers
+from worker.imaging.svg.preparation import prepare
 from worker.imaging.svg.reference_cycles import break_cycles
 from worker.imaging.text.fonts import files_for_svg
 from worker.imaging.vector_steps import View, draw_vector

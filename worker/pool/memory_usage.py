@@ -1,0 +1,48 @@
+"""Measures memory from outside, because a render process could lie about its own. Sources: proc(5), cgroups(7)."""
+
+import os
+import resource
+from contextlib import suppress
+from pathlib import Path
+
+# A container's limit, in cgroups 2 and 1.
+_LIMITS = (Path("/sys/fs/cgroup/memory.max"), Path("/sys/fs/cgroup/memory/memory.limit_in_bytes"))
+_TOLERANCE_BYTES = 1 << 19
+# About what a small picture takes again after a rest.
+_MAX_ESTIMATED_BYTES = 3 << 20
+
+
+def machine_bytes() -> int:
+    """Returns the memory of this machine, or its container's limit if that is less."""
+    sizes = [os.sysconf("SC_PHYS_PAGES") * resource.getpagesize()]
+    for limit in _LIMITS:
+        with suppress(OSError, ValueError):  # no limit reads "max"
+            sizes.append(int(limit.read_bytes()))
+    return min(sizes)
+
+
+class PrivateMemory:
+    """The memory that a process has written, and doesn't share with its fork server. Ending the process frees that much."""
+
+    def __init__(self, pid: int) -> None:
+        self._folder = Path(f"/proc/{pid}")
+        self._bytes = 0
+        self._pages_then = 0, 0
+
+    def measure(self) -> int | None:
+        """Returns the bytes, or None if the process has ended or this system doesn't tell.
+
+        The kernel walks through all pages for this. So while the process has touched few new ones, and has released next to
+        none, they are added to the last result."""
+        try:
+            fields = (self._folder / "stat").read_bytes().rpartition(b")")[2].split()
+            pages = int(fields[7]), int(fields[21])  # page faults, and resident pages
+            touched, grown = ((now - then) * resource.getpagesize() for now, then in zip(pages, self._pages_then, strict=True))
+            added = max(touched, grown)
+            if added > _MAX_ESTIMATED_BYTES or added - grown > _TOLERANCE_BYTES:
+                added = 0
+                rollup = (self._folder / "smaps_rollup").read_bytes()
+                self._bytes, self._pages_then = 1024 * int(rollup.partition(b"Private_Dirty:")[2].split()[0]), pages
+        except (OSError, IndexError):
+            return None
+        return self._bytes + added
