@@ -1,9 +1,8 @@
-"""Errors of the command line, and what a program prints when it ends with one.
-
-How commands write values for people.
-"""
+"""The errors of the command line, and how commands write errors, numbers and users' texts for people."""
 
 from common.errors import ImageProcessorError, Unavailable, WrongConfiguration
+
+_ESCAPES = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))}
 
 
 class RequestFailed(Exception):
@@ -28,9 +27,6 @@ def last_words(error: ImageProcessorError | RequestFailed | WrongUsage) -> tuple
             return f"image-processor: {error.detail} ({error.reason})", 1
         case _:
             return f"image-processor: {error}", 1
-
-
-_ESCAPES = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))}
 
 
 def printable(value: object) -> str:

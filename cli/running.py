@@ -1,7 +1,4 @@
-"""Runs a program on the event loop, with logs, traces, a scratch folder and signals.
-
-A folder for a process's temporary files. If the process is killed, the next one to start removes it.
-"""
+"""Runs a program on the event loop, with logs, traces, signals and a scratch folder for its temporary files."""
 
 import asyncio
 import fcntl
@@ -21,13 +18,18 @@ from cli.messages import FORESEEN
 from common.observability.log_output import log_loop_error
 from common.observability.tracing import exporting
 
+if TYPE_CHECKING:
+    from common.config.settings import Settings
+
 PREFIX = "image-processor-"
 LOCK = "lock"
 
 
 @contextmanager
 def scratch_folder() -> Iterator[Path]:
-    """Makes Python put its temporary files there. The process holds a lock on a file in it, so others know that it is alive."""
+    """Makes Python put its temporary files into a new folder. If the process is killed, the next one to start removes it.
+
+    The process holds a lock on a file in it, so others know that it is alive."""
     parent = Path(tempfile.gettempdir())
     _remove_dead(parent)
     folder, lock = _locked_folder(parent)
@@ -57,10 +59,6 @@ def _remove_dead(parent: Path) -> None:
         with suppress(OSError), lock.open("r") as file:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             shutil.rmtree(lock.parent, ignore_errors=True)
-
-
-if TYPE_CHECKING:
-    from common.config.settings import Settings
 
 
 def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awaitable[None]]) -> None:

@@ -1,7 +1,4 @@
-"""`--source`: sources that are named on the command line, and the URLs that the start message shows.
-
-Records the sources that `serve` or `standalone` got as options, so that `doctor` can check them too.
-"""
+"""`--source`: reads sources from the command line, records them for `doctor`, and shows their URLs in the start message."""
 
 import json
 import os
@@ -13,6 +10,7 @@ from pathlib import Path
 from urllib.parse import quote, unquote
 
 from cli.embedded.settings import embedded_settings
+from cli.push.find_files import is_left_out, is_picture
 from common.config.origin_access import own_folders
 from common.config.settings import Settings, load_draft
 from common.config.source_fields import NAME, SourceFields, read_source, read_sources
@@ -23,6 +21,7 @@ from common.observability.telemetry import log
 OPTION = "--source"
 # The search for an example must not delay the start.
 MAX_SEARCHED = 500
+RECORD = "sources.json"
 
 
 def with_sources(settings: Settings, options: Sequence[str]) -> Settings:
@@ -78,8 +77,6 @@ def how_to_see(settings: Settings) -> str:
 
 def _example(root: Path, hidden: Sequence[Path]) -> str | None:
     """Returns the encoded path of a picture that the source shows."""
-    from cli.push.find_files import is_picture  # its package imports the client, which `serve` doesn't need
-
     for file in islice(_entries(root, {os.path.realpath(folder) for folder in hidden}), MAX_SEARCHED):
         with suppress(OSError, UnicodeError, ImageNotFound):
             if not file.is_symlink() and is_picture(file):
@@ -89,8 +86,6 @@ def _example(root: Path, hidden: Sequence[Path]) -> str | None:
 
 def _entries(root: Path, hidden: set[str]) -> Iterator[Path]:
     """Also yields folders, so that a limit on the entries limits the search."""
-    from cli.push.find_files import is_left_out
-
     for parent, folders, files in os.walk(root):
         if os.path.realpath(parent) in hidden:
             folders.clear()
@@ -98,9 +93,6 @@ def _entries(root: Path, hidden: set[str]) -> Iterator[Path]:
         folders[:] = sorted(name for name in folders if not is_left_out(Path(name), ()))
         yield Path(parent)
         yield from (Path(parent, name) for name in sorted(files) if not name.startswith("."))
-
-
-RECORD = "sources.json"
 
 
 def record_sources(settings: Settings) -> None:

@@ -1,4 +1,4 @@
-"""Make an API key, and notice when a key stops working during a long response."""
+"""Make an API key."""
 
 from datetime import UTC, datetime, timedelta
 

@@ -110,3 +110,9 @@ def _chunks(data: FileBytes, at: int, end: int) -> Iterator[Chunk]:
 def _number24(data: FileBytes, at: int) -> int:
     low, high = data.unpack("<HB", at)
     return int(low | high << 16)
+
+
+def riff_chunk(name: bytes, *contents: bytes) -> bytes:
+    """Returns a chunk with its length, padded to an even number of bytes."""
+    length = sum(map(len, contents))
+    return b"".join((name, length.to_bytes(4, "little"), *contents, bytes(length % 2)))

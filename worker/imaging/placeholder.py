@@ -8,6 +8,7 @@ from functools import lru_cache
 from itertools import zip_longest
 from typing import Any
 
+import numpy as np
 from PIL import Image
 
 from common.formats import Size
@@ -19,14 +20,14 @@ _LARGEST = 100
 _CHOSEN = 199
 # So many pixels a side then give the same hash as more.
 _ENOUGH = 50
+# What rounding errors leave of a wave that isn't there.
+_NOTHING = 1e-9
 
 
 def placeholder_of(image: Image.Image, background: str | None = None) -> tuple[str, str]:
     """Returns the mean colour as `#rrggbb`, and the ThumbHash in base64.
 
     `background`: the colour under transparent parts, as RRGGBB; by default they stay transparent."""
-    import numpy as np  # here, because only the children need it
-
     small = _small(image)
     if small.mode == "LA":
         small = small.convert("RGBA")
@@ -97,8 +98,6 @@ def _waves(channels: Any, across: int, down: int) -> Any:
 
 @lru_cache(maxsize=64)
 def _cosines(count: int, length: int) -> Any:
-    import numpy as np
-
     return np.cos(np.pi / length * np.outer(np.arange(count), np.arange(length) + 0.5)) / length
 
 
@@ -111,10 +110,6 @@ class _Channel:
         self.mean, others = kept[0], kept[1:]
         self.scale = max(map(abs, others))
         self.levels = [_rounded(7.5, 1 + wave / self.scale) if self.scale > _NOTHING else 0 for wave in others]
-
-
-# What rounding errors leave of a wave that isn't there.
-_NOTHING = 1e-9
 
 
 def _rounded(maximum: float, level: float) -> int:

@@ -1,12 +1,7 @@
-"""Renders a picture: one file in, one file out. Runs in a child process, under its limits (see worker/pool/render_process.py).
+"""Renders a picture: one file in, one file out. Runs in a render process, under its limits (see worker/pool/render_process.py).
 
 The output has the format and exactly the size that the processing computes, and no metadata but a credit. An animation's frames
 pass through one by one, so memory depends on their size, and hardly on their number.
-
-Renders a blank JPEG in a fork server, so that its render processes don't each pay for the first time.
-
-The first renders fill caches, link library functions and make Python specialize its code. In a forked process, each of these writes
-also copies a page.
 """
 
 import io
@@ -108,16 +103,7 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
     else:
         content = write(processed, quality)
     _check_length(content, limits)
-    files.target.write(content)
-    return Rendered(
-        content_type=kind.value,
-        size_bytes=len(content),
-        sha256="",  # the worker hashes its own copy (see `take_result`)
-        width=width,
-        height=height,
-        color=placeholders[0][0],
-        thumbhash=placeholders[0][1],
-    )
+    return _write(files, content, kind, (width, height), *placeholders[0])
 
 
 def _write_cleaned(files: Files, data: bytes, frames: Iterator[Frame], size: Size, limits: Limits) -> Rendered:
@@ -128,16 +114,14 @@ def _write_cleaned(files: Files, data: bytes, frames: Iterator[Frame], size: Siz
         image = next(_decoded(frames)).after(_FOR_PLACEHOLDER, size)
     except PictureRefused:  # a browser may draw what the service can't, so only the placeholder is left empty
         image = Image.new("RGBA", _FOR_PLACEHOLDER.steps[0].size_after(size))
-    color, thumbhash = placeholder_of(image, None)
+    return _write(files, content, Format.SVG, size, *placeholder_of(image))
+
+
+def _write(files: Files, content: bytes, kind: Format, size: Size, color: str, thumbhash: str) -> Rendered:
+    """Leaves the hash empty, because the worker hashes its own copy (see `take_result`)."""
     files.target.write(content)
     return Rendered(
-        content_type=Format.SVG.value,
-        size_bytes=len(content),
-        sha256="",
-        width=size[0],
-        height=size[1],
-        color=color,
-        thumbhash=thumbhash,
+        content_type=kind.value, size_bytes=len(content), sha256="", width=size[0], height=size[1], color=color, thumbhash=thumbhash
     )
 
 
@@ -174,14 +158,13 @@ def _decoded(frames: Iterator[Frame]) -> Iterator[Frame]:
         del frame  # before there is another one
 
 
-# Large enough to take a photo's way through the code. Nothing here may start a thread, which would make forking unsafe.
-_SIZE, _PROCESSINGS = (128, 16), ("resize:104|grayscale", "resize:104", "resize:104|format:webp")
-# Python 3.11 specializes a function at its eighth call. More renders would only delay the start.
-_TIMES = 3
-
-
 def rehearse() -> None:
+    """Renders a blank JPEG in the fork server, so that its render processes don't each pay for the first time.
+
+    The first renders fill caches, link library functions and make Python specialize its code. In a forked process, each of these
+    writes also copies a page. Nothing here may start a thread, which would make forking unsafe."""
     source = io.BytesIO()
-    Image.new("RGB", _SIZE).save(source, "JPEG")
-    for text in _PROCESSINGS * _TIMES:
+    Image.new("RGB", (128, 16)).save(source, "JPEG")  # large enough to take a photo's way through the code
+    # Python 3.11 specializes a function at its eighth call. More renders would only delay the start.
+    for text in ("resize:104|grayscale", "resize:104", "resize:104|format:webp") * 3:
         render(Files(source, io.BytesIO()), text, Limits())

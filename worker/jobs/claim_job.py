@@ -68,7 +68,8 @@ class JobSlots:
             yield job
         finally:
             self._running.remove(running)
-            self._notify()
+            self._freed.set()
+            self._freed.clear()
 
     async def _claim(self, store: JobStore, message: JobMessage, lease: timedelta) -> Job | None:
         # Claim the named job itself if it may crash workers, or if its message didn't come from a priority's queue.
@@ -105,10 +106,6 @@ class JobSlots:
             return None
         accounts = await store.next_accounts()
         return next((each for each in accounts if each.owner not in {job.owner for job, _ in self._running}), None)
-
-    def _notify(self) -> None:
-        self._freed.set()
-        self._freed.clear()
 
 
 def _is_newest_link_next() -> bool:

@@ -12,7 +12,7 @@ MAX_FILES = 3 + MAX_MARKS
 
 
 class Files(NamedTuple):
-    """`shared` has the pixels that the renditions of `source` begin from (see shared.py). It is None or empty if there are none.
+    """`shared` has the pixels that the renditions of `source` begin from (see shared_decode.py), if there are any; it may be empty.
     `marks`: one for each of the processing's marks."""
 
     source: BinaryIO

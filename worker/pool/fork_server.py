@@ -126,14 +126,7 @@ def _load_decoders() -> None:
     """Imports all that a render may need, which it can't do in the sandbox. numpy's threads for linear algebra would take more
     memory than all else, and are never used."""
     os.environ["OPENBLAS_NUM_THREADS"] = "1"
-    for name in (
-        "numpy",
-        "worker.imaging.rendering",
-        "PIL.WebPImagePlugin",
-        "encodings.ascii",
-        "encodings.latin_1",
-        "encodings.utf_16_be",
-    ):
+    for name in ("worker.imaging.rendering", "PIL.WebPImagePlugin", "encodings.ascii", "encodings.latin_1", "encodings.utf_16_be"):
         import_module(name)
     import_module("worker.imaging.decoding.png").load_crate()
     import_module("worker.imaging.decoding.webp").load_libwebp()

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass
 from functools import cache
-from typing import Any, Concatenate, NoReturn
+from typing import Concatenate, NoReturn
 from uuid import UUID
 
 from common.domain.rendition import Failure, FailureCode, Measured, Rendered
@@ -157,11 +157,8 @@ def serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoRe
 
 
 def respond(channel: int, response: Outcome | int, mark: bytes = b"") -> None:
-    os.write(channel, mark + json.dumps(response, default=_as_json).encode() + b"\n")
-
-
-def _as_json(value: Any) -> object:
-    return str(value) if isinstance(value, UUID) else asdict(value)
+    line = json.dumps(response, default=lambda value: str(value) if isinstance(value, UUID) else asdict(value))
+    os.write(channel, mark + line.encode() + b"\n")
 
 
 def _die_with(parent: int) -> None:

@@ -1,7 +1,7 @@
 """Renders in child processes, each with a limit of CPU time and memory. A picture that goes over a limit fails for good.
 
 - A child renders for one owner only, and has none of the worker's secrets. So a decoder that reads beyond its memory finds nothing
-  of anybody else. One fork server forks all children (see forking.py), and idle ones are kept for their owners (see idle.py).
+  of anybody else. One fork server forks all children (fork_server.py), and idle ones wait for their owners (idle_processes.py).
 - On Linux, a child is in a sandbox, and the worker checks its responses. So a decoder that is taken over can't read
   others' pictures either.
 - If a child hangs, crashes or is killed, only the picture that it rendered loses an attempt. If the fork server ends, none does.
@@ -18,7 +18,6 @@ import signal
 from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack, asynccontextmanager
 from pathlib import Path
-from types import TracebackType
 from typing import BinaryIO, Self
 
 from common.config.settings import Settings
@@ -28,7 +27,7 @@ from common.domain.steps.plugin import PluginFailed, PluginStep
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
 from common.formats import SNIFFED_BYTES, Format, Size, sniff
 from common.observability.telemetry import CHILDREN_LOST, CHILDREN_USED, POOL_RESTARTS, log
-from common.ports.renderer import FACE_MODELS, INSTALL_MODELS, Spool
+from common.ports.renderer import FACE_MODELS, INSTALL_MODELS, ResultBuffer
 from common.runtime.face_models import are_installed
 from worker.pool.files import Files
 from worker.pool.idle_processes import IdleProcesses, default_idle_bytes
@@ -77,9 +76,7 @@ class RenderPool:
         self._server = await self._start_server()
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         self._is_closed = True
         self._idle.end_all()
         async with self._restarting:
@@ -91,7 +88,7 @@ class RenderPool:
     async def render(
         self,
         source: Path | bytes,
-        target: Path | Spool,
+        target: Path | ResultBuffer,
         processing: Processing,
         owner: str,
         marks: Sequence[Path | bytes] = (),

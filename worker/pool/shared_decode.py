@@ -1,4 +1,4 @@
-"""Decides whether renditions share one decode, and how large the shared picture is. A render process makes it (see shared.py)."""
+"""Decides whether renditions share one decode, and how large the shared picture is. worker/imaging/shared_decode.py makes it."""
 
 from collections.abc import Sequence
 from math import ceil

@@ -48,10 +48,10 @@ class RenderSlots:
             del self._waiting[account]
 
     def _has_slot_for(self, account: Account) -> bool:
-        spare = 0 if any(keeps_from_spare(holder, account) for holder in self._holders) else 1
+        spare = 0 if any(_keeps_from_spare(holder, account) for holder in self._holders) else 1
         return len(self._holders) < self.count + spare
 
 
-def keeps_from_spare(holder: Account, account: Account) -> bool:
+def _keeps_from_spare(holder: Account, account: Account) -> bool:
     """Whether an account that has a slot keeps another one from getting the spare slot."""
     return holder.owner == account.owner and (account.is_unsigned or not holder.is_unsigned)

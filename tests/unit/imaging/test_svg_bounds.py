@@ -20,7 +20,7 @@ from tests.support.svg_files import (
 )
 from tests.support.svg_files import drawn as drawn
 from tests.support.svg_files import rendered as rendered
-from worker.imaging.svg.libraries import library
+from worker.imaging.svg.libraries import resvg
 
 A4 = (29_700, 21_000)
 RECT = '<rect width="20" height="10" {}/>'
@@ -103,7 +103,7 @@ def test_a_failure_of_resvg_is_no_damage(rendered, monkeypatch):
     def panic(*_, **__):
         raise type("PanicException", (BaseException,), {})("assertion failed")
 
-    monkeypatch.setattr(library("resvg"), "render", panic)
+    monkeypatch.setattr(resvg(), "render", panic)
     with pytest.raises(PictureRefused, match="can't be drawn") as refused:
         rendered(badge(), "resize:64")
 
@@ -151,7 +151,7 @@ SLOW = {
 
 @pytest.mark.parametrize("name", SLOW)
 def test_a_slow_drawing_is_refused_before_it_begins(name, rendered, monkeypatch):
-    monkeypatch.delattr(library("resvg"), "render")
+    monkeypatch.delattr(resvg(), "render")
     with pytest.raises(PictureRefused, match="filters") as refused:
         rendered(SLOW[name], "resize:2000")
 

@@ -1,8 +1,6 @@
-"""Reads authors and copyright in EXIF, XMP and IPTC.
+"""Reads authors and copyright in EXIF, XMP and IPTC. An XMP packet's size is checked before a tree is built from it.
 
 Sources: TIFF 6.0, section 8; XMP, part 1, 8.3 (Dublin Core); IPTC IIM 4.2, chapter 6.
-
-Finds the XML in an XMP packet, and checks its size before a tree is built from it.
 """
 
 import codecs
@@ -28,13 +26,22 @@ _DEEPEST = 64
 _LONGEST_NAMESPACE_BYTES = 200
 # The encoding isn't known until the leftovers are cut off. Letters keep the structure and the offsets in any encoding.
 _TO_ASCII = bytes(range(128)) + (ascii_letters * 3)[:128].encode()
+ARTIST, COPYRIGHT, XMP_TAG = 315, 33432, 700
+DUBLIN_CORE, RDF = "http://purl.org/dc/elements/1.1/", "http://www.w3.org/1999/02/22-rdf-syntax-ns#"
+# With these, each block of metadata fits into one segment of a JPEG.
+_MAX_AUTHORS, _LONGEST_NAME, _LONGEST_NOTICE = 20, 300, 2000
+_LONGEST_FIELD_BYTES = 4 * _LONGEST_NOTICE
+_WINDOWS_AUTHOR = 0x9C9D
+_BY_LINE, _NOTICE = (2, 80), (2, 116)
+_LANGUAGE = "{http://www.w3.org/XML/1998/namespace}lang"
+_NO_TEXT = re.compile("[\x00-\x09\x0b-\x1f\x7f-\x9f\ufeff\ufffe\uffff]+")
 
 
 class _RootEnded(Exception):
     """Not an error: an exception is the only way to stop expat."""
 
 
-def xml_of(packet: bytes) -> bytes:
+def _xml_of(packet: bytes) -> bytes:
     """Returns the packet up to the end of its root element. Programs that overwrite a longer packet leave its rest behind that.
 
     Raises ValueError if the packet is over a limit or has a DOCTYPE, and ExpatError if it is damaged."""
@@ -67,17 +74,6 @@ def xml_of(packet: bytes) -> bytes:
 
 def _refuse_doctype(*declaration: object) -> None:
     raise ValueError("XMP has no DOCTYPE, and its entities could take any amount of memory")
-
-
-ARTIST, COPYRIGHT, XMP_TAG = 315, 33432, 700
-DUBLIN_CORE, RDF = "http://purl.org/dc/elements/1.1/", "http://www.w3.org/1999/02/22-rdf-syntax-ns#"
-# With these, each block of metadata fits into one segment of a JPEG.
-_MAX_AUTHORS, _LONGEST_NAME, _LONGEST_NOTICE = 20, 300, 2000
-_LONGEST_FIELD_BYTES = 4 * _LONGEST_NOTICE
-_WINDOWS_AUTHOR = 0x9C9D
-_BY_LINE, _NOTICE = (2, 80), (2, 116)
-_LANGUAGE = "{http://www.w3.org/XML/1998/namespace}lang"
-_NO_TEXT = re.compile("[\x00-\x09\x0b-\x1f\x7f-\x9f\ufeff\ufffe\uffff]+")
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,9 +115,9 @@ def in_exif(exif: bytes) -> Credit:
 
 
 def in_xmp(xmp: bytes) -> Credit:
-    """Raises ElementTree.ParseError, and what `xml_of` does."""
-    # A byte that was left out could join its neighbours to markup that `xml_of` hasn't seen.
-    text = text_of(xml_of(xmp), errors="replace")
+    """Raises ElementTree.ParseError, and what `_xml_of` does."""
+    # A byte that was left out could join its neighbours to markup that `_xml_of` hasn't seen.
+    text = text_of(_xml_of(xmp), errors="replace")
     root = ElementTree.fromstring(text)  # noqa: S314 # nosec B314  # without a DOCTYPE, there are no entities
     own = _own_descriptions(root)
     return credit_of(_values(own, f"{{{DUBLIN_CORE}}}creator"), _values(own, f"{{{DUBLIN_CORE}}}rights"))

@@ -4,11 +4,12 @@ EXIF's texts are in UTF-8. reading.py names the sources.
 """
 
 import struct
-import zlib
 from html import escape
 
 from common.formats import Format, Size, jxl
 from common.formats.exif import PREFIX
+from common.formats.png import chunk_of
+from common.formats.webp import riff_chunk
 from worker.imaging.credit.fields import ARTIST, COPYRIGHT, DUBLIN_CORE, RDF, XMP_TAG, Credit
 from worker.imaging.credit.reading import XMP_IN_GIF, XMP_IN_JPEG, XMP_IN_PNG
 
@@ -103,9 +104,8 @@ def _in_jpeg(content: bytes, credit: Credit) -> bytes:
 
 def _in_png(content: bytes, credit: Credit) -> bytes:
     texts = {XMP_IN_PNG: _xmp(credit), b"Author": "; ".join(credit.authors).encode(), b"Copyright": credit.notice.encode()}
-    named = [b"eXIf" + _exif(credit), *(b"iTXt" + keyword + bytes(5) + text for keyword, text in texts.items() if text)]
-    chunks = ((len(each) - 4).to_bytes(4) + each + zlib.crc32(each).to_bytes(4) for each in named)
-    return b"".join((content[:_PNG_HEADER_BYTES], *chunks, content[_PNG_HEADER_BYTES:]))
+    chunks = [chunk_of(b"iTXt", keyword, bytes(5), text) for keyword, text in texts.items() if text]
+    return b"".join((content[:_PNG_HEADER_BYTES], chunk_of(b"eXIf", _exif(credit)), *chunks, content[_PNG_HEADER_BYTES:]))
 
 
 def _in_webp(content: bytes, size: Size, credit: Credit) -> bytes:
@@ -115,8 +115,5 @@ def _in_webp(content: bytes, size: Size, credit: Credit) -> bytes:
         # A lossless picture's header has its alpha in the same bit of its fifth byte.
         flags, pixels = content[24] & _WEBP_HAS_ALPHA if content[12:16] == b"VP8L" else 0, content[12:]
     header = bytes([flags | _WEBP_HAS_EXIF_AND_XMP, 0, 0, 0]) + b"".join((side - 1).to_bytes(3, "little") for side in size)
-    return _riff(b"RIFF", b"WEBP" + _riff(b"VP8X", header) + pixels + _riff(b"EXIF", _exif(credit)) + _riff(b"XMP ", _xmp(credit)))
-
-
-def _riff(name: bytes, data: bytes) -> bytes:
-    return name + len(data).to_bytes(4, "little") + _even(data)
+    metadata = riff_chunk(b"EXIF", _exif(credit)), riff_chunk(b"XMP ", _xmp(credit))
+    return riff_chunk(b"RIFF", b"WEBP", riff_chunk(b"VP8X", header), pixels, *metadata)

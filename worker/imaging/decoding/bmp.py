@@ -8,6 +8,7 @@ import io
 import struct
 from collections.abc import Iterator
 
+import numpy as np
 from PIL.BmpImagePlugin import BmpImageFile
 
 from common.domain.processing import Processing
@@ -35,8 +36,6 @@ def decode_bmp(data: bytes, header: BmpHeader, processing: Processing) -> Iterat
 def _without_runs(data: bytes, start: int, size: Size) -> bytes:
     """Returns the same BMP with plain pixels. Skipped pixels have the palette's first colour. Raises Damaged, IndexError or
     ValueError if the runs end early."""
-    from numpy import frombuffer, repeat, uint8  # here, because only the children need it
-
     (width, height), stride = size, (size[0] + 3) // 4 * 4
     pixels = bytearray(stride * height)
     # Everything takes an even number of bytes. A run's first byte is its length, and the second one its colour.
@@ -46,7 +45,7 @@ def _without_runs(data: bytes, start: int, size: Size) -> bytes:
         end = lengths.find(0, at)
         if end != at:
             end = len(colours) if end < 0 else end
-            run = repeat(frombuffer(colours, uint8)[at:end], frombuffer(lengths, uint8)[at:end]).tobytes()
+            run = np.repeat(np.frombuffer(colours, np.uint8)[at:end], np.frombuffer(lengths, np.uint8)[at:end]).tobytes()
             at, least = end, 1
         elif (code := colours[at]) == _END:
             break

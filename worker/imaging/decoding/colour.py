@@ -4,6 +4,7 @@ import io
 from functools import cached_property, lru_cache
 from typing import Any
 
+import numpy as np
 from PIL import Image, ImageChops, ImageCms, ImageFilter
 
 from worker.imaging.steps.lanczos import IS_PILLOW_SIMD
@@ -38,8 +39,6 @@ class _PlainProfile(ImageCms.ImageCmsProfile):
         """Interpolates between converted colours. pillow-simd does that several times as fast as LittleCMS converts them.
 
         None if the profile's curves bend too sharply for that."""
-        import numpy as np  # here, because only the children need it
-
         levels = np.linspace(0, 255, _GRID_POINTS).round().astype(np.uint8)
         colours = np.stack(np.meshgrid(levels, levels, levels, indexing="ij")[::-1], axis=-1)  # red changes fastest
         converted = self.transform.apply(Image.frombytes("RGB", (_GRID_POINTS**3, 1), colours.tobytes()))

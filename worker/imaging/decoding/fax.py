@@ -7,6 +7,8 @@ Sources: ITU-T T.4, tables 2 and 3 and section 4.2, and T.6, table 1; TIFF 6.0, 
 
 from itertools import count, repeat
 
+import numpy as np
+
 from common.formats import Size
 from worker.imaging.decoding.damage import Damaged
 
@@ -107,15 +109,13 @@ def decode_fax(data: bytes, size: Size, *, group: int, has_tags: bool = False) -
 
 
 def _drawn(rows: list[list[int]], width: int) -> bytes:
-    from numpy import arange, array, diff, packbits, repeat  # here, because only the children need it
-
     stride = -(-width // 8) * 8
     # With an even number of changes, each row ends in white, and the next one goes on with that.
     even = [[*row, width] if len(row) % 2 else row for row in rows]
-    starts = repeat(arange(len(rows)) * stride, [len(row) for row in even])
-    changes = starts + array([change for row in even for change in row], int)
-    runs = diff(changes, prepend=0, append=len(rows) * stride)
-    drawn: bytes = packbits(repeat(arange(len(runs)) % 2 == 1, runs)).tobytes()
+    starts = np.repeat(np.arange(len(rows)) * stride, [len(row) for row in even])
+    changes = starts + np.array([change for row in even for change in row], int)
+    runs = np.diff(changes, prepend=0, append=len(rows) * stride)
+    drawn: bytes = np.packbits(np.repeat(np.arange(len(runs)) % 2 == 1, runs)).tobytes()
     return drawn
 
 

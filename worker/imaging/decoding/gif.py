@@ -1,4 +1,4 @@
-"""Decodes GIF, still and animated. Pillow decodes each frame from a file with this frame only; canvas.py puts them together.
+"""Decodes GIF, still and animated. Pillow decodes each frame from a file of its own; frame_compositing.py puts them together.
 
 Source: GIF89a specification, sections 18 to 27.
 """

@@ -6,7 +6,7 @@ everything is there.
 libheif reads beyond its memory if the parts of a file contradict each other. So it never sees the file that was uploaded. It gets
 one tile at a time, in a file that is written here.
 
-Says why libavif or libheif refuses a file that is whole. Sending such a file again wouldn't help, so it isn't called damaged.
+If a library refuses a whole file, the error says why. Sending such a file again wouldn't help, so it isn't called damaged.
 """
 
 import struct
@@ -57,10 +57,19 @@ _MATRICES = {
 _LONGEST_AVIF_SIDE = 32_768
 # libde265 knows the profiles up to the range extensions. Source: ITU-T H.265, annex A.
 _LAST_PROFILE, _PROFILE_AT, _PROFILE = 4, 1, 0x1F
+# For the decoders' own planes, with 16 bits a sample and three samples a pixel, and for a second picture during conversion.
+_BYTES_PER_PIXEL = 12
+# Where HEVC's settings say how colours are sampled: the byte, and the bits in it. 0 is gray, 1 is halved. Source: ISO/IEC 14496-15,
+# 8.3.3.1.
+_SAMPLING_AT, _SAMPLING, _HALVED = 16, 3, 1
+# The first kind of HEVC unit that has no pixels. Source: ITU-T H.265, table 7-1.
+_WITHOUT_PIXELS = 32
+# Transparency uses all levels, whatever its coding says: sRGB, the matrix of BT.601, and the full range.
+_FULL_RANGE = struct.pack(">HHHB", 1, 13, 6, 0x80)
 
 
 @contextmanager
-def causes_are_named(data: bytes, header: HeifHeader) -> Iterator[None]:
+def _causes_are_named(data: bytes, header: HeifHeader) -> Iterator[None]:
     """Turns Damaged into UnsupportedMedia if a library raised it, and for another reason than broken pixels."""
     try:
         yield
@@ -87,21 +96,10 @@ def _cause(data: bytes, header: HeifHeader, said: str) -> str | None:
     return next((cause for words, cause in _CAUSES.items() if words in said), None)
 
 
-# For the decoders' own planes, with 16 bits a sample and three samples a pixel, and for a second picture during conversion.
-_BYTES_PER_PIXEL = 12
-# Where HEVC's settings say how colours are sampled: the byte, and the bits in it. 0 is gray, 1 is halved. Source: ISO/IEC 14496-15,
-# 8.3.3.1.
-_SAMPLING_AT, _SAMPLING, _HALVED = 16, 3, 1
-# The first kind of HEVC unit that has no pixels. Source: ITU-T H.265, table 7-1.
-_WITHOUT_PIXELS = 32
-# Transparency uses all levels, whatever its coding says: sRGB, the matrix of BT.601, and the full range.
-_FULL_RANGE = struct.pack(">HHHB", 1, 13, 6, 0x80)
-
-
 def decode_heif(data: bytes, header: HeifHeader, processing: Processing) -> Iterator[Frame]:
     profile = profile_in(header.profile or (numbered(*header.colours) if header.colours else None))
     if header.layers:
-        with causes_are_named(data, header):
+        with _causes_are_named(data, header):
             return still(to_srgb(_decoded_heic(data, header), profile), 1)
 
     def finished(frame: Frame) -> Frame:
@@ -198,13 +196,13 @@ def _decoded_by_libheif(content: bytes, size: Size) -> Image.Image:
 
 def _decoded_by_libavif(data: bytes, header: HeifHeader) -> Iterator[Frame]:
     check_memory(_BYTES_PER_PIXEL * header.coded_size[0] * header.coded_size[1])
-    with causes_are_named(data, header), errors_as_damage():
+    with _causes_are_named(data, header), errors_as_damage():
         decoder = _avif.AvifDecoder(data, "auto", "auto", 1)
         width, height, frames, mode, *_ = decoder.get_info()
     if (width, height) != header.coded_size or frames < header.frames:
         raise Damaged("its parts do not agree on its size")
     for number in range(header.frames):
-        with causes_are_named(data, header), errors_as_damage():
+        with _causes_are_named(data, header), errors_as_damage():
             pixels, per_second, begin, duration = decoder.get_frame(number)
         if number + 1 == header.frames:
             del decoder  # and its planes

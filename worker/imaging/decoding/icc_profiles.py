@@ -10,6 +10,8 @@ import zlib
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 
+import numpy as np
+
 Point = tuple[float, float]
 """x and y."""
 
@@ -144,16 +146,14 @@ def _xyz(values: Sequence[float]) -> bytes:
 
 def _columns(points: Sequence[Point]) -> Sequence[Sequence[float]]:
     """Returns the light of full red, green and blue, as XYZ with a white of D50. Raises ValueError if they make no triangle."""
-    from numpy import array, diag, linalg  # here, because only the children need it
-
     if any(y <= 0 for _, y in points):
         raise ValueError("no colours")
-    *primaries, white = (array((x / y, 1, (1 - x - y) / y)) for x, y in points)
-    bradford, columns = array(_BRADFORD), array(primaries).T
+    *primaries, white = (np.array((x / y, 1, (1 - x - y) / y)) for x, y in points)
+    bradford, columns = np.array(_BRADFORD), np.array(primaries).T
     try:
-        adaptation = linalg.inv(bradford) @ diag((bradford @ array(_D50)) / (bradford @ white)) @ bradford
-        found = adaptation @ (columns * linalg.solve(columns, white))
-    except linalg.LinAlgError as error:
+        adaptation = np.linalg.inv(bradford) @ np.diag((bradford @ np.array(_D50)) / (bradford @ white)) @ bradford
+        found = adaptation @ (columns * np.linalg.solve(columns, white))
+    except np.linalg.LinAlgError as error:
         raise ValueError("no triangle") from error
     if not (abs(found) < 100).all():
         raise ValueError("no colours that light can have")

@@ -9,8 +9,9 @@ from contextlib import suppress
 from ctypes import CDLL, Structure, byref, c_double, c_int, c_size_t, c_uint32, c_void_p, create_string_buffer
 from functools import cache
 from importlib import import_module
-from typing import Any, NoReturn
+from typing import Any
 
+import numpy as np
 from PIL import Image, ImageChops
 
 from common.domain.processing import Processing
@@ -168,8 +169,6 @@ class _Decoder:
         return int(fields[0])
 
     def _buffer(self, setter: str, channels: int, *index: int, is_deep: bool = False) -> Any:
-        import numpy as np  # here, because only the children need it
-
         pixels = np.zeros((self._size[1], self._size[0], channels), np.uint16 if is_deep else np.uint8)
         layout = _Layout(channels, _UINT16 if is_deep else _UINT8)
         self._expect(0, setter, byref(layout), c_void_p(pixels.ctypes.data), c_size_t(pixels.nbytes), *index)
@@ -177,17 +176,12 @@ class _Decoder:
 
     def _expect(self, status: int, name: str, *arguments: object) -> None:
         if self.call(name, *arguments) != status:
-            self._fail()
-
-    def _fail(self) -> NoReturn:
-        check_memory(_BYTES_PER_PIXEL * self._size[0] * self._size[1])
-        raise Damaged("libjxl can't decode it")
+            check_memory(_BYTES_PER_PIXEL * self._size[0] * self._size[1])
+            raise Damaged("libjxl can't decode it")
 
 
 def _with_srgb_curve(pixels: Any, mode: str) -> Any:
     """Turns 16 bits of linear light into 8 bits."""
-    import numpy as np
-
     light = np.linspace(0, 1, 65536)
     curve = np.where(light <= 0.0031308, 12.92 * light, 1.055 * light ** (1 / 2.4) - 0.055)
     levels = (255 * curve).round().astype(np.uint8)[pixels]

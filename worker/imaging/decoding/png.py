@@ -65,7 +65,7 @@ def _decoded(data: bytes, header: PngHeader, frame: StoredFrame) -> Image.Image:
 
 
 def load_crate() -> bool:
-    """Imports the crate, and numpy with it: 20 MB that only the children need. Returns whether it is installed."""
+    """Imports the crate, and returns whether it is installed."""
     try:
         import kornia_rs  # noqa: F401
     except ModuleNotFoundError:
@@ -112,7 +112,7 @@ def _check_filled(picture: ImageFile, header: PngHeader, pixels: list[bytes]) ->
     sizes = [((width - x + dx - 1) // dx, (height - y + dy - 1) // dy) for x, y, dx, dy in passes]
     bits = header.depth * _SAMPLES[header.colour_type]
     expected_bytes = sum(rows * ((columns * bits + 7) // 8 + 1) for columns, rows in sizes if columns > 0)
-    if inflated_bytes(pixels, expected_bytes) < expected_bytes:
+    if _inflated_bytes(pixels, expected_bytes) < expected_bytes:
         raise Damaged("the pixels end early")
 
 
@@ -125,7 +125,7 @@ def _scale_key(picture: ImageFile, raw_mode: str) -> None:
         picture.info["transparency"] = tuple(level >> 8 for level in key)
 
 
-def inflated_bytes(pieces: Iterable[bytes], enough: int) -> int:
+def _inflated_bytes(pieces: Iterable[bytes], enough: int) -> int:
     """Returns how many bytes the deflated pieces have together once they are inflated, and stops counting at `enough`. Raises
     zlib.error if they are damaged."""
     inflater, count = zlib.decompressobj(), 0

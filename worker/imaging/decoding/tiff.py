@@ -10,6 +10,7 @@ import zlib
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+import numpy as np
 from PIL import Image, ImageChops, ImageCms
 from PIL.TiffImagePlugin import TiffImageFile
 
@@ -173,14 +174,16 @@ def _from_lab(picture: Image.Image) -> Image.Image:
 def _from_32_bits(picture: Image.Image) -> Image.Image:
     """Scales unsigned integers (mode I), or floats from 0 to 1 (mode F). Raises UnsupportedMedia for other floats, such as heights
     or temperatures, because nothing says which of them is black."""
-    from numpy import float32, frombuffer, uint8, uint32  # here, because only the children need it
-
     gray = Image.new("L", picture.size)
     for top in range(0, picture.height, _ROWS_AT_ONCE):
         rows = picture.crop((0, top, picture.width, min(top + _ROWS_AT_ONCE, picture.height)))
-        shades = frombuffer(rows.tobytes(), float32) if picture.mode == "F" else frombuffer(rows.tobytes(), uint32) / 0xFFFFFFFF
+        shades = (
+            np.frombuffer(rows.tobytes(), np.float32)
+            if picture.mode == "F"
+            else np.frombuffer(rows.tobytes(), np.uint32) / 0xFFFFFFFF
+        )
         levels = shades * 255 + 0.5
         if not 0 <= levels.min() <= levels.max() < 256:
             raise UnsupportedMedia("A TIFF with levels outside 0 to 1 is not supported. Save it with 8 or 16 bits a sample.")
-        gray.paste(Image.frombytes("L", rows.size, levels.astype(uint8).tobytes()), (0, top))
+        gray.paste(Image.frombytes("L", rows.size, levels.astype(np.uint8).tobytes()), (0, top))
     return gray

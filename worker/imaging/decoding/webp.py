@@ -1,12 +1,9 @@
 """Decodes WebP, lossy and lossless, still and animated. libwebp puts the frames together.
 
-Decodes the commonest WebP, a lossy still without transparency, straight into the picture's memory.
-
-Pillow treats every WebP as an animation, with two canvases and a copy, and always in colour. So this calls the libwebp that Pillow
-has loaded. Source: libwebp's `webp/decode.h`.
+Pillow treats every WebP as an animation, with two canvases and a copy, and always in colour. So the commonest kind, a lossy still
+without transparency, goes straight to the libwebp that Pillow has loaded. Source: libwebp's `webp/decode.h`.
 """
 
-import struct
 from collections.abc import Iterator
 from ctypes import CDLL, byref, c_int, c_size_t, c_void_p
 from functools import cache
@@ -17,7 +14,7 @@ from PIL import Image, _webp, features
 
 from common.domain.processing import Processing
 from common.formats import Size
-from common.formats.webp import WebpHeader
+from common.formats.webp import WebpHeader, riff_chunk
 from worker.imaging.decoding.colour import profile_in, to_srgb
 from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
 from worker.imaging.decoding.picture import Frame, mapped, still, turned_upright
@@ -27,6 +24,8 @@ from worker.imaging.steps.resampling import unfilled
 _FULL_RANGE = [min(255, max(0, round((level - 16) * 255 / 219))) for level in range(256)]
 # More than libwebp takes for the few rows that it works on.
 _BYTES_PER_COLUMN = 256
+# For libwebp's two canvases, and later for the frame that is being decoded and the copy that is returned.
+_BYTES_PER_PIXEL = 8
 
 
 @cache
@@ -41,7 +40,7 @@ def load_libwebp() -> CDLL | None:
     return library
 
 
-def decode_photo(library: CDLL, webp: bytes, size: Size, *, in_colour: bool) -> Image.Image:
+def _decode_photo(library: CDLL, webp: bytes, size: Size, *, in_colour: bool) -> Image.Image:
     """Returns a picture of mode RGB or L. Raises Damaged and MemoryError."""
     width, height = c_int(), c_int()
     # A smaller picture would leave a part of the memory unwritten.
@@ -63,20 +62,18 @@ def _first_plane(decode: Any, webp: bytes, *sizes: Size) -> Any:
     return planes[0][0]
 
 
-# For libwebp's two canvases, and later for the frame that is being decoded and the copy that is returned.
-_BYTES_PER_PIXEL = 8
-
-
 def decode_webp(data: bytes, header: WebpHeader, processing: Processing) -> Iterator[Frame]:
     profile = profile_in(data[header.profile[1] : header.profile[2]] if header.profile else None)
     if header.photo and (library := load_libwebp()):
         _, start, end = header.photo
         in_colour = processing.needs_colours or profile is not None
-        photo = decode_photo(library, _file_of(data[start - 8 : end]), header.size, in_colour=in_colour)
+        photo = _decode_photo(library, _file_of(data[start - 8 : end]), header.size, in_colour=in_colour)
         return still(to_srgb(photo, profile), header.orientation)
     memory = _BYTES_PER_PIXEL * header.size[0] * header.size[1]
     check_memory(memory)
-    decoder = _libwebps_decoder(_file_of(data[12 : header.end]))
+    with errors_as_damage():
+        # Pillow's public reader would hold every frame in memory three times.
+        decoder = _webp.WebPAnimDecoder(_file_of(data[12 : header.end]))
     size, _, _, frames, mode = decoder.get_info()
     if (size, frames) != (header.size, header.frames):
         raise Damaged("its parts do not agree")
@@ -87,16 +84,9 @@ def decode_webp(data: bytes, header: WebpHeader, processing: Processing) -> Iter
     )
 
 
-def _libwebps_decoder(webp: bytes) -> Any:
-    """Pillow's public reader would hold every frame in memory three times."""
-    with errors_as_damage():
-        return _webp.WebPAnimDecoder(webp)
-
-
 def _file_of(chunks: bytes) -> bytes:
     """Returns a file with the right length in its header. libwebp refuses a wrong one, even if only metadata are missing."""
-    fill = len(chunks) % 2
-    return b"".join((b"RIFF", struct.pack("<I", 4 + len(chunks) + fill), b"WEBP", chunks, bytes(fill)))
+    return riff_chunk(b"RIFF", b"WEBP", chunks, bytes(len(chunks) % 2))
 
 
 def _composed(decoder: Any, header: WebpHeader, has_alpha: bool) -> Iterator[tuple[Image.Image, int]]:

@@ -64,8 +64,20 @@ def encode(
                 write_animated_avif(output, prepared, loops, quality, effort, **avif_metadata or {})
             case Format.AVIF:
                 write_avif(output, next(prepared).image, quality, effort, is_quick=is_quick, **avif_metadata or {})
+            case Format.PNG:
+                write_png(output, next(prepared).image, effort)
+            case Format.WEBP:
+                write_webp(output, next(prepared).image, quality, effort)
+            case Format.JPEG:
+                write_jpeg(output, next(prepared).image, quality, effort)
+            case Format.JXL:
+                write_jxl(output, next(prepared).image, quality, effort)
+            case Format.TIFF:
+                write_tiff(output, next(prepared).image)
+            case Format.ICO:
+                write_ico(output, next(prepared).image)
             case _:
-                _write_still(output, next(prepared).image, kind, quality, effort)
+                next(prepared).image.save(output, kind.name)
     return output.getvalue()
 
 
@@ -76,21 +88,3 @@ def colour_below(kind: Format, background: str | None) -> str | None:
 
 def _prepared(prepare: Callable[[Image.Image], Image.Image], frame: Frame) -> Frame:
     return replace(frame, image=prepare(frame.image))
-
-
-def _write_still(output: io.BytesIO, image: Image.Image, kind: Format, quality: int, effort: Effort) -> None:
-    match kind:
-        case Format.PNG:
-            write_png(output, image, effort)
-        case Format.WEBP:
-            write_webp(output, image, quality, effort)
-        case Format.JPEG:
-            write_jpeg(output, image, quality, effort)
-        case Format.JXL:
-            write_jxl(output, image, quality, effort)
-        case Format.TIFF:
-            write_tiff(output, image)
-        case Format.ICO:
-            write_ico(output, image)
-        case _:
-            image.save(output, kind.name)

@@ -11,6 +11,7 @@ import struct
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
+import numpy as np
 from PIL import Image, ImageChops
 
 from common.domain.encoder_effort import Effort
@@ -207,8 +208,6 @@ class _Screen:
 
 def _gray_changes(before: Image.Image, image: Image.Image) -> _Patch:
     """A faster way for opaque gray, which the default processing makes."""
-    import numpy as np  # here, because only the children need it
-
     levels = np.asarray(image)
     changed = levels != np.asarray(before)
     # Holes are of no use if most pixels change, or more than the picture has runs.

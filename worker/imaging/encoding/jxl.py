@@ -2,6 +2,7 @@
 
 import io
 
+import numpy as np
 from PIL import Image
 
 from common.domain.encoder_effort import Effort, level_of
@@ -16,8 +17,6 @@ _BYTES_PER_PIXEL, _PIXELS_AT_ONCE = 60, 2048 * 2048
 
 
 def write_jxl(output: io.BytesIO, image: Image.Image, quality: int, effort: Effort) -> None:
-    import numpy as np  # here, because only the children need it
-
     # imagecodecs would take the rows of a gray picture with alpha for frames.
     encode, pixels = codec().jpegxl_encode, np.asarray(image.convert("RGBA") if image.mode == "LA" else image)
     check_memory(pixels.nbytes + _BYTES_PER_PIXEL * min(image.width * image.height, _PIXELS_AT_ONCE))

@@ -1,12 +1,13 @@
 """Chooses a palette for a picture, and turns its pixels into indices.
 
 Pillow's own way shifts the colours of flat areas, so that white becomes 252, and dithers text. libimagequant does better, but is
-under the GPL. numpy is imported in the functions, because only the children need it.
+under the GPL.
 """
 
 from collections.abc import Callable, Iterator
 from typing import Any
 
+import numpy as np
 from PIL import Image, ImageChops
 
 from common.domain.encoder_effort import Effort
@@ -60,8 +61,6 @@ def colours_in(image: Image.Image, max_colours: int, mask: Image.Image | None = 
 def looked_up(image: Image.Image, palette: Palette) -> tuple[Image.Image, Image.Image]:
     """Returns the indices of an RGB or RGBA picture, and a mask of the pixels that have exactly a colour of the palette. The
     indices of the others mean nothing."""
-    import numpy as np
-
     keys = np.array([int.from_bytes(bytes(colour), "little") for colour in palette], np.uint32)
     find = _finder(keys)
     indices, exact = Image.new("L", image.size), Image.new("L", image.size)
@@ -75,8 +74,6 @@ def looked_up(image: Image.Image, palette: Palette) -> tuple[Image.Image, Image.
 
 def _finder(keys: Any) -> Callable[[Any], Any]:
     """Returns a function that gives each pixel the index of its key, or any index if it has none."""
-    import numpy as np
-
     different = len({*keys.tolist()})
     size = next((size for size in _TABLE_SIZES if len({*(keys % size).tolist()}) == different), None)
     if size is None:
@@ -89,16 +86,12 @@ def _finder(keys: Any) -> Callable[[Any], Any]:
 
 def _packed(image: Image.Image) -> Any:
     """Returns an array with one number for each pixel."""
-    import numpy as np
-
     pixels = np.frombuffer(image.tobytes("raw", image.mode.ljust(4, "X")), "<u4").reshape(image.height, image.width)
     return pixels if image.mode == "RGBA" else pixels & 0xFFFFFF
 
 
 def chosen_palette(image: Image.Image, max_colours: int, mask: Image.Image, effort: Effort) -> Palette:
     """Returns at most so many colours for the pixels of an RGB picture within the mask. Flat areas keep theirs exactly."""
-    import numpy as np
-
     masked = mask.histogram()[255]
     step = max(1, masked // _SAMPLE_PIXELS)
     samples, flats = [], []
@@ -125,8 +118,6 @@ def chosen_palette(image: Image.Image, max_colours: int, mask: Image.Image, effo
 
 
 def _sample_without(image: Image.Image, mask: Image.Image, colours: Any) -> Any:
-    import numpy as np
-
     rest = ImageChops.subtract(mask, looked_up(image, [tuple(colour) for colour in _channels(colours).T.tolist()])[1])
     step = rest.histogram()[255] // _SAMPLE_PIXELS | 1
     return np.concatenate([_packed(image.crop(box))[np.asarray(rest.crop(box)) > 0][::step] for box in strips(image)])
@@ -140,8 +131,6 @@ def _channels(packed: Any) -> Any:
 def _means(colours: Any, weights: Any, max_colours: int, rounds: int) -> Any:
     """Returns the mean colours of at most so many groups. Each pass halves the groups with the largest squared error, across the
     channel in which they vary most. Then come so many rounds of k-means."""
-    import numpy as np
-
     moments = [weights, *(colours * weights), *(colours**2 * weights)]
     groups, positions = np.zeros(len(weights), np.intp), np.arange(len(weights))
     while True:
@@ -165,8 +154,6 @@ def _means(colours: Any, weights: Any, max_colours: int, rounds: int) -> Any:
 
 def _nearest(colours: Any, palette: Any) -> Any:
     """Returns the index of the nearest colour for each. Both have three rows of whole numbers, so the sums are exact everywhere."""
-    import numpy as np
-
     # The squared distance, less the square of the colour itself, as one product.
     weighed = palette * np.array(_EYE)[:, None]
     factors = np.vstack([-2 * weighed, (weighed * palette).sum(axis=0)]).astype(np.float32)
@@ -179,8 +166,6 @@ def approximated(image: Image.Image, palette: Palette, mask: Image.Image) -> Ima
 
     In smooth areas, every second pixel makes up for its neighbours' error, which is like its own. Such a fixed pattern compresses
     better than error diffusion, and doesn't flicker in an animation."""
-    import numpy as np
-
     colours, indices = np.array(palette, np.int16).T, Image.new("L", image.size)
     for box in strips(image):
         masked = np.asarray(mask.crop(box)) > 0
@@ -201,8 +186,6 @@ def approximated(image: Image.Image, palette: Palette, mask: Image.Image) -> Ima
 
 def _nearest_to_pixels(packed: Any, palette: Any) -> Any:
     """Searches only once for each colour."""
-    import numpy as np
-
     if len(packed) < _MANY_PIXELS:
         colours, positions = np.unique(packed, return_inverse=True)
         return _nearest(_channels(colours), palette)[positions]

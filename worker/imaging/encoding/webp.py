@@ -14,6 +14,7 @@ from PIL import Image, ImageChops
 
 from common.domain.encoder_effort import Effort
 from common.formats.header import Box
+from common.formats.webp import riff_chunk
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding.frame_differences import ONE_PIXEL, above, changed_box, distance, share, shown_ms, with_holes
 from worker.imaging.encoding.preparation import has_alpha, with_colours_spread
@@ -45,7 +46,7 @@ class _Patch:
     def written(self) -> bytes:
         left, top, right, bottom = self.box
         numbers = _three_bytes(left // 2, top // 2, right - left - 1, bottom - top - 1, self.duration_ms)
-        return _chunk(b"ANMF", numbers, bytes([0 if self.has_holes else _REPLACES]), self.chunks)
+        return riff_chunk(b"ANMF", numbers, bytes([0 if self.has_holes else _REPLACES]), self.chunks)
 
 
 def write_animated_webp(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int, quality: int, effort: Effort) -> None:
@@ -68,9 +69,9 @@ def write_animated_webp(output: io.BytesIO, frames: Iterator[Frame], count: int,
         patches.append(patch)
         flags |= _HAS_ALPHA if patch.has_holes or has_alpha(image) else 0
     _, _, width, height = patches[0].box
-    canvas = _chunk(b"VP8X", struct.pack("<I", flags), _three_bytes(width - 1, height - 1))
-    animation = _chunk(b"ANIM", struct.pack("<4xH", min(loops, _MAX_LOOPS)))
-    output.write(_chunk(b"RIFF", b"WEBP", canvas, animation, *(patch.written() for patch in patches)))
+    canvas = riff_chunk(b"VP8X", struct.pack("<I", flags), _three_bytes(width - 1, height - 1))
+    animation = riff_chunk(b"ANIM", struct.pack("<4xH", min(loops, _MAX_LOOPS)))
+    output.write(riff_chunk(b"RIFF", b"WEBP", canvas, animation, *(patch.written() for patch in patches)))
 
 
 def _changes(sent: Image.Image, image: Image.Image, quality: int, effort: Effort) -> _Patch | None:
@@ -126,8 +127,3 @@ def _coded(image: Image.Image, **options: int) -> bytes:
 
 def _three_bytes(*numbers: int) -> bytes:
     return b"".join(number.to_bytes(3, "little") for number in numbers)
-
-
-def _chunk(name: bytes, *contents: bytes) -> bytes:
-    """All contents here have an even length together, so none needs padding."""
-    return b"".join((name, struct.pack("<I", sum(map(len, contents))), *contents))

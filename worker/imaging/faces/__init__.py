@@ -1,9 +1,12 @@
 """Finds faces, for `fill:face` and `fill:faces`. Importing this package costs nothing: `load` imports the detector."""
 
 from pathlib import Path
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from PIL import Image
+
+if TYPE_CHECKING:
+    from worker.imaging.faces.detector import Detector
 
 
 class Face(NamedTuple):
@@ -14,19 +17,14 @@ class Face(NamedTuple):
     size: float
 
 
-class _Detector(Protocol):
-    def largest(self, image: Image.Image) -> Face | None: ...
-    def group(self, image: Image.Image) -> list[Face]: ...
-
-
-_detector: _Detector | None = None
+_detector: "Detector | None" = None
 
 
 def load(folder: Path) -> None:
     """Reads the detector's files. The fork server calls this, because a render can't open files.
 
     Raises OSError if a file can't be read, and ValueError if it isn't the published one."""
-    from worker.imaging.faces.detector import Detector  # here, because it imports numpy
+    from worker.imaging.faces.detector import Detector
 
     global _detector
     _detector = Detector(folder)
@@ -42,7 +40,7 @@ def all_faces(image: Image.Image) -> list[Face]:
     return _loaded().group(image)
 
 
-def _loaded() -> _Detector:
+def _loaded() -> "Detector":
     if _detector is None:
         raise RuntimeError("The face detector isn't loaded. `image-processor models install` installs its files.")
     return _detector

@@ -9,6 +9,7 @@ pixels multiplies their colours by their alpha first, so that transparent parts 
 from collections.abc import Callable, Sequence
 from typing import Any
 
+import numpy as np
 from PIL import Image, ImageFilter
 
 from common.domain.processing import Processing
@@ -221,8 +222,6 @@ def _with_round_corners(image: Image.Image, radii: Sequence[int]) -> Image.Image
 
 def _outside(radius: int) -> Image.Image:
     """Returns a mask of how much of each pixel the top left corner loses."""
-    import numpy as np  # here, because only the children need it
-
     # Of the distances from the pixels' middles to the circle's, along one side.
     squares = (radius - 0.5 - np.arange(radius, dtype=np.float32)) ** 2
     mask = np.empty((radius, radius), np.uint8)

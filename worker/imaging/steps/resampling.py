@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from math import isclose
 from typing import Any
 
+import numpy as np
 from PIL import Image
 
 from common.domain.step_arguments import CENTER, Point
@@ -139,8 +140,6 @@ def unfilled(size_bytes: int) -> Any:
     """Returns memory for a picture. The caller must write every pixel.
 
     A render process gets it as zeros anyway (see `keep_freed_memory`). `Image.new` would fill it twice more."""
-    import numpy as np  # here, because only the children need it
-
     return np.empty(size_bytes, np.uint8)
 
 

@@ -15,8 +15,8 @@ _MARGIN = 0.02
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LoadedMark(Watermark):
-    """The step with its mark (see worker/imaging/watermark_files.py). `pixels` returns that in mode LA or RGBA, with the step's opacity, and
-    as large as fits into a box."""
+    """The step with its mark (see worker/imaging/watermark_files.py). `pixels` returns that in mode LA or RGBA, with the step's
+    opacity, and as large as fits into a box."""
 
     pixels: Callable[[Size], Image.Image]
 

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from decimal import Decimal
 from math import sqrt
 
+import numpy as np
 from PIL import Image
 
 from common.domain.step_arguments import CENTER, Point
@@ -47,8 +48,6 @@ def focus_of(frames: Iterable[Image.Image], size: Size) -> Point:
 
 def _small_copy(image: Image.Image) -> Array:
     """Returns planes of red, green, blue and alpha, from 0 to 1. Gray lies under what is transparent."""
-    import numpy as np  # here, because only the children need it
-
     scale = sqrt(PIXELS / (image.width * image.height))
     across, down = (min(max(round(side * scale / CELL), 2), PIXELS // CELL**2 // 2) for side in image.size)
     # Both Pillows compute these two alike, which isn't so for their other filters.
@@ -60,8 +59,6 @@ def _small_copy(image: Image.Image) -> Array:
 
 def _worth(planes: Array) -> "Array | None":
     """Returns what each cell is worth, or None if the picture is blank: smooth, or one fine texture."""
-    import numpy as np
-
     # Zero within one colour, and within a gradient.
     bends = np.zeros_like(planes[0])
     neighbours = planes[:, :-2, 1:-1] + planes[:, 2:, 1:-1] + planes[:, 1:-1, :-2] + planes[:, 1:-1, 2:]
@@ -88,8 +85,6 @@ def _cells(planes: Array) -> Array:
 
 def _best_position(worth: Array, share: float) -> Decimal:
     """Takes the worth of the cells along one side, and the share of that side that stays. Returns a fraction of the side."""
-    import numpy as np
-
     positions = np.arange(_POSITIONS + 1) / _POSITIONS
     along = np.interp(positions, (np.arange(len(worth)) + 0.5) / len(worth), worth)
     reach = max(1, round(share / 2 * _POSITIONS))

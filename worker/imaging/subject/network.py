@@ -8,6 +8,8 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
+import numpy as np
+
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
@@ -54,8 +56,6 @@ def load_weights() -> bytes:
 
 def likelihoods(pixels: Array) -> Array:
     """Takes rows of RGB pixels from 0 to 1. Returns rows of cells with how likely it shows a head, a person, and any thing."""
-    import numpy as np  # here, because only the children need it
-
     *hidden, last = _fitted_layers()
     values = pixels - 0.5
     for layer, weights in hidden:
@@ -68,16 +68,12 @@ def likelihoods(pixels: Array) -> Array:
 @cache
 def _fitted_layers() -> list[tuple[Layer, Array]]:
     """Returns each layer with its weights: a column for each output, with the bias in the last row."""
-    import numpy as np
-
     ends = np.cumsum([(9 * layer.inputs + 1) * layer.outputs for layer in LAYERS])
     parts = np.split(np.frombuffer(load_weights(), "<f2").astype(np.float32), ends[:-1])
     return [(layer, part.reshape(-1, layer.outputs)) for layer, part in zip(LAYERS, parts, strict=True)]
 
 
 def _convolved(values: Array, layer: Layer, weights: Array) -> Array:
-    import numpy as np
-
     reach, stride = layer.dilation, layer.stride
     padded = np.zeros((values.shape[0] + 2 * reach, values.shape[1] + 2 * reach, layer.inputs), np.float32)
     padded[reach:-reach, reach:-reach] = values

@@ -16,7 +16,7 @@ from common.formats.header import Box
 from worker.imaging.decoding.damage import check_memory
 from worker.imaging.svg.document import read_document, written
 from worker.imaging.svg.filter_cost import Filters, limit_octaves, numbers
-from worker.imaging.svg.libraries import library, refused_if_it_fails, resvg_options
+from worker.imaging.svg.libraries import refused_if_it_fails, resvg, resvg_options
 from worker.imaging.svg.nested_layers import canvas_for_layers, has_deep_layers
 from worker.imaging.svg.preparation import prepare
 from worker.imaging.svg.reference_cycles import break_cycles
@@ -54,8 +54,8 @@ class Drawing:
         self._filters = Filters(root, scale) if root.find(".//filter") is not None else None
         self._has_deep_layers = has_deep_layers(root)
         options = resvg_options(files_for_svg(lettering.families, lettering.characters) if lettering.characters else ())
-        with refused_if_it_fails("drawn"):
-            self._tree = library("resvg").usvg.Tree.from_str(text, options)
+        with refused_if_it_fails():
+            self._tree = resvg().usvg.Tree.from_str(text, options)
 
     def carried_out(self, processing: Processing) -> Image.Image:
         """Returns the picture after all steps. Raises PictureRefused."""
@@ -91,8 +91,8 @@ class Drawing:
         left, top, right, bottom = canvas
         moved = view.then((right - left, bottom - top), (1, 0, -left, 0, 1, -top))
         check_memory(_pixels(canvas) * _BYTES_A_PIXEL)
-        with refused_if_it_fails("drawn"):
-            png = library("resvg").render(self._tree, moved.transform, bg_size=moved.size)
+        with refused_if_it_fails():
+            png = resvg().render(self._tree, moved.transform, bg_size=moved.size)
         image = PngImageFile(io.BytesIO(png)).convert("RGBA")
         return image if moved == view else image.crop((-left, -top, view.size[0] - left, view.size[1] - top))
 

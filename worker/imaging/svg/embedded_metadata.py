@@ -12,6 +12,7 @@ from common.formats.exif import PREFIX
 from common.formats.header import Header
 from common.formats.jpeg import SCAN, find_marker
 from common.formats.png import SIGNATURE, chunk_of
+from common.formats.webp import riff_chunk
 
 _APP0, _APP1, _APP2, _APP14, _COMMENT, _END = 0xE0, 0xE1, 0xE2, 0xEE, 0xFE, 0xD9
 _WITHOUT_LENGTH = (0x01, *range(0xD0, 0xD9))
@@ -33,7 +34,7 @@ def without_metadata(content: bytes, header: Header) -> bytes:
         case Format.PNG:
             return b"".join(_png(content, exif))
         case Format.WEBP:
-            return _riff(b"RIFF", b"WEBP" + b"".join(_webp(content, exif)))
+            return riff_chunk(b"RIFF", b"WEBP", *_webp(content, exif))
         case _:
             return b"".join(_gif(content))
 
@@ -78,14 +79,16 @@ def _png(content: bytes, exif: bytes) -> Iterator[bytes]:
 def _webp(content: bytes, exif: bytes) -> Iterator[bytes]:
     for name, body in _riff_chunks(content[12 : 8 + int.from_bytes(content[4:8], "little")]):
         if name == b"VP8X" and body:
-            yield _riff(name, bytes([body[0] & ~(_WEBP_HAS_XMP | (0 if exif else _WEBP_HAS_EXIF))]) + body[1:10])
+            yield riff_chunk(name, bytes([body[0] & ~(_WEBP_HAS_XMP | (0 if exif else _WEBP_HAS_EXIF))]) + body[1:10])
         elif name == b"ANMF":
             parts = _riff_chunks(body[_WEBP_FRAME_HEADER_BYTES:])
-            yield _riff(name, body[:_WEBP_FRAME_HEADER_BYTES] + b"".join(_riff(*part) for part in parts if part[0] in _WEBP_PIXELS))
+            yield riff_chunk(
+                name, body[:_WEBP_FRAME_HEADER_BYTES], *(riff_chunk(*each) for each in parts if each[0] in _WEBP_PIXELS)
+            )
         elif name in (*_WEBP_PIXELS, b"ICCP", b"ANIM"):
-            yield _riff(name, body)
+            yield riff_chunk(name, body)
         elif name == b"EXIF" and exif:
-            yield _riff(name, exif)
+            yield riff_chunk(name, exif)
 
 
 def _riff_chunks(content: bytes) -> Iterator[tuple[bytes, bytes]]:
@@ -94,10 +97,6 @@ def _riff_chunks(content: bytes) -> Iterator[tuple[bytes, bytes]]:
         name, length = struct.unpack_from("<4sI", content, at)
         yield name, content[at + 8 : at + 8 + length]
         at += 8 + length + length % 2
-
-
-def _riff(name: bytes, body: bytes) -> bytes:
-    return name + len(body).to_bytes(4, "little") + body + bytes(len(body) % 2)
 
 
 def _gif(content: bytes) -> Iterator[bytes]:

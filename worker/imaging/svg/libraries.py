@@ -29,16 +29,16 @@ _BROWSERS_FONT_SIZE = 16
 
 def load(fonts_folder: str | None) -> None:
     with suppress(UnsupportedMedia):
-        library("resvg")
+        resvg()
     for name in _ENCODINGS:
         codecs.lookup(name)
     fonts.load(fonts_folder)
 
 
-def library(name: str) -> Any:
+def resvg() -> Any:
     """Raises UnsupportedMedia if it isn't installed."""
     try:
-        return import_module(name)
+        return import_module("resvg")
     except (ImportError, OSError) as error:
         raise UnsupportedMedia(
             "This installation can't draw SVG, because the package resvg is missing. Send a PNG, or ask the operator to install it."
@@ -46,8 +46,8 @@ def library(name: str) -> Any:
 
 
 @contextmanager
-def refused_if_it_fails(action: str) -> Iterator[None]:
-    """Turns a library's error into PictureRefused. `action`: "drawn" or "cleaned".
+def refused_if_it_fails() -> Iterator[None]:
+    """Turns resvg's error into PictureRefused.
 
     The code is `limit-exceeded`, which concerns one rendition. A library that fails doesn't prove that the file is damaged."""
     try:
@@ -56,12 +56,12 @@ def refused_if_it_fails(action: str) -> Iterator[None]:
         # A panic in Rust is no Exception, and its class can't be imported.
         if not isinstance(error, ValueError | RuntimeError) and type(error).__name__ != "PanicException":
             raise
-        detail = f"The SVG can't be {action} ({str(error)[:200]}). Simplify it, or send a PNG."
+        detail = f"The SVG can't be drawn ({str(error)[:200]}). Simplify it, or send a PNG."
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail) from error
 
 
 def resvg_options(font_files: Iterable[bytes] = ()) -> Any:
-    options = library("resvg").usvg.Options.default()
+    options = resvg().usvg.Options.default()
     options.font_family, options.font_size = fonts.FAMILY, _BROWSERS_FONT_SIZE
     # resvg takes a fragment that names no element for a file's name. No file can be below this one.
     options.resources_dir = "/dev/null"
