@@ -6,47 +6,25 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
-from decimal import Decimal
-from fractions import Fraction
 from functools import partial
 
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix.description import AS_JSON
 from common.dialects.imgix.layout import (
-    _CROPS,
-    _FITS,
-    _FLIPS,
-    _NEAREST_FITS,
-    _STARTS,
-    _SUBJECTS,
-    _USUAL_RADIUS,
-    BLUR_PER_SIGMA,
-    SHARP_PER_AMOUNT,
-    _degrees,
-    _filters,
-    _fit,
-    _known_words,
-    _length,
-    _position,
-    _radii,
-    _ratio,
-    _rect,
-    _side,
     read_edges,
     read_face_zoom,
     read_layout,
 )
 from common.dialects.imgix.names import is_ignored, is_refused
 from common.dialects.imgix.query import Query
-from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Span, steps_for
+from common.dialects.imgix.steps import PADS, Layout, steps_for
 from common.dialects.imgix.text import read_text_steps
 from common.dialects.imgix.watermark import read_marks
-from common.dialects.values import Length, number_in, thousandths
+from common.dialects.values import number_in
 from common.domain.encoder_effort import Effort
 from common.domain.link import parse_linked
 from common.domain.processing import MAX_STEPS, Processing, resolve
-from common.domain.step_arguments import CENTER, POSITIONS, Point
-from common.domain.steps import Blur, Brightness, Contrast, Flip, Grayscale, Mirror, Pixelate, Saturation, Sharpen, Step, Trim
+from common.domain.steps import Step, Trim
 from common.domain.steps.output import MAX_PAGE
 from common.domain.steps.plugin import PluginStep
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions

@@ -6,7 +6,7 @@ from decimal import Decimal
 from fractions import Fraction
 
 from common.dialects.imgix.query import Query
-from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Span, read_edges
+from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Span
 from common.dialects.values import Length, number_in, thousandths
 from common.domain.step_arguments import CENTER, MAX_SIDE, POSITIONS, Point
 from common.domain.steps import Blur, Brightness, Contrast, Flip, Grayscale, Mirror, Pixelate, Saturation, Sharpen, Step, Trim
