@@ -97,29 +97,15 @@ def push(
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."""
     from cli.api_client import key_or_login
     from cli.push.command import requested_renditions, requested_tags, run_push
+    from cli.push.send_files import PushOptions
     from common.config.settings import load
 
     settings = load()
     login = key_or_login(settings, api_key, user, password, client_id, client_secret)
     renditions, tags = requested_renditions(processing, rendition or []), requested_tags(tag or [])
-    run(
-        "push",
-        settings.model_copy(update={"log_level": "error"}),
-        lambda stop: run_push(
-            settings,
-            url,
-            login,
-            given,
-            out,
-            renditions,
-            stop,
-            again=again,
-            as_json=as_json,
-            tags=tags,
-            exclude=exclude or [],
-            pdf=pdf,
-        ),
-    )
+    options = PushOptions(given, out, renditions, again=again, tags=tags, exclude=exclude or [], pdf=pdf)
+    quiet = settings.model_copy(update={"log_level": "error"})
+    run("push", quiet, lambda stop: run_push(settings, url, login, options, stop, as_json=as_json))
 
 
 @app.command("import")

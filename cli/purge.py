@@ -5,23 +5,19 @@ from collections.abc import Sequence
 
 import typer
 
-from cli.api_client import Login, check_login, connect
+from cli.api_client import Login
 from cli.messages import RequestFailed
 from cli.running import finishes
-from cli.session import service_address
+from cli.session import EXIT_FAILED, EXIT_STOPPED, logged_in
 from common.config.settings import Settings
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
-
-EXIT_FAILED, EXIT_STOPPED = 1, 130
 
 
 async def run_purge(settings: Settings, url: str | None, login: Login, pictures: Sequence[str], stop: asyncio.Event) -> None:
     """Purges the pictures at these URLs. Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
-    async with service_address(settings, url, stop) as address:
-        await check_login(settings, address, login)
-        async with connect(settings, address, login) as client:
-            if not await finishes(_purge_all(client, pictures), stop):
-                raise typer.Exit(EXIT_STOPPED)
+    async with logged_in(settings, url, login, stop) as client:
+        if not await finishes(_purge_all(client, pictures), stop):
+            raise typer.Exit(EXIT_STOPPED)
 
 
 async def _purge_all(client: AsyncClient, pictures: Sequence[str]) -> None:

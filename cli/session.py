@@ -6,13 +6,31 @@ from contextlib import asynccontextmanager
 
 import typer
 
-from cli.api_client import is_service, with_scheme
+from cli.api_client import Login, check_login, connect, is_service, with_scheme
 from cli.embedded.settings import on_free_port, service_using
 from cli.messages import RequestFailed, WrongUsage
 from common.config.settings import Settings
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
 EXIT_FAILED, EXIT_STOPPED = 1, 130
+
+
+@asynccontextmanager
+async def logged_in(settings: Settings, url: str | None, login: Login, stop: asyncio.Event) -> AsyncIterator[AsyncClient]:
+    """Raises RequestFailed and WrongUsage."""
+    async with _service_address(settings, url, stop) as address:
+        await check_login(settings, address, login)
+        async with connect(settings, address, login) as client:
+            yield client
+
+
+def exit_unless_well(*, is_done: bool, failed: int) -> None:
+    """Raises typer.Exit if the command was stopped, or if files have failed."""
+    if not is_done:
+        typer.echo("Stopped. Run the same command again to go on.", err=True)
+        raise typer.Exit(EXIT_STOPPED)
+    if failed:
+        raise typer.Exit(EXIT_FAILED)
 
 
 async def check_steps(client: AsyncClient, processings: Iterable[str]) -> None:
@@ -27,7 +45,7 @@ async def check_steps(client: AsyncClient, processings: Iterable[str]) -> None:
 
 
 @asynccontextmanager
-async def service_address(settings: Settings, url: str | None, stop: asyncio.Event) -> AsyncIterator[str]:
+async def _service_address(settings: Settings, url: str | None, stop: asyncio.Event) -> AsyncIterator[str]:
     """Yields the address of the service: the given one, that of the one on this machine, or else of one that runs only for this."""
     usual = f"http://localhost:{settings.gateway_port}"
     if url or is_service(usual):

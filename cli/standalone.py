@@ -20,7 +20,7 @@ from cli.embedded.source_options import how_to_see
 from cli.gateway import SWITCH_SECONDS
 from cli.messages import RequestFailed
 from cli.push.report import Report
-from cli.push.send_files import push
+from cli.push.send_files import PushOptions, push
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.errors import WrongConfiguration
@@ -43,10 +43,11 @@ async def run_standalone(
     async with _service(settings, stop, once=once) as address:
         if pictures:
             login = Password("user", "password", token_url=token_url_of(f"{address}/realms/{settings.keycloak_realm}"))
+            # Made even if they are there already, to show that the service works.
+            options = PushOptions(pictures, out, {DEFAULT_NAME: processing or ""}, again=True)
             async with connect(settings, address, login) as client:
                 try:
-                    # Made even if they are there already, to show that the service works.
-                    are_sent = await push(client, pictures, out, {DEFAULT_NAME: processing or ""}, report, stop, again=True)
+                    are_sent = await push(client, options, report, stop)
                 except RequestFailed as error:
                     if once:
                         raise
@@ -99,7 +100,7 @@ def _prepare(settings: Settings) -> "DevIssuer":
 
 
 def _say_how_to_use(settings: Settings) -> None:
-    url = f"http://localhost:{settings.gateway_port}"
+    url = address_of(settings)
     typer.echo(f"""
 The service is running. Open {url} in a browser, and drop pictures on the page.
 

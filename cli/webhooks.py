@@ -7,7 +7,7 @@ import typer
 
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, counted, printable
-from common.domain.webhook import Delivery, DeliveryStatus, Webhook
+from common.domain.webhook import Delivery, DeliveryStatus
 
 if TYPE_CHECKING:
     from common.ports import Ports
@@ -43,7 +43,7 @@ def deliveries(
     """List what was sent to a webhook or will be, the newest event first."""
 
     async def read(ports: "Ports") -> None:
-        await _find(ports, webhook_id)
+        await _check_exists(ports, webhook_id)
         for each in await ports.webhooks.deliveries(webhook_id, None, limit):
             when = f"{each.event.created_at:%Y-%m-%d %H:%M:%SZ}"
             result = f"{each.status:<9}  {each.attempts:>2}  {each.last_error or ''}"
@@ -61,7 +61,7 @@ def retry(
     """Send events to a webhook again, and enable it if it is disabled."""
 
     async def send(ports: "Ports") -> int:
-        await _find(ports, webhook_id)
+        await _check_exists(ports, webhook_id)
         selected = event_ids or [each.event.id for each in await _failed(ports, webhook_id)]
         found = [await ports.webhooks.retry_delivery(webhook_id, event_id) for event_id in selected]
         await ports.webhooks.change_webhook(webhook_id, enabled=True)
@@ -75,18 +75,16 @@ def disable(webhook_id: WEBHOOK, data: DATA = None) -> None:
     """Stop sending to a webhook. Its owner sees that an operator has disabled it, and can enable it again."""
 
     async def stop(ports: "Ports") -> None:
-        await _find(ports, webhook_id)
+        await _check_exists(ports, webhook_id)
         await ports.webhooks.disable_webhook(webhook_id, "An operator has disabled it.")
 
     run_with_ports(quiet_settings(data), stop)
     typer.echo("The webhook is disabled.")
 
 
-async def _find(ports: "Ports", webhook_id: UUID) -> Webhook:
-    webhook = await ports.webhooks.webhook(webhook_id)
-    if webhook is None:
+async def _check_exists(ports: "Ports", webhook_id: UUID) -> None:
+    if await ports.webhooks.webhook(webhook_id) is None:
         raise RequestFailed(f"There is no webhook {webhook_id}. `image-processor webhooks list` shows all.")
-    return webhook
 
 
 async def _failed(ports: "Ports", webhook_id: UUID) -> list[Delivery]:

@@ -19,9 +19,9 @@ from uuid import uuid4
 
 import typer
 
-from cli.copying.folder import BLOBS, DATABASE, file_errors, mark_bucket_shared, sync, uses_bucket, write_durably
+from cli.copying.folder import file_errors, mark_bucket_shared, uses_bucket
 from cli.copying.progress import Progress
-from cli.embedded.served_folder import LINK_KEY, RECORD, make_private
+from cli.embedded.served_folder import BLOBS, DATABASE, LINK_KEY, RECORD, make_private, sync, write_durably
 from cli.embedded.settings import LOCK, UNFINISHED_BACKUP, service_using
 from cli.messages import RequestFailed, counted
 from common.adapters.files.store import BACKUP_ID, holding_deleted, open_held

@@ -1,21 +1,18 @@
 """The files of a data folder that backups and transfers read and write."""
 
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import typer
 
-from cli.embedded.served_folder import recorded_settings
+from cli.embedded.served_folder import DATABASE, recorded_settings, write_durably
 from cli.embedded.server_settings import configured_settings, data_folder
 from cli.embedded.settings import check_is_whole
 from cli.messages import RequestFailed
 from common.config.storage import SHARED_BUCKET
 from common.errors import WrongConfiguration
 
-DATABASE = "images.db"
-BLOBS = "blobs"
 _SHARED = b"Another installation may use this folder's bucket, so nothing is deleted there. See `image-processor claim-bucket`.\n"
 
 
@@ -44,24 +41,6 @@ def claim(data: Path) -> None:
             return
         (data / SHARED_BUCKET).unlink()
     typer.echo("From its next start, this folder's server deletes objects in the bucket, also those that only another copy knows.")
-
-
-def write_durably(path: Path, content: bytes) -> None:
-    """Replaces the file at once. Only its user can read it."""
-    partial = path.with_name(f"{path.name}.partial")
-    partial.touch(0o600)
-    partial.write_bytes(content)
-    sync(partial)
-    partial.replace(path)
-    sync(path.parent)
-
-
-def sync(path: Path) -> None:
-    handle = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(handle)
-    finally:
-        os.close(handle)
 
 
 @contextmanager

@@ -18,9 +18,9 @@ from pathlib import Path
 import typer
 
 from cli import installation
-from cli.copying.folder import BLOBS, DATABASE, file_errors, mark_bucket_shared, uses_bucket, write_durably
+from cli.copying.folder import file_errors, mark_bucket_shared, uses_bucket
 from cli.copying.progress import Progress
-from cli.embedded.served_folder import LINK_KEY, TRANSFERRED
+from cli.embedded.served_folder import BLOBS, DATABASE, LINK_KEY, TRANSFERRED, write_durably
 from cli.embedded.settings import LOCK
 from cli.messages import RequestFailed, counted, printable
 from common.adapters.sql.migrate import upgrade

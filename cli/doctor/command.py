@@ -37,9 +37,7 @@ SECONDS = 10.0
 LEEWAY_SECONDS = 10.0
 COLOURS = {Level.OK: typer.colors.GREEN, Level.WARNING: typer.colors.YELLOW, Level.FAILED: typer.colors.RED}
 # In place of the advice for the full stack's services.
-OF_SERVER = {
-    "database": "Can this user write to the data folder and its images.db, and has the disk room?",
-}
+OF_SERVER = {"database": "Can this user write to the data folder and its images.db, and has the disk room?"}
 OF_FOLDER = {"object store": "Can this user write to blobs/ in the data folder, and has the disk room?"}
 
 

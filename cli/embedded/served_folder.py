@@ -15,6 +15,7 @@ from common.config.storage import SHARED_BUCKET
 from common.errors import WrongConfiguration
 
 DATABASE = "images.db"
+BLOBS = "blobs"
 LINK_KEY = "link.key"
 RECORD = "serve.json"
 # `transfer` leaves this file.
@@ -79,7 +80,7 @@ def create_private_files(data: Path) -> None:
     try:
         if not (data / DATABASE).exists():
             (data / DATABASE).touch(0o600)
-        (data / "blobs").mkdir(0o700, exist_ok=True)
+        (data / BLOBS).mkdir(0o700, exist_ok=True)
     except OSError as error:
         raise WrongConfiguration("--data", f"cannot make {error.filename}: {error.strerror}") from None
 
@@ -118,18 +119,25 @@ def _read(path: Path) -> str | None:
 
 
 def _write(path: Path, text: str) -> None:
-    """After a crash, the file is whole or as it was. Only its user can read it."""
-    draft = path.with_name(f".{path.name}.new")
     try:
-        with os.fdopen(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
-            file.write(f"{text}\n")
-            file.flush()
-            os.fsync(file.fileno())
-        draft.replace(path)
-        folder = os.open(path.parent, os.O_RDONLY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
+        write_durably(path, f"{text}\n".encode())
     except OSError as error:
         raise WrongConfiguration("--data", f"cannot write {path}: {error.strerror}") from None
+
+
+def write_durably(path: Path, content: bytes) -> None:
+    """After a crash, the file is whole or as it was. Only its user can read it."""
+    partial = path.with_name(f"{path.name}.partial")
+    partial.touch(0o600)
+    partial.write_bytes(content)
+    sync(partial)
+    partial.replace(path)
+    sync(path.parent)
+
+
+def sync(path: Path) -> None:
+    handle = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(handle)
+    finally:
+        os.close(handle)

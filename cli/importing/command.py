@@ -1,4 +1,4 @@
-"""What the command `import` does with its options."""
+"""`image-processor import`: checks the source and the options, stores the files, and sets the exit code."""
 
 import asyncio
 from contextlib import AbstractAsyncContextManager, aclosing
@@ -7,13 +7,13 @@ from tempfile import TemporaryDirectory
 
 import typer
 
-from cli.api_client import Login, check_login, connect
+from cli.api_client import Login
 from cli.importing.entry import Source
 from cli.importing.report import open_report
 from cli.importing.store_files import ImportOptions, Storing
 from cli.messages import RequestFailed, WrongUsage
 from cli.running import finishes
-from cli.session import EXIT_FAILED, EXIT_STOPPED, check_steps, service_address
+from cli.session import EXIT_STOPPED, check_steps, exit_unless_well, logged_in
 from common.config.settings import Settings
 from common.domain.link import asks_for_auto, parse_linked
 from common.errors import InvalidProcessing
@@ -33,22 +33,16 @@ async def run_import(
     """Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
     async with opening as source:
         total = await _count(source, stop)
-        async with service_address(settings, url, stop) as address:
-            await check_login(settings, address, login)
-            async with connect(settings, address, login) as client:
-                await check_steps(client, options.renditions.values())
-                await _check_link(client, options.link)
-                owner = await _owner(client)
-                with TemporaryDirectory() as scratch, open_report(out, total) as report:
-                    try:
-                        is_done = await finishes(Storing(client, owner, source, options, Path(scratch)).run(report), stop)
-                    except* (ImageProcessorError, OSError) as group:
-                        raise RequestFailed(f"{group.exceptions[0]} Then run the same command again to go on.") from None
-    if not is_done:
-        typer.echo("Stopped. Run the same command again to go on.", err=True)
-        raise typer.Exit(EXIT_STOPPED)
-    if report.counts["failed"]:
-        raise typer.Exit(EXIT_FAILED)
+        async with logged_in(settings, url, login, stop) as client:
+            await check_steps(client, options.renditions.values())
+            await _check_link(client, options.link)
+            owner = await _owner(client)
+            with TemporaryDirectory() as scratch, open_report(out, total) as report:
+                try:
+                    is_done = await finishes(Storing(client, owner, source, options, Path(scratch)).run(report), stop)
+                except* (ImageProcessorError, OSError) as group:
+                    raise RequestFailed(f"{group.exceptions[0]} Then run the same command again to go on.") from None
+    exit_unless_well(is_done=is_done, failed=report.counts["failed"])
 
 
 async def _count(source: Source, stop: asyncio.Event) -> int:

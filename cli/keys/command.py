@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from cli.installation import DATA, quiet_settings, run_with_ports
+from cli.installation import DATA, configure_logging, quiet_settings, run_with_ports
 from cli.keys.add_api_key import add_api_key, check_api_key
 from cli.messages import RequestFailed, WrongUsage, printable
 from common.domain.api_key import NAME, PREFIX, ApiKey
@@ -81,7 +81,6 @@ def _prepare_folder(data: Path) -> None:
     """Creates or migrates the database, as the server would, so that a key can be made before the server starts."""
     from cli.embedded.served_folder import DATABASE, create_private_files, make_private
     from cli.embedded.settings import folder_settings, service_using
-    from cli.installation import configure_logging
     from common.wiring import migrate_with_copy
 
     if service_using(data) is not None:

@@ -1,16 +1,13 @@
-"""What the command `push` does with its options."""
+"""`image-processor push`: checks the options, sends the files, and sets the exit code."""
 
 import asyncio
 from collections.abc import Sequence
-from pathlib import Path
 
-import typer
-
-from cli.api_client import Login, check_login, connect
+from cli.api_client import Login
 from cli.messages import WrongUsage
 from cli.push.report import Report
-from cli.push.send_files import push
-from cli.session import EXIT_FAILED, EXIT_STOPPED, check_steps, service_address
+from cli.push.send_files import PushOptions, push
+from cli.session import check_steps, exit_unless_well, logged_in
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.domain.labels import checked_tags
@@ -45,35 +42,14 @@ def requested_tags(given: Sequence[str]) -> tuple[str, ...]:
 
 
 async def run_push(
-    settings: Settings,
-    url: str | None,
-    login: Login,
-    given: Sequence[Path],
-    out: Path,
-    renditions: dict[str, str],
-    stop: asyncio.Event,
-    *,
-    again: bool,
-    as_json: bool,
-    tags: Sequence[str] = (),
-    exclude: Sequence[str] = (),
-    pdf: bool = False,
+    settings: Settings, url: str | None, login: Login, options: PushOptions, stop: asyncio.Event, *, as_json: bool
 ) -> None:
     """Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
     report = Report(as_json=as_json)
-    is_stopped = False
-    async with service_address(settings, url, stop) as address:
-        await check_login(settings, address, login)
-        async with connect(settings, address, login) as client:
-            await check_steps(client, renditions.values())
-            try:
-                is_stopped = not await push(
-                    client, given, out, renditions, report, stop, again=again, tags=tags, exclude=exclude, pdf=pdf
-                )
-            finally:
-                report.summarize()
-    if is_stopped:
-        typer.echo("Stopped. Run the same command again to go on.", err=True)
-        raise typer.Exit(EXIT_STOPPED)
-    if report.failed:
-        raise typer.Exit(EXIT_FAILED)
+    async with logged_in(settings, url, login, stop) as client:
+        await check_steps(client, options.renditions.values())
+        try:
+            is_done = await push(client, options, report, stop)
+        finally:
+            report.summarize()
+    exit_unless_well(is_done=is_done, failed=report.failed)

@@ -6,6 +6,8 @@ import re
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import cast
 from uuid import uuid4
@@ -31,26 +33,44 @@ HOPELESS_STATUSES = (401, 403, 429, 502, 503, 504)
 HOPELESS_SLUGS = ("quota-exceeded", "validation")
 
 
-class Pushing:
-    """The options of a push. `renditions`: what to make from each picture, by name. `again`: also make what is there already.
-    `pdf`: also send PDFs."""
+@dataclass(frozen=True, slots=True)
+class PushOptions:
+    """`given`: files and folders. `out`: the folder of the results. `renditions`: what to make from each picture, by name.
+    `again`: also make what is there already. `pdf`: also send PDFs."""
 
-    def __init__(
-        self,
-        client: AsyncClient,
-        out: Path,
-        renditions: Mapping[str, str],
-        notes: Notes,
-        report: Report,
-        *,
-        again: bool,
-        tags: Sequence[str] = (),
-        pdf: bool = False,
-    ) -> None:
-        self._client, self._out, self._renditions = client, out, renditions
-        self._notes, self._report, self._again = notes, report, again
+    given: Sequence[Path]
+    out: Path
+    renditions: Mapping[str, str]
+    again: bool = False
+    tags: Sequence[str] = ()
+    exclude: Sequence[str] = ()
+    pdf: bool = False
+
+
+async def push(client: AsyncClient, options: PushOptions, report: Report, stop: asyncio.Event) -> bool:
+    """Sends the files, writes the results, and reports on each file. Returns False if `stop` ended it early.
+
+    Raises RequestFailed if the service doesn't let this go on, and WrongUsage if `out` or a rendition's name can't be used."""
+    files = partial(find, options.given, options.out, options.exclude)
+    with open_notes(options.out) as notes:
+        is_counted = report.may_have_bar and any(path.is_dir() for path in options.given)
+        total = await asyncio.to_thread(lambda: sum(1 for _ in files())) if is_counted else 0
+        with report.bar(total) if is_counted else nullcontext():
+            try:
+                return await finishes(_Pushing(client, options, notes, report).run(files()), stop)
+            except ExceptionGroup as group:
+                error = group.exceptions[0]
+                if isinstance(error, Refused) and error.slug == "validation":
+                    raise WrongUsage(error.detail) from None
+                if isinstance(error, ImageProcessorError):
+                    raise RequestFailed(f"{error} Then run the same command again to go on.") from None
+                raise
+
+
+class _Pushing:
+    def __init__(self, client: AsyncClient, options: PushOptions, notes: Notes, report: Report) -> None:
+        self._client, self._options, self._notes, self._report = client, options, notes, report
         self._uploads = asyncio.Semaphore(UPLOADS_AT_ONCE)
-        self._tags, self._pdf = tags, pdf
         self._latest: dict[str, asyncio.Event] = {}
 
     async def run(self, sources: Iterator[Source]) -> None:
@@ -85,16 +105,16 @@ class Pushing:
             if source.error:
                 raise source.error
             kind = format_of(source.path)
-            if not source.is_named and (not is_taken(kind, pdf=self._pdf) or self._notes.owner_of(source.path)):
+            if not source.is_named and (not is_taken(kind, pdf=self._options.pdf) or self._notes.owner_of(source.path)):
                 self._report.note_no_picture(source.path, is_pdf=kind is Format.PDF)
                 return
-            if kind is Format.PDF and not self._pdf:
+            if kind is Format.PDF and not self._options.pdf:
                 self._report.note_failed(source.path, NO_PDF, "415")
                 return
             fingerprint = _fingerprint(source)
             self._notes.follow(source.path, fingerprint)
-            versions = {name: fingerprint + steps for name, steps in self._renditions.items()}
-            there = {} if self._again else await self._there(source, versions)
+            versions = {name: fingerprint + steps for name, steps in self._options.renditions.items()}
+            there = {} if self._options.again else await self._there(source, versions)
             missing = {name: version for name, version in versions.items() if name not in there}
             if not missing:
                 self._report.note_done_before(source.path, there)
@@ -116,7 +136,7 @@ class Pushing:
     async def _there(self, source: Source, versions: Mapping[str, str]) -> dict[str, Made]:
         """Returns the results of earlier runs. With tags, only those whose image could be given them."""
         there = {name: made for name, version in versions.items() if (made := self._notes.result(source.path, name, version))}
-        if not self._tags:
+        if not self._options.tags:
             return there
         tagged = {image_id for image_id in {made.image_id for made in there.values()} if image_id and await self._tag(image_id)}
         return {name: made for name, made in there.items() if made.image_id in tagged}
@@ -129,7 +149,7 @@ class Pushing:
             if error.slug != "not-found":
                 raise
             return False
-        if missing := [tag for tag in self._tags if tag not in tags]:
+        if missing := [tag for tag in self._options.tags if tag not in tags]:
             await self._client.update(image_id, tags=tags + missing)
         return True
 
@@ -155,8 +175,8 @@ class Pushing:
 
     async def _image(self, source: Source, versions: Mapping[str, str]) -> Image:
         """Uploads the picture, if that wasn't done before, and waits until it is processed."""
-        version = "\n\n".join([*(f"{name}\n{version}" for name, version in versions.items()), *self._tags])
-        if self._again:
+        version = "\n\n".join([*(f"{name}\n{version}" for name, version in versions.items()), *self._options.tags])
+        if self._options.again:
             self._notes.forget_upload(source.path)
         key, image_id = self._notes.upload(source.path, version)
         if image_id is not None:
@@ -166,16 +186,15 @@ class Pushing:
                 # It was deleted, or belongs to another user or service.
                 if error.slug != "not-found":
                     raise
+        renditions = {name: self._options.renditions[name] for name in versions}
         async with self._uploads:
-            image = await self._client.upload(
-                source.path, renditions={name: self._renditions[name] for name in versions}, idempotency_key=key, tags=self._tags
-            )
+            image = await self._client.upload(source.path, renditions=renditions, idempotency_key=key, tags=self._options.tags)
         self._notes.note_image(source.path, image["id"])
         return await self._client.wait(image["id"], WAIT_SECONDS)
 
     def _target(self, source: Source, name: str, content_type: str) -> Path:
         """Returns the file for a result. Adds a number to its name if that would replace any file but its own unedited result."""
-        folder = self._out if list(self._renditions) == [DEFAULT_NAME] else self._out / name
+        folder = self._options.out if list(self._options.renditions) == [DEFAULT_NAME] else self._options.out / name
         preferred = folder / source.relative_path
         if content_type == Format.ICO:
             # Python knows icons by another content type.
@@ -192,43 +211,10 @@ class Pushing:
         owner = self._notes.owner_of(target)
         if owner is None:
             return not target.exists()
-        return owner == Owner.of(source.path, name) and (self._again or not self._notes.is_edited(target))
+        return owner == Owner.of(source.path, name) and (self._options.again or not self._notes.is_edited(target))
 
 
 def _fingerprint(source: Source) -> str:
     """Returns a text that changes with the file and its relative path. With the steps after it, it is a version in the notes."""
     file = source.path.stat()
     return f"{file.st_size}\n{file.st_mtime_ns}\n{str(source.relative_path)!a}\n"
-
-
-async def push(
-    client: AsyncClient,
-    given: Sequence[Path],
-    out: Path,
-    renditions: Mapping[str, str],
-    report: Report,
-    stop: asyncio.Event,
-    *,
-    again: bool = False,
-    tags: Sequence[str] = (),
-    exclude: Sequence[str] = (),
-    pdf: bool = False,
-) -> bool:
-    """Sends files and folders, writes the results to `out`, and reports on each file. Returns False if `stop` ended it early.
-
-    `renditions`: what to make from each picture, by name. `again`: also make what is there already. Raises RequestFailed if the
-    service doesn't let this go on, and WrongUsage if `out` or a rendition's name can't be used."""
-    with open_notes(out) as notes:
-        is_counted = report.may_have_bar and any(path.is_dir() for path in given)
-        total = await asyncio.to_thread(lambda: sum(1 for _ in find(given, out, exclude))) if is_counted else 0
-        with report.bar(total) if is_counted else nullcontext():
-            pushing = Pushing(client, out, renditions, notes, report, again=again, tags=tags, pdf=pdf)
-            try:
-                return await finishes(pushing.run(find(given, out, exclude)), stop)
-            except ExceptionGroup as group:
-                error = group.exceptions[0]
-                if isinstance(error, Refused) and error.slug == "validation":
-                    raise WrongUsage(error.detail) from None
-                if isinstance(error, ImageProcessorError):
-                    raise RequestFailed(f"{error} Then run the same command again to go on.") from None
-                raise

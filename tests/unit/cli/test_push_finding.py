@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 from cli.push.find_files import find, is_picture
 from cli.push.report import Report
-from cli.push.send_files import push
+from cli.push.send_files import PushOptions, push
 
 JPEG = b"\xff\xd8\xff\xe0"
 
@@ -78,7 +78,7 @@ async def test_pdfs_are_sent_only_on_request(tmp_path, capsys):
 
     async def sent(pdf):
         client, report = AsyncMock(**{"upload.side_effect": OSError("unreadable")}), Report()
-        await push(client, [found.parent, named], tmp_path / "out", {"default": ""}, report, asyncio.Event(), pdf=pdf)
+        await push(client, PushOptions([found.parent, named], tmp_path / "out", {"default": ""}, pdf=pdf), report, asyncio.Event())
         report.summarize()
         return {call.args[0] for call in client.upload.call_args_list}
 
