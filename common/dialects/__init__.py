@@ -21,7 +21,7 @@ from common.formats import Format, Size
 class Original:
     """What a dialect knows of a picture. `size` is upright. `focus`: the point that a crop without a position keeps.
 
-    `is_photo`: it is a WebP or AVIF for which a JPEG can stand in. `orientation`: EXIF's, if the URL wants it undone."""
+    `is_photo`: it is a WebP or AVIF that a JPEG can substitute for. `orientation`: EXIF's, if the URL wants it undone."""
 
     kind: Format
     size: Size

@@ -105,9 +105,9 @@ def _drawn_after_trim(steps: tuple[Step, ...], size: Size, widths: tuple[int, ..
     longest = max(side or 0 for step in steps if isinstance(step, Resize | Pad) for side in (step.width, step.height))
     scale = min(_listed_scale(asked, Fraction(asked), widths), Fraction(MAX_DRAWN_SIDE, longest + margins(steps)))
     scaled = _shrunk(steps, size, scale)
-    room = max(1, MAX_DRAWN_SIDE - margins(scaled))
+    free = max(1, MAX_DRAWN_SIDE - margins(scaled))
     return [
-        replace(step, width=min(step.width or room, room), height=min(step.height or room, room), down=False)
+        replace(step, width=min(step.width or free, free), height=min(step.height or free, free), down=False)
         if isinstance(step, Resize)
         else step
         for step in scaled
@@ -192,7 +192,7 @@ def _has_small_margins(steps: list[Step], size: Size, original: Size) -> bool:
 
 
 def _tightened(processing: Processing, original: Size) -> list[Step]:
-    """Gives a canvas that is too large the least size of its shape that holds the picture, so that the empty room shrinks first."""
+    """Gives a canvas that is too large the least size of its shape that holds the picture, so that the free space shrinks first."""
     steps: list[Step] = []
     before = original
     for index, (step, _) in enumerate(processing.sizes(original)):
@@ -290,12 +290,12 @@ def _canvas(step: Step, picture: Size, canvas: Size) -> Step:
     return replace(step, width=max(canvas[0], picture[0]), height=max(canvas[1], picture[1])) if isinstance(step, Pad) else step
 
 
-def _shared(room: int, first: int, second: int) -> tuple[int, int]:
-    """Divides the room in the ratio of two margins."""
-    if room <= 0 or not (first or second):
+def _shared(free: int, first: int, second: int) -> tuple[int, int]:
+    """Divides the free space in the ratio of two margins."""
+    if free <= 0 or not (first or second):
         return 0, 0
-    part = room * first // (first + second)
-    return part, room - part
+    part = free * first // (first + second)
+    return part, free - part
 
 
 def _size_after(steps: Sequence[Step], size: Size) -> Size:

@@ -32,7 +32,7 @@ class Mark:
     dpr: Callable[[Size], float] = lambda _: 1
 
     @property
-    def original_only_rendition(self) -> Watermark:
+    def provisional_step(self) -> Watermark:
         """The step until the mark's image is known. A dialect puts it among its steps if the mark doesn't come last."""
         mark_id = uuid5(NAMESPACE_URL, self.address)
         return Watermark(image_id=mark_id, placement=self.placement, opacity=Decimal(f"{self.opacity:.3f}"))
@@ -60,16 +60,16 @@ def with_marks(
 ) -> Processing:
     """Returns the processing with a step for each mark and its image. Raises InvalidProcessing if that makes it too long.
 
-    A mark without an image gets its stand-in, which can be checked but not rendered.
+    A mark without an image gets its provisional step, which can be checked but not rendered.
     Unless the request `is_trusted`, neither its dpr nor its canvas can move a mark off the picture."""
     steps = [*processing.steps]
     for mark, image in marks:
-        step = mark.original_only_rendition
+        step = mark.provisional_step
         if image:
             placement = _scaled(mark, (image.width, image.height), mark.dpr(original) if is_trusted else 1)
             step = replace(step, image_id=image.id, placement=placement)
-        if mark.original_only_rendition in steps:
-            steps[steps.index(mark.original_only_rendition)] = step
+        if mark.provisional_step in steps:
+            steps[steps.index(mark.provisional_step)] = step
         else:
             steps.insert(len(steps) if is_trusted else _before_canvas(steps), step)
     marked = replace(processing, steps=tuple(steps))

@@ -11,12 +11,12 @@ from uuid import UUID
 from common.domain.labels import LONGEST_KEY
 from common.domain.source import DIGEST_MARK
 
-# The key of a copy by query or by spelling keeps this much of its path's key. A separator and 32 digits follow.
+# The key of a copy by query or by written form keeps this much of its path's key. A separator and 32 digits follow.
 _SHARED_CHARACTERS = LONGEST_KEY - len(DIGEST_MARK) - 32
 
 
 def key_stem(key: str) -> str:
-    """Returns what a path's key has in common with the keys of its copies by query or by spelling."""
+    """Returns what a path's key has in common with the keys of its copies by query or by written form."""
     return key.partition(DIGEST_MARK)[0][:_SHARED_CHARACTERS]
 
 

@@ -27,7 +27,7 @@ from common.errors import InvalidProcessing
 from common.formats import Format, Size
 
 
-def largest_sizes(processing: Processing, size: Size) -> Iterator[tuple[Step, Size]]:
+def _largest_sizes(processing: Processing, size: Size) -> Iterator[tuple[Step, Size]]:
     """Yields each step with the largest size after it, for a picture of that size.
 
     A trim can leave any aspect ratio. A resize after it may then fill its box, and a side that it doesn't name has no limit."""
@@ -45,7 +45,7 @@ def largest_sizes(processing: Processing, size: Size) -> Iterator[tuple[Step, Si
 def shared_mark_boxes(processing: Processing, size: Size) -> dict[UUID, Size]:
     """Returns, for each mark that several steps use, a box that holds the boxes of all those steps."""
     boxes: dict[UUID, list[Size]] = defaultdict(list)
-    for step, largest in largest_sizes(processing, size):
+    for step, largest in _largest_sizes(processing, size):
         if isinstance(step, Watermark):
             boxes[step.image_id].append(step.box(largest))
     return {
@@ -151,7 +151,7 @@ def _milliseconds(processing: Processing, given: Format, size: Size, frames: int
 
 def result_bytes(processing: Processing, given: Format, size: Size, frames: int) -> int:
     """Returns about how large the result's file may become. `size`, in pixels, and `frames` are the upload's."""
-    width, height = [size, *(after for _, after in largest_sizes(_estimated(processing.applied_to(given), size), size))][-1]
+    width, height = [size, *(after for _, after in _largest_sizes(_estimated(processing.applied_to(given), size), size))][-1]
     output = processing.output_format(given)
     per_pixel = output.traits.bytes_per_pixel
     if output.traits.is_cleaned:

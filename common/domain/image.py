@@ -34,13 +34,30 @@ class RawObject(NamedTuple):
     sha256: str
 
 
+# The validator of a copy that its path doesn't show. It has no fingerprint, so it belongs to no origin. Rows store it.
+HIDDEN_VALIDATOR = "hidden"
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OriginCopy:
     """Says that a source has fetched an image. `validator` is what the origin called these bytes, such as an ETag, and `checked_at`
-    is when it was last asked (UTC)."""
+    is when it was last asked. `purged_at`: when the copy was purged, if the origin hasn't responded since. Times are UTC."""
 
     validator: str
     checked_at: datetime
+    purged_at: datetime | None = None
+
+    @property
+    def is_hidden(self) -> bool:
+        """Whether the origin's file is gone, and the copy stays only because it is pinned."""
+        return self.validator == HIDDEN_VALIDATOR
+
+    def purged(self, now: datetime) -> "OriginCopy":
+        """Returns the copy after a purge.
+
+        Its validator keeps only the fingerprint, so the next fetch has no condition: an origin may give new bytes an old ETag."""
+        fingerprint, space, _ = self.validator.partition(" ")
+        return OriginCopy(validator=fingerprint + space, checked_at=now, purged_at=now)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -171,7 +188,7 @@ class Image(Upload):
         deleted: bool = False,
         kept_placeholder: tuple[str, str] | None = None,
     ) -> Self:
-        """Returns the image in the state that follows from these renditions. They begin with the first, or its `original_only_rendition`."""
+        """Returns the image in the state that follows from these renditions. They begin with the first, or the original-only one."""
         asked = [each for each in renditions if each.asked_by is AskedBy.UPLOAD]
         status = ImageStatus.of_all(each.status for each in asked)
         failures = (each.failure for each in asked if each.failure)

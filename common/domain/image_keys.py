@@ -9,7 +9,6 @@ from datetime import datetime
 from typing import TypeVar
 from uuid import UUID
 
-from common.domain import image_keys
 from common.domain.image import Image, Upload, original_only_rendition
 from common.domain.rendition import ImageStatus
 from common.domain.sentinels import asks_to_replace
@@ -22,11 +21,11 @@ def admitted(image: Image, holder: Image | None) -> Image:
     """Returns a new image as it is to be stored, or the holder if nothing is."""
     if holder is None:
         return replace(image, replaces=None) if asks_to_replace(image) else image
-    if displaces(image, holder):
+    if _displaces(image, holder):
         # Only a worker that has decoded these bytes can have made a placeholder.
         if image.sha256 == holder.sha256 and holder.kept_placeholder:
             return replace(with_labels(image, holder), replaces=None)
-    elif not asks_to_replace(image) or image.sha256 == holder.sha256 or displaces(holder, image):
+    elif not asks_to_replace(image) or image.sha256 == holder.sha256 or _displaces(holder, image):
         return holder
     waiting = replace(image, key=None, wanted_key=image.key, replaces=holder.id)
     return Image.of(
@@ -36,7 +35,7 @@ def admitted(image: Image, holder: Image | None) -> Image:
 
 def defers_to_waiting(image: Upload, holder: Upload | None) -> bool:
     """Whether an earlier upload that still waits for a copy's key counts as the holder, so that a repeated upload finds it."""
-    return holder is not None and displaces(image, holder) and not asks_to_replace(image)
+    return holder is not None and _displaces(image, holder) and not asks_to_replace(image)
 
 
 def check_key(image: Upload, holder: Upload | None) -> None:
@@ -45,7 +44,7 @@ def check_key(image: Upload, holder: Upload | None) -> None:
         raise KeyTaken(holder.id)
 
 
-def displaces(image: Upload, holder: Upload) -> bool:
+def _displaces(image: Upload, holder: Upload) -> bool:
     """An upload wins over a source's copy, once it has proved readable."""
     return image.copy is None and holder.copy is not None
 
@@ -58,7 +57,7 @@ def confirms(image: Upload, holder: Upload) -> bool:
 def takes_key(image: Upload, holder: Upload, *, is_later: bool) -> bool:
     """Whether a replacement that has completed gets the key. `is_later`: it was accepted after the holder."""
     if (image.copy is None) != (holder.copy is None):
-        return displaces(image, holder)
+        return _displaces(image, holder)
     # Each gateway may fetch the same new bytes. The first copy stays, with the sizes that were made from it.
     return is_later and not (image.copy and confirms(image, holder))
 
@@ -72,7 +71,7 @@ def with_labels(image: AnyUpload, holder: Upload | None) -> AnyUpload:
 
 
 def stays_without_key(image: Upload, heir: Upload | None, *, is_in_use: bool) -> bool:
-    """Whether an image that loses its key is kept. A copy is kept only if some of the owner's work would go with it.
+    """Whether an image that loses its key is kept. A copy is kept only if it is pinned by something that would go with it.
 
     `heir`: the image that has the key afterwards. `is_in_use`: the image has a named rendition or a link."""
     labels = (image.tags, image.metadata, image.focus)
@@ -122,10 +121,10 @@ def has_been_read(image: Image) -> bool:
 def check_arrival(image: Image, holder: Image, *, is_move: bool, is_pinned: bool, is_readable: bool) -> None:
     """Checks that a moved or restored image may take the key from its holder, which is then deleted. Raises KeyTaken.
 
-    The holder must be a source's copy without the owner's work, and the image's file must be readable. As with uploads, a failed
+    The holder must be a source's copy that isn't pinned, and the image's file must be readable. As with uploads, a failed
     image doesn't displace a copy, unless it is getting its own key back. `is_readable`: the caller knows that the file is
     readable."""
-    if not image_keys.displaces(image, holder):
+    if not _displaces(image, holder):
         why = "Move or delete that image"
     elif is_pinned:
         why = "It is a source's copy with labels, a focus, renditions or links of yours. Delete it"

@@ -79,7 +79,7 @@ class Job(Rendition):
     worker crashed. `crashes` counts only the last kind, in a row. `first_error` and `last_error` say how attempts ended.
     `is_retried`: it had failed, an operator or its owner has retried it, and it hasn't failed since.
     `deleted`: the image is, and the job stays until its objects are removed.
-    `kept_placeholder`: the image's, if this is its stand-in.
+    `kept_placeholder`: the image's, if this is its original-only row.
     `has_message`: it was sent to the queue since its last claim. `is_finished`: it is never due again. Both only serve `state`."""
 
     upload: Upload
@@ -153,7 +153,7 @@ class Job(Rendition):
     @property
     def message_group(self) -> tuple[UUID, bool]:
         """The renditions of one group need only one message. Those that links asked for are a group of their own, because a
-        stranger can keep their message waiting."""
+        visitor can keep their message waiting."""
         return self.image_id, self.asked_by is AskedBy.LINK
 
     @property

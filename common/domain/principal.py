@@ -7,7 +7,7 @@ from enum import StrEnum
 from uuid import UUID, uuid5
 
 # `*` stands for everybody, and `source:NAME` owns the copies of a source that names no owner. The limits charge the others for
-# the requests of strangers.
+# the requests of visitors.
 _RESERVED = re.compile(r"\*|source:.*|(visitors of|unsigned visitors of|ticket holders of|fetches for) .*|ticket [0-9a-f-]{36}")
 
 

@@ -18,9 +18,9 @@ PREFIX = "/s/"
 NO_PICTURE = "There is no picture at this path."
 # A segment with one of these could leave its folder, or can't be part of a key.
 _UNSAFE = re.compile(r"[\\\x00-\x1f\x7f-\x9f\ud800-\udfff]")
-# A web server may tell these from their other spellings.
+# A web server may tell these from their other forms.
 _SIGNIFICANT = re.compile(r"(\+|%2[Ff])")
-# In the key of a copy by query or by spelling, a digest follows this. No path has it, so no other URL shows that copy.
+# In the key of a copy by query or by written form, a digest follows this. No path has it, so no other URL shows that copy.
 DIGEST_MARK = "\\"
 
 
@@ -82,7 +82,7 @@ class Source:
 class SourcePath(NamedTuple):
     """Identifies a file of a source. `path` is decoded, and has no empty segments.
 
-    `written`: the percent-encoded path, only if the origin may tell it from the usual spelling (`+`, `%2F`, `//`).
+    `written`: the percent-encoded path, only if the origin may tell it from the canonical form (`+`, `%2F`, `//`).
     `query`: what a signed address passes on to the origin. For a bucket, that is `versionId=…`."""
 
     source: Source
@@ -92,7 +92,7 @@ class SourcePath(NamedTuple):
 
     @property
     def plain(self) -> "SourcePath":
-        """The path in its usual spelling, without a query. An upload under its key wins."""
+        """The path in its canonical form, without a query. An upload under its key wins."""
         return SourcePath(self.source, self.path)
 
     @property
@@ -116,7 +116,7 @@ class SourcePath(NamedTuple):
 
 
 def path_of_copy(sources: Iterable[Source], upload: Upload) -> SourcePath | None:
-    """Returns the file that a copy is of. Returns None for an upload, a hidden copy, and one by query or by spelling."""
+    """Returns the file that a copy is of. Returns None for an upload, a hidden copy, and one by query or by written form."""
     if upload.copy is None or upload.key is None or DIGEST_MARK in upload.key:
         return None
     for source in sources:
@@ -155,7 +155,7 @@ def path_in(source: Source, encoded: str, query: str = "") -> SourcePath:
 
 
 def loosely(path: str) -> str:
-    """Returns one text for all spellings of a decoded path that some server takes for the same.
+    """Returns one text for all forms of a decoded path that some server takes for the same.
 
     Some ignore case, Unicode forms, empty segments, what follows a semicolon, and dots and spaces at a segment's end."""
     *folders, name = unicodedata.normalize("NFKC", path).casefold().replace("+", " ").split("/")

@@ -13,10 +13,10 @@ TICKET_PREFIX = "/t/"
 # In the bucket of the originals. The files of direct uploads wait there until they are completed.
 INCOMING = "uploads/"
 MAX_UPLOADS = 100
-# A ticket takes about this much in the database, besides its terms.
+# A ticket takes about this much in the database, besides its options.
 TICKET_BYTES = 512
-# However small a quota is, its owner has this much room for tickets.
-LEAST_ROOM_BYTES = 1 << 20
+# However small a quota is, its owner has this allowance for tickets.
+MIN_ALLOWANCE_BYTES = 1 << 20
 # Under a quota, each new ticket adds up all of its owner's. To keep that quick, expired ones go early beyond this many.
 MANY_TICKETS = 10_000
 # An upload that began in time may still be under way for so long.
@@ -88,12 +88,14 @@ class TicketUsage:
     def is_crowded(self) -> bool:
         return self.tickets > MANY_TICKETS
 
-    def has_room_for(self, ticket: Ticket, max_stored_bytes: int) -> bool:
-        return self.terms_bytes + len(ticket.terms) + TICKET_BYTES * (self.tickets + 1) <= max(max_stored_bytes, LEAST_ROOM_BYTES)
+    def has_free_space_for(self, ticket: Ticket, max_stored_bytes: int) -> bool:
+        return self.terms_bytes + len(ticket.terms) + TICKET_BYTES * (self.tickets + 1) <= max(
+            max_stored_bytes, MIN_ALLOWANCE_BYTES
+        )
 
     def check_free_space_for(self, ticket: Ticket, max_stored_bytes: int) -> None:
         """Raises TooManyTickets."""
-        if not self.has_room_for(ticket, max_stored_bytes):
+        if not self.has_free_space_for(ticket, max_stored_bytes):
             raise TooManyTickets(
                 f"Your {self.tickets} tickets and direct uploads take all the room that your quota has for them. "
                 "Wait until some expire. Tickets with a shorter expires_in or less metadata need less room."

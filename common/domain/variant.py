@@ -4,7 +4,7 @@ Its object is the picture, followed by a *trailer* that describes it. So one rea
 that was cut short has no trailer.
 
 Its *use score* is the number of a day. It begins as the day on which the variant is made. Each use moves it to the day after
-itself or after today, up to MAX_DAYS_AHEAD. So frequent use outweighs a stranger's newer requests, and past use fades.
+itself or after today, up to MAX_DAYS_AHEAD. So frequent use outweighs a visitor's newer requests, and past use fades.
 
 An image whose upload asked for no rendition borrows the placeholder of a later one.
 """

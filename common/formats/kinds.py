@@ -101,8 +101,8 @@ class Traits:
     max_moving_pixels: int | None = None
     """Of one frame of an animation."""
     milliseconds: int = 60
-    """The CPU time to write a megapixel, where domain/levels.py has no figure. The default is right for animations, whose frames
-    mostly repeat what was there. A photo as PNG costs up to three times as much."""
+    """The CPU time to write a megapixel, where domain/encoder_effort.py has no figure. The default is right for animations, whose
+    frames mostly repeat what was there. A photo as PNG costs up to three times as much."""
     high_effort_milliseconds: int | None = None
     high_effort_moving_milliseconds: int | None = None
     bytes_per_pixel: float = 3

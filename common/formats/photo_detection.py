@@ -1,4 +1,4 @@
-"""Tells from the first bytes of a WebP, AVIF or JPEG XL whether a JPEG can stand in for it.
+"""Tells from the first bytes of a WebP, AVIF or JPEG XL whether a JPEG can substitute for it.
 
 Source: RFC 9649, section 2.7; AV1 Image File Format, section 4 (auxiliary images).
 """

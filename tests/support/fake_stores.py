@@ -13,13 +13,12 @@ from common.domain import image_keys as moving
 from common.domain.change import Change
 from common.domain.cost import turn_costs
 from common.domain.ids import uuid7
-from common.domain.image import ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
+from common.domain.image import HIDDEN_VALIDATOR, ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
 from common.domain.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
 from common.domain.labels import compared_name, compared_tag
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Result
 from common.domain.search_text import searched_form, searched_words
-from common.domain.sentinels import HIDDEN_VALIDATOR
 from common.domain.ticket import LATE_UPLOADS, TicketUsage
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
 from common.errors import IdempotencyMismatch, QuotaExceeded, RenditionOfUpload, TooManyRenditions
@@ -793,7 +792,7 @@ class FakeTicketStore:
     def _make_room(self, ticket, max_stored_bytes):
         own = [each for each in self._db.tickets.values() if each.owner == ticket.owner]
         old = []
-        if not _usage(own).has_room_for(ticket, max_stored_bytes):
+        if not _usage(own).has_free_space_for(ticket, max_stored_bytes):
             old = [each for each in own if each.expires_at <= self._db.clock()]
             _usage([each for each in own if each not in old]).check_free_space_for(ticket, max_stored_bytes)
         elif _usage(own).is_crowded:

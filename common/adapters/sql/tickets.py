@@ -4,7 +4,6 @@ import json
 from collections.abc import Callable
 from dataclasses import asdict
 from datetime import timedelta
-from functools import cached_property
 from typing import Any
 from uuid import UUID
 
@@ -13,7 +12,6 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.owner_limits import check_quota, lock_quota
-from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.tables import TICKETS, Row
 from common.domain.ticket import LATE_UPLOADS, Ticket, TicketUsage
 from common.errors import TicketExpired
@@ -27,6 +25,8 @@ _CHANGE = update(TICKETS).where(_IS_IT)
 class SqlTicketStore:
     def __init__(self, database: Database) -> None:
         self._db = database
+        self._adding_ticket = database.prepared(insert(TICKETS))
+        self._ticket_by_id = database.prepared(select(TICKETS).where(_IS_IT))
 
     async def add_ticket(self, ticket: Ticket, max_stored_bytes: int | None = None) -> None:
         if max_stored_bytes is None:
@@ -43,7 +43,7 @@ class SqlTicketStore:
 
     async def _evict_old_tickets(self, connection: AsyncConnection, ticket: Ticket, max_stored_bytes: int) -> None:
         usage = await _usage(connection, ticket.owner)
-        if not usage.has_room_for(ticket, max_stored_bytes):
+        if not usage.has_free_space_for(ticket, max_stored_bytes):
             await _forget(connection, ticket.owner, _T.expires_at <= self._db.current_time())
             (await _usage(connection, ticket.owner)).check_free_space_for(ticket, max_stored_bytes)
         elif usage.is_crowded:
@@ -55,8 +55,7 @@ class SqlTicketStore:
         return _to_ticket(row) if row else None
 
     async def ticket_with(self, secret_hash: str) -> Ticket | None:
-        row = (await self._db.execute(select(TICKETS).where(_T.secret_hash == secret_hash))).mappings().one_or_none()
-        return _to_ticket(row) if row else None
+        return await self._db.one(select(TICKETS).where(_T.secret_hash == secret_hash), _to_ticket)
 
     async def reserve_upload(self, ticket_id: UUID, image_id: UUID, filename: str) -> None:
         async with self._db.transaction() as connection:
@@ -69,14 +68,6 @@ class SqlTicketStore:
     async def forget_tickets(self, keep_for: timedelta, limit: int) -> int:
         old = select(_T.id).where(_T.expires_at <= self._db.after(-keep_for)).limit(limit)
         return (await self._db.execute(delete(TICKETS).where(_T.id.in_(old)))).rowcount
-
-    @cached_property
-    def _adding_ticket(self) -> PreparedStatement:
-        return self._db.prepared(insert(TICKETS))
-
-    @cached_property
-    def _ticket_by_id(self) -> PreparedStatement:
-        return self._db.prepared(select(TICKETS).where(_IS_IT))
 
 
 async def use_ticket(connection: AsyncConnection, ticket_id: UUID, image_id: UUID, filename: str) -> None:

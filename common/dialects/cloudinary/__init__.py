@@ -105,7 +105,7 @@ class _Reading:
         if "l" in given.rest:
             layer = read_layer(given, self._applied_dpr)
             self.marks += [layer] if isinstance(layer, Mark) else []
-            self.actions.append(layer.original_only_rendition if isinstance(layer, Mark) else layer)
+            self.actions.append(layer.provisional_step if isinstance(layer, Mark) else layer)
         else:
             self._add_own(given)
         self.adds_to_preset |= before != (len(self.actions), self.output)

@@ -43,9 +43,9 @@ class Caption:
         offsets = [length.of(side) for length, side in zip(self.offset, size, strict=True)]
         pad = max(Fraction(0), min((each for each, at in zip(offsets, self.gravity, strict=True) if at in (0, 1)), default=0))
         width = self.width and min(max(self.width.of(size[0]), Fraction(1)), Fraction(MAX_SIDE))
-        font_size, room = Fraction(self.text.size.amount), width or max(size[0] - 2 * pad, Fraction(1))
+        font_size, max_width = Fraction(self.text.size.amount), width or max(size[0] - 2 * pad, Fraction(1))
         lines = [max(1, len(line)) * font_size * _LETTER for line in self.text.text.split("\n")]
-        block = min(max(lines), room), sum(math.ceil(line / room) for line in lines) * font_size * _LINE
+        block = min(max(lines), max_width), sum(math.ceil(line / max_width) for line in lines) * font_size * _LINE
         middles = []
         for at, offset, part, side in zip(map(Fraction, self.gravity), offsets, block, size, strict=True):
             inwards = offset if at not in (0, 1) else Fraction(0) if offset <= pad else offset + Fraction(part) / 2

@@ -18,7 +18,7 @@ _HALF = Fraction(1, 2)
 
 
 class Span(NamedTuple):
-    """One axis of `rect`. A `start` that is no Length is the fraction of the free room that lies before the span."""
+    """One axis of `rect`. A `start` that is no Length is the fraction of the free space that lies before the span."""
 
     start: Length | Fraction
     length: Length

@@ -47,18 +47,18 @@ class Axis:
 
     def start(self, whole: int, part: int, dpr: float) -> int:
         """Returns the pixels before the part, which stays inside the whole. Halves are rounded to even, as in imgproxy."""
-        room = whole - part
+        free = whole - part
         shift = round(self.offset * (dpr if abs(self.offset) >= 1 else whole))
         match self.anchor:
             case Anchor.START:
                 start = shift
             case Anchor.MIDDLE:
-                start = round((room + 1) / 2) + shift
+                start = round((free + 1) / 2) + shift
             case Anchor.END:
-                start = room - shift
+                start = free - shift
             case Anchor.POINT:
                 start = round(whole * self.offset) - part // 2
-        return max(0, min(start, room))
+        return max(0, min(start, free))
 
     def reversed(self) -> "Axis":
         match self.anchor:

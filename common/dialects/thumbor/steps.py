@@ -39,7 +39,7 @@ class Layout:
 
 @dataclass(slots=True)
 class _Plan:
-    """The steps so far, and the `size` after them. While the picture `is_trimmed`, its size is unknown, and this is a stand-in.
+    """The steps so far, and the `size` after them. While the picture `is_trimmed`, its size is unknown, and this is only an estimate.
 
     `box`: what `fill` and `upscale` aim at; a side may be 0. `background`: the colour of all that is transparent in the end."""
 
@@ -198,7 +198,7 @@ def _apply(plan: _Plan, effect: Effect) -> None:
     across, down = plan.size
     match effect.name:
         case "watermark" if effect.mark:
-            plan.add(effect.mark.original_only_rendition.canonical)
+            plan.add(effect.mark.provisional_step.canonical)
         case "upscale":
             _upscale(plan)
         case "proportion":

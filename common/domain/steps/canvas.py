@@ -20,7 +20,7 @@ from common.formats import Size
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pad(Step):
-    """Puts the picture on a transparent canvas of `width` × `height` pixels. `position`: the fractions of the free room that lie
+    """Puts the picture on a transparent canvas of `width` × `height` pixels. `position`: the fractions of the free space that lie
     left of the picture and above it."""
 
     name = "pad"

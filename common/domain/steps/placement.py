@@ -75,15 +75,15 @@ class Place(NamedTuple):
 
     def starts(self, side: int, part: int, max_spread: int) -> range:
         """Returns where each copy of the mark begins. That may be outside the picture."""
-        offset, room = self.offset.of(side), side - part
+        offset, free = self.offset.of(side), side - part
         if self.align is Align.TILE:
             step = part + max(0, offset)
-            return range(room // 2 % step - step, side, step)
+            return range(free // 2 % step - step, side, step)
         if self.align is Align.SPREAD:
             if (count := min(side // part, max_spread)) < 2:
                 return range(0, side, part + _NARROW_GAP)
-            return range(0, side, room // (count - 1))[:count]
-        start = {Align.START: offset, Align.MIDDLE: int(room / 2) + offset, Align.END: room - offset}[self.align]
+            return range(0, side, free // (count - 1))[:count]
+        start = {Align.START: offset, Align.MIDDLE: int(free / 2) + offset, Align.END: free - offset}[self.align]
         return range(start, start + 1)
 
 

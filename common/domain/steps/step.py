@@ -27,7 +27,7 @@ class Step:
     `examples`: what `scripts/bench costs` measures, and what the tests draw in every mode.
     `works_on_gray`: whether the result of making the picture gray is the same before and after the step. If so, a JPEG can be
     decoded without its colours.
-    `raw_arguments`: `parse` gets the arguments as they were written, and reads a text with `quoting.read_text`."""
+    `raw_arguments`: `parse` gets the arguments as they were written, and reads a text with `read_text`."""
 
     name: ClassVar[str]
     examples: ClassVar[tuple[str, ...]]
