@@ -22,7 +22,7 @@ from bench.accounts import ACCOUNTS, by_zipf
 from bench.rendering import STEPS
 from bench.results import median_ratio, show, write_results
 from common.config.settings import load
-from common.ports.renderer import Renderer, Spool
+from common.ports.renderer import Renderer, ResultBuffer
 from tests.support.pictures import jpeg, photo
 from worker.app import open_renderer
 
@@ -85,7 +85,7 @@ async def _take_turn(pool: Pool, picture: bytes, renders: int) -> float:
     """Returns the CPU ms of a picture, in this process and in the pool's."""
     children, own = processes.cpu_seconds(*pool.pids), time.process_time()
     for owner in islice(pool.owners, renders):
-        await pool.renderer.render(picture, Spool(_no_file), STEPS, owner)
+        await pool.renderer.render(picture, ResultBuffer(_no_file), STEPS, owner)
     own = time.process_time() - own
     processes.wait_until_idle(*pool.pids)
     return 1000 * (own + processes.cpu_seconds(*pool.pids) - children) / renders

@@ -24,7 +24,7 @@ from bench.pillows import install_stock
 from bench.results import median_ratio, show, write_results
 from common.config.settings import load
 from common.domain.processing import parse
-from common.ports.renderer import Spool
+from common.ports.renderer import ResultBuffer
 from worker.pool.renderer import RenderPool
 
 # The format, the width, whether the result is a square, and the quality that both programs get.
@@ -87,7 +87,7 @@ async def _measured(
                 path = f"/insecure/rs:{box}/q:{quality}/f:{kind}/plain/local:///{photo.name}"
                 content = (await asyncio.to_thread(client.get, path)).raise_for_status().content
             else:
-                spool = Spool(lambda: stock.with_name("result"))
+                spool = ResultBuffer(lambda: stock.with_name("result"))
                 box = f"{width}x{width}:fill" if is_square else f"{width}x9999"
                 steps = parse(f"resize:{box}|format:{kind}|quality:{quality}")
                 await pools[name].render(photo, spool, steps, "owner", is_quick=True)

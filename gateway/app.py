@@ -23,8 +23,8 @@ from common.usecases.guard_database import DatabaseGuard
 from gateway.archives.routes import archives_router
 from gateway.await_database import AwaitDatabase
 from gateway.cloudinary.routes.api import cloudinary_router
-from gateway.events.routes.events import events_router
-from gateway.http.router_bypass import Shortcut
+from gateway.events.routes import events_router
+from gateway.http.router_bypass import RouterBypass
 from gateway.images.routes.image import images_router
 from gateway.images.routes.listing import listing_router
 from gateway.images.routes.renditions import renditions_router
@@ -119,7 +119,7 @@ def create_app(
         redoc_url=None,
         responses=DOCUMENTED,
         redirect_slashes=False,
-        middleware=[*middleware(settings), *waiting, Middleware(Shortcut, pictures, API_PREFIX)],
+        middleware=[*middleware(settings), *waiting, Middleware(RouterBypass, pictures, API_PREFIX)],
         # The middleware does these. FastAPI would look for their providers in every request.
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )

@@ -12,7 +12,7 @@ from common.config.settings import Settings
 from common.domain.ticket import MAX_UPLOADS
 from common.errors import Unavailable
 from common.observability.telemetry import UPLOADS_SHED
-from gateway.http.spool import MemoryBudget, Spool
+from gateway.http.spool import BudgetedSpool, MemoryBudget
 
 DEADLINE_SECONDS = 30.0
 MAX_DOWNLOADS = 1000
@@ -185,8 +185,8 @@ class Limits:
         self.searches = Limit("searches", 4, 1000)
         self.scrapes = Limit("requests for metrics", 1, 100)
 
-    def spool(self, account: str, expected_bytes: int | None) -> Spool:
-        return Spool(self.memory, partial(self.in_thread, account), expected_bytes)
+    def spool(self, account: str, expected_bytes: int | None) -> BudgetedSpool:
+        return BudgetedSpool(self.memory, partial(self.in_thread, account), expected_bytes)
 
     async def in_thread(self, account: str, work: Callable[[], T]) -> T:
         async with self.parsing.slot(account):

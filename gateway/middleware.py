@@ -34,7 +34,8 @@ from common.observability.telemetry import HTTP_REQUESTS, HTTP_SECONDS, log
 from common.observability.tracing import NO_SPAN, Span, is_tracing, mark_failed, span
 from gateway.http.any_origin import AnyOrigin
 from gateway.http.forwarded import is_forwarded_to
-from gateway.http.hosts import LOOPBACK_ORIGIN, HostRoots, SharedRoot, host_name, wrong_host
+from gateway.http.hosts import HostRoots, SharedRoot, host_name
+from gateway.http.loopback import LOOPBACK_ORIGIN, wrong_host
 from gateway.problems import METHODS, PICTURES, drop_traceback, internal_problem, problem_of
 
 PRIVATE = METRICS, "/health/ready"

@@ -2,6 +2,8 @@
 
 Every error is `application/problem+json` (RFC 9457), with the headers that its status needs: the challenge of a 401 or 403 (RFC
 6750), or `Retry-After`. The response to an internal error contains only the request's id.
+
+The JSON of an error (RFC 9457). Names and types are part of the contract.
 """
 
 import re
@@ -13,6 +15,8 @@ from urllib.parse import quote
 
 from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError
+from pydantic import BaseModel, Field
+from pydantic.json_schema import SkipJsonSchema
 from starlette.exceptions import HTTPException
 from starlette.routing import Match
 from starlette.types import Scope
@@ -72,7 +76,6 @@ from common.errors import (
     WrongConfiguration,
 )
 from common.observability.telemetry import log
-from gateway.http.problem_details import FieldError, Problem
 
 MEDIA_TYPE = "application/problem+json"
 ANY_ORIGIN = {"Access-Control-Allow-Origin": "*"}
@@ -90,6 +93,26 @@ _WRONG_PREFIX = (
 )
 # Characters that an error_description must not contain (RFC 6750, section 3).
 _NOT_QUOTED = re.compile(r"[^\x20-\x21\x23-\x5b\x5d-\x7e]")
+
+
+class FieldError(BaseModel):
+    field: str
+    message: str
+
+
+class Problem(BaseModel):
+    """An error (RFC 9457). `detail` says what to do about it. `errors` lists the fields that are wrong."""
+
+    type: str
+    title: str
+    status: int
+    detail: str
+    instance: str
+    request_id: str
+    errors: list[FieldError] | None = None
+    send_to: str | None = Field(None, description="for `too-large`: another route for uploads, which takes larger files")
+    # Only for Cloudinary's SDKs. The one for Python takes a response without this member for a success.
+    error: SkipJsonSchema[dict[str, str] | None] = None
 
 
 @dataclass(frozen=True, slots=True)

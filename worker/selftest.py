@@ -13,7 +13,7 @@ from common.domain.steps.plugin import PluginStep
 from common.errors import PictureRefused, RenderFailed, WrongConfiguration
 from common.formats import Format
 from common.observability.telemetry import log
-from common.ports.renderer import Renderer, Spool
+from common.ports.renderer import Renderer, ResultBuffer
 from common.runtime.plugins import plugin_names, plugin_steps
 
 # 32 × 32 pixels: red, green / blue, white.
@@ -54,7 +54,7 @@ async def _check_plugin(renderer: Renderer, step: type[PluginStep]) -> None:
 
 
 async def _render(renderer: Renderer, source: bytes, steps: Processing) -> bytes:
-    target = Spool(_too_large)
+    target = ResultBuffer(_too_large)
     await renderer.render(source, target, steps, _OWNER)
     return target.content if isinstance(target.content, bytes) else _too_large()
 

@@ -32,7 +32,7 @@ def add(
     # Here, because every other command would import the gateway, too.
     from cli.renditions.add_to_all import Progress, add_to_all
     from common.domain.upload_options import check_name
-    from gateway.requests.renditions import resolved
+    from gateway.requests.parameters import resolved
     from gateway.state import rendition_policy
 
     settings = quiet_settings(data)

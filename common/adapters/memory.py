@@ -1,6 +1,6 @@
-"""In-process adapters for the embedded mode. Their content is lost with the process, and restored from the rows.
+"""The embedded mode's queue, status cache, notifier, render calls and selection store, all in this process.
 
-The handover within one process, and the count of bytes that every handover keeps.
+Their content is lost with the process. The rows restore what is needed.
 """
 
 import asyncio
@@ -25,6 +25,8 @@ from common.runtime.waiters import Waiters
 
 # How long a call waits for the worker of its process to start.
 WORKER_START_SECONDS = 30.0
+# The least that an entry is charged, so that their number has a limit too.
+MIN_ENTRY_BYTES = 16 * 1024
 
 
 class MemoryRenderCalls:
@@ -191,10 +193,6 @@ class MemoryDelivery:
         self.queue.dead_letters.append(DeadMessage(body=self.body, request_id=self.request_id, headers={}))
 
 
-# The least that an entry is charged, so that their number has a limit too.
-MIN_ENTRY_BYTES = 16 * 1024
-
-
 @dataclass(frozen=True, slots=True)
 class _Entry:
     size_bytes: int
@@ -203,14 +201,14 @@ class _Entry:
 
 
 class SelectionBudget:
-    """The entries that one process has put. A timer removes each, so an idle process holds none."""
+    """The entries that one process has put into any selection store. A timer removes each, so an idle process holds none."""
 
     def __init__(self, max_bytes: int) -> None:
         self._free_bytes = max_bytes
         self._entries: dict[str, _Entry] = {}
 
     def reserve(self, key: str, size_bytes: int, seconds: float, content: bytes | None = None) -> bool:
-        """Returns False, and changes nothing, if there is no room."""
+        """Returns False, and changes nothing, if the budget doesn't allow it."""
         size_bytes, replaced = max(size_bytes, MIN_ENTRY_BYTES), self._entries.get(key)
         if size_bytes > self._free_bytes + (replaced.size_bytes if replaced else 0):
             return False

@@ -16,7 +16,7 @@ INSTALL_MODELS = "image-processor models install"
 
 
 @dataclass(slots=True)
-class Spool:
+class ResultBuffer:
     """Receives a result. `content` is its bytes, up to IN_MEMORY_BYTES. A larger result goes to the path that `new_path` returns,
     and `content` is that path."""
 
@@ -30,7 +30,7 @@ class Renderer(Protocol):
     async def render(
         self,
         source: Path | bytes,
-        target: Path | Spool,
+        target: Path | ResultBuffer,
         processing: Processing,
         owner: str,
         marks: Sequence[Path | bytes] = (),

@@ -56,7 +56,7 @@ class AnonymousLimits:
             raise
 
     @asynccontextmanager
-    async def room_for(self, preset: UploadPreset, size_bytes: int) -> AsyncIterator[None]:
+    async def within_budget(self, preset: UploadPreset, size_bytes: int) -> AsyncIterator[None]:
         """Wraps the storing of an unsigned upload. Raises QuotaExceeded if the preset's folder is full.
 
         A gateway stores one at a time, so only other gateways can take a folder over its limit, each by one picture."""

@@ -141,10 +141,10 @@ class CloudPictures:
         if moved is None:
             raise _not_found(old_id)
         if in_the_way:
-            await self.trash_earlier(key, in_the_way.id, in_the_way.id)
+            await self.trash_versions(key, in_the_way.id, in_the_way.id)
         return moved
 
-    async def trash_earlier(self, key: str, oldest_id: UUID, newest_id: UUID) -> None:
+    async def trash_versions(self, key: str, oldest_id: UUID, newest_id: UUID) -> None:
         """Puts the images between these ids into the trash if they have lost the key. The owner may want other versions.
 
         The new picture is in place already, so after an outage they only stay as earlier versions."""

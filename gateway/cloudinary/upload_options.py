@@ -34,7 +34,7 @@ SIGNED_NAMES = frozenset((*_TAKEN, *_REFUSED, *_IGNORED))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class UploadRequest:
+class CloudUploadOptions:
     """What an upload asks for.
 
     `is_named`: the sender chose the public id, so another picture may have it. `filename` replaces that of the file.
@@ -75,14 +75,14 @@ def check_supported(fields: Fields, *, is_signed: bool) -> None:
         fields.refuse(("transformation", "eager", "format"), "Only a signed upload may change its picture")
 
 
-def read_upload(cloud: Cloud, fields: Fields, preset: UploadPreset | None, filename: str | None) -> UploadRequest:
+def read_upload(cloud: Cloud, fields: Fields, preset: UploadPreset | None, filename: str | None) -> CloudUploadOptions:
     """Reads the fields. `preset`: that of an unsigned upload. `filename`: the file's. Raises InvalidParameter and BadRequest."""
     filename = fields.text("filename_override") or filename
     name, is_named = (_random(20), False) if preset else _name(fields, filename)
     eager = tuple(filter(None, fields.text("eager").split("|")))
     if len(eager) > MAX_EAGER:
         raise InvalidParameter("eager", f"may have {MAX_EAGER} transformations. Any other is made when its URL is first shown")
-    return UploadRequest(
+    return CloudUploadOptions(
         public_id=checked_public_id("public_id", preset.folder if preset else _folder(cloud, fields), name),
         is_named=is_named,
         overwrite=is_named and fields.is_on("overwrite", default=True),

@@ -26,7 +26,7 @@ from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.cloudinary.signatures import is_signed
 from gateway.cloudinary.transform_file import EagerVariant, Transformer
-from gateway.cloudinary.upload_options import SIGNED_NAMES, UploadRequest, check_supported, read_upload, unsigned_preset
+from gateway.cloudinary.upload_options import SIGNED_NAMES, CloudUploadOptions, check_supported, read_upload, unsigned_preset
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image, wait_until_final
 from gateway.rate_limit import check_rate
@@ -134,7 +134,7 @@ class CloudUploads:
         return preset
 
     async def _checked(
-        self, file: ReceivedFile, asked: UploadRequest, preset: UploadPreset | None, request_id: str, stack: AsyncExitStack
+        self, file: ReceivedFile, asked: CloudUploadOptions, preset: UploadPreset | None, request_id: str, stack: AsyncExitStack
     ) -> tuple[Image, ReceivedFile]:
         """Returns the new image and its file, after its transformation."""
         new = await self._new_image(file, asked, preset, request_id)
@@ -147,7 +147,9 @@ class CloudUploads:
             new = await self._new_image(file, asked, preset, request_id)
         return new, file
 
-    async def _new_image(self, file: ReceivedFile, asked: UploadRequest, preset: UploadPreset | None, request_id: str) -> Image:
+    async def _new_image(
+        self, file: ReceivedFile, asked: CloudUploadOptions, preset: UploadPreset | None, request_id: str
+    ) -> Image:
         """Returns an image that isn't stored yet. Its version is the current second."""
         options = UploadOptions(
             renditions={},
@@ -172,7 +174,7 @@ class CloudUploads:
         return await measure_pdf(self._ports, self._limits, file.content, self._owner, Account(self._owner))
 
     async def _store_version(
-        self, new: Image, file: ReceivedFile, asked: UploadRequest, preset: UploadPreset | None
+        self, new: Image, file: ReceivedFile, asked: CloudUploadOptions, preset: UploadPreset | None
     ) -> tuple[Image, Image]:
         """Stores the file under a version that no other file of its public id has. Returns the new image and the stored one.
 
@@ -193,14 +195,14 @@ class CloudUploads:
     async def _store(self, new: Image, file: ReceivedFile, preset: UploadPreset | None, key: str | None = None) -> Image:
         rules = self._policy.renditions
         slot = self._limits.transfers.slot(self._sender(preset))
-        async with self._anonymous.room_for(preset, new.size_bytes) if preset else nullcontext():
+        async with self._anonymous.within_budget(preset, new.size_bytes) if preset else nullcontext():
             image = await store_upload(self._ports, new, file.content, rules.stale_after, key, rules.max_stored_bytes, slot)
         if preset:
             await count_for_owner(self._ports, self._limits, self._owner)
         count_accepted(image)
         return image
 
-    async def _in_place(self, image: Image, new: Image, asked: UploadRequest) -> Image:
+    async def _in_place(self, image: Image, new: Image, asked: CloudUploadOptions) -> Image:
         """Returns the image once it has its key, and the version before it is in the trash."""
         if image.wanted_key:
             image = await self._wait_for_worker(image)
@@ -210,7 +212,7 @@ class CloudUploads:
             metadata = dict.fromkeys(image.metadata if asked.context else ()) | asked.context
             image = await self._pictures.change(image.id, Change(tags=asked.tags or None, metadata=metadata))
         if image.replaces and new.key:
-            await self._pictures.trash_earlier(new.key, image.replaces, image.id)
+            await self._pictures.trash_versions(new.key, image.replaces, image.id)
         return image
 
     async def _wait_for_worker(self, image: Image) -> Image:
@@ -235,7 +237,7 @@ async def _wait_for_next_version(image: Upload) -> None:
     await asyncio.sleep(min(1.002, version_of(image) + 1.002 - time.time()))
 
 
-def _new_extension(kind: Format, asked: UploadRequest) -> str:
+def _new_extension(kind: Format, asked: CloudUploadOptions) -> str:
     """Returns the format to convert to, or "". With `allowed_formats`, only a file that it would refuse is converted."""
     names = {kind.label, *kind.traits.extensions}
     if names & {*(asked.allowed_formats or [asked.format])}:

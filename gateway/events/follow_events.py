@@ -36,7 +36,7 @@ _PageKey = tuple[str | None, UUID, frozenset[EventType]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Page:
+class EncodedPage:
     """Events as a stream sends them. `last`: the position after them."""
 
     text: bytes
@@ -57,7 +57,7 @@ class EventFeed:
         # By the owner whose events they get.
         self._streams: Waiters[str | None] = Waiters()
         self._watching: asyncio.Task[None] | None = None
-        self._shared: dict[_PageKey, Page | None] = {}
+        self._shared: dict[_PageKey, EncodedPage | None] = {}
         self._reads = reads
         self._reading: WeakValueDictionary[_PageKey, asyncio.Lock] = WeakValueDictionary()
 
@@ -68,7 +68,7 @@ class EventFeed:
             self._watching = asyncio.create_task(self._watch(), context=Context())
         return self._streams.waiting_for(visible_owner(caller))
 
-    async def after(self, caller: Principal, position: UUID, types: frozenset[EventType]) -> Page | None:
+    async def after(self, caller: Principal, position: UUID, types: frozenset[EventType]) -> EncodedPage | None:
         """Returns the caller's next events, if any, for a stream that is `following`. Raises EventsExpired and Unavailable."""
         key = visible_owner(caller), position, types
         # Of the streams at one position, the first reads for all.
@@ -125,9 +125,9 @@ async def is_set_within(event: asyncio.Event, seconds: float) -> bool:
         return False
 
 
-def _page(events: list[DescribedEvent], encode: EncodeEvent) -> Page:
+def _page(events: list[DescribedEvent], encode: EncodeEvent) -> EncodedPage:
     text = "".join(encode(str(event.id), event.type, event.text) for event in events)
-    return Page(text=text.encode(), count=len(events), last=events[-1].id)
+    return EncodedPage(text=text.encode(), count=len(events), last=events[-1].id)
 
 
 # A verifier accepts a revoked key for up to 3 seconds. With a pause and a timeout, that makes the 5 that are promised.

@@ -28,7 +28,7 @@ from common.errors import (
 )
 from common.ports.work_limits import ReceivedFile
 from gateway.http.filenames import header_text, readable, sent_filename
-from gateway.http.spool import Spool
+from gateway.http.spool import BudgetedSpool
 
 # JSON of 4 KiB fits, also if its letters are escaped.
 MAX_TEXT_BYTES = 16 * 1024
@@ -73,7 +73,12 @@ class Form(ReceivedFile):
 
 
 async def receive_form(
-    body: AsyncIterable[bytes], content_type: str, content_length: int | None, max_file_bytes: int, fields: FormFields, spool: Spool
+    body: AsyncIterable[bytes],
+    content_type: str,
+    content_length: int | None,
+    max_file_bytes: int,
+    fields: FormFields,
+    spool: BudgetedSpool,
 ) -> Form:
     """Reads the form, and its file into the spool. `content_type` and `content_length`: the request's headers.
 
@@ -137,7 +142,7 @@ def boundary_of(content_type: str, field: str) -> str:
 class _FormReader:
     """Sorts the parser's events into the file and the text fields."""
 
-    def __init__(self, spool: Spool, max_file_bytes: int, fields: FormFields) -> None:
+    def __init__(self, spool: BudgetedSpool, max_file_bytes: int, fields: FormFields) -> None:
         self._fields = fields
         self._spool = spool
         self._header_bytes = 0

@@ -7,7 +7,7 @@ from fastapi.routing import APIRoute
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 
-class Shortcut:
+class RouterBypass:
     """The innermost middleware. Each route's endpoint takes only the request, and returns a response.
 
     Errors go to the application's exception handlers, which must be asynchronous. Paths below `except_prefix` go the usual way."""

@@ -27,7 +27,7 @@ class MemoryBudget:
     free_bytes: int
 
 
-class Spool:
+class BudgetedSpool:
     """Collects and hashes a file. Call `write` and `drain` for each chunk, then `finish`. Leaving the `with` block discards it.
 
     The file stays in memory, and needs no thread, while it has at most IN_MEMORY_BYTES and the budget has room for it. Only bytes

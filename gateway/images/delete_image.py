@@ -7,6 +7,8 @@ rendering the image stores a result, finds no row for it, and removes it.
 Two things may remain for a moment:
 - The cache may show the image for a few seconds if it is unavailable, or if this process ends before it tells the cache.
 - A worker that is killed right after it stored the result of a deleted image leaves that object behind. The sweep removes it.
+
+Delete a rendition's name, and its picture if nothing else needs that. A worker removes the object a few seconds later.
 """
 
 from datetime import UTC, datetime
@@ -14,10 +16,14 @@ from uuid import UUID
 
 from common.domain.job import image_of
 from common.domain.principal import Principal
-from common.errors import ImageNotFound, PreconditionFailed
+from common.domain.processing import parse
+from common.domain.steps import Watermark
+from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, PreconditionFailed
 from common.observability.telemetry import log
 from common.ports import Ports
+from common.usecases.announce import announce_images
 from common.usecases.finish_deletion import GRACE, finish_deletion
+from gateway.images.check_watermarks import check_marks
 from gateway.images.get_image import get_image
 
 _END_OF_TIME = datetime(9999, 1, 1, tzinfo=UTC)
@@ -43,3 +49,23 @@ async def delete_trashed_image(ports: Ports, principal: Principal, image_id: UUI
         raise PreconditionFailed("The image is not in the trash, so it wasn't deleted. Somebody may have restored it.")
     log.info("image deleted", image_id=str(image_id), status=image_of(jobs).status)
     await finish_deletion(ports, jobs)
+
+
+async def delete_rendition(ports: Ports, image_id: UUID, name: str) -> None:
+    """Removes the name. The caller has checked who may see the image.
+
+    A picture whose watermark is gone stays, because its links couldn't have it made again.
+    Raises ImageNotFound, also if no rendition has the name, RenditionOfUpload and Unavailable."""
+    if (image := await ports.images.get(image_id)) is None:
+        raise ImageNotFound
+    if image.is_trashed:
+        raise ImageTrashed
+    kept, processing = None, image.names.get(name, "")
+    if Watermark.name in processing:
+        try:
+            await check_marks(ports, image.owner, [parse(processing, keeps_unknown=True)])
+        except InvalidProcessing:
+            kept = processing
+    if (changed := await ports.renditions.remove_name(image_id, name, kept)) is None:
+        raise ImageNotFound("The image has no rendition with this name. Choose one of its `renditions`.")
+    await announce_images(ports, [changed])

@@ -13,8 +13,7 @@ from gateway.images.fetch_content import content_of
 from gateway.links.check_link import check_link, verify_link
 from gateway.problems import DOCUMENTED
 from gateway.requests.client import HttpClient
-from gateway.requests.parameters import ImageId
-from gateway.requests.renditions import DESCRIBED, linked
+from gateway.requests.parameters import DESCRIBED, ImageId, linked
 from gateway.responses.pictures import picture_response, public_headers, tag_headers, tagged_not_found
 from gateway.responses.reading import BYTES, IMAGE, add_read, json_response
 from gateway.state import InGateway, gateway_of

@@ -14,7 +14,7 @@ from fastapi.responses import HTMLResponse, JSONResponse, RedirectResponse
 from common.adapters.dev_issuer import BACKEND_SECRET, DevIssuer
 from common.domain.principal import BACKEND
 from common.errors import Forbidden, TooLarge
-from gateway.http.hosts import LOOPBACK_ORIGIN, is_forwarded_from_elsewhere
+from gateway.http.loopback import LOOPBACK_ORIGIN, is_forwarded_from_elsewhere
 
 MAX_FORM_BYTES = 16 * 1024
 GRANTS = ("authorization_code", "client_credentials", "password", "refresh_token")

@@ -12,7 +12,7 @@ from gateway.auth import CallerOrReader
 from gateway.http.negotiation import require_json
 from gateway.images.get_image import image_id_of
 from gateway.problems import DOCUMENTED
-from gateway.requests.renditions import DESCRIBED, linked, resolved
+from gateway.requests.parameters import DESCRIBED, linked, resolved
 from gateway.responses.reading import NOT_CACHED, add_read, json_response
 from gateway.state import InGateway
 

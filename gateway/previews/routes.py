@@ -8,10 +8,9 @@ from fastapi import APIRouter, Query, Request, Response
 from gateway.auth import Caller
 from gateway.problems import DOCUMENTED
 from gateway.requests.client import HttpClient
-from gateway.requests.parameters import ImageId
-from gateway.requests.renditions import DESCRIBED, linked
-from gateway.responses.downloads import download
-from gateway.responses.reading import BYTES, IMAGE, add_read, policy_of
+from gateway.requests.parameters import DESCRIBED, ImageId, linked
+from gateway.responses.pictures import download, policy_of
+from gateway.responses.reading import BYTES, IMAGE, add_read
 from gateway.state import InGateway
 
 Text = Annotated[str | None, Query(description="as in a link, with | between the steps", json_schema_extra=DESCRIBED)]

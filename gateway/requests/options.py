@@ -13,7 +13,7 @@ from common.domain.principal import Principal
 from common.domain.upload_options import UploadOptions, checked_priority
 from gateway.http.json_bodies import json_body
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES
-from gateway.requests.renditions import DESCRIBED
+from gateway.requests.parameters import DESCRIBED
 from gateway.requests.uploads import FIELDS, checked_renditions
 
 REPLACE = "if another picture has the key, this one takes it over once it is completed"

@@ -1,12 +1,19 @@
-"""Reads the id in a path. Refuses unknown query parameters, because a misspelt one would otherwise be ignored."""
+"""Reads the id in a path. Refuses unknown query parameters, because a misspelt one would otherwise be ignored.
+
+Reads and describes the processing that a client asks for.
+"""
 
 from collections import Counter
-from typing import Annotated, get_origin
+from typing import Annotated, Any, get_origin
 from uuid import UUID
 
 from fastapi import Path, Query, Request
 from pydantic import BeforeValidator, StringConstraints
 
+from common.config.settings import Settings
+from common.domain import processing
+from common.domain.link import asks_for_auto, canonical_linked
+from common.domain.processing import Processing
 from common.errors import InvalidParameter
 from gateway.http.filenames import readable
 from gateway.images.get_image import image_id_of
@@ -32,3 +39,19 @@ Limit = Annotated[int, Query(ge=1, le=100, description="items per page")]
 # Without control characters, which no subject and no file name has, and PostgreSQL refuses NUL.
 PRINTABLE = StringConstraints(min_length=1, max_length=255, pattern=r"^[^\x00-\x1f\x7f]+$")
 Cursor = Annotated[str | None, Query(max_length=600, description="`next_cursor` of the previous page")]
+
+
+# For the API's description. common.domain.processing has the exact rules.
+DESCRIBED: dict[str, Any] = {"maxLength": processing.MAX_WITH_TEXTS}
+
+
+def resolved(text: str | None, settings: Settings) -> Processing:
+    """Returns the processing, or the preset for `@name`. Raises InvalidProcessing."""
+    return processing.resolve(text, settings.named_processings, presets_only=settings.presets_only)
+
+
+def linked(text: str | None, settings: Settings) -> str:
+    """Returns the canonical text of a link's processing, which may have `format:auto`. Raises InvalidProcessing."""
+    if text and len(text) <= processing.MAX_WITH_TEXTS and asks_for_auto(text) and not settings.presets_only:
+        return canonical_linked(text)
+    return resolved(text, settings).canonical

@@ -17,7 +17,7 @@ from common.domain.processing import Processing
 from common.domain.upload_options import UploadOptions, check_name, checked_priority
 from common.errors import BadRequest, InvalidParameter, TooManyRenditions, readable_size
 from gateway.http.multipart import MAX_PARTS, Form, FormFields, receive_form
-from gateway.requests.renditions import resolved
+from gateway.requests.parameters import resolved
 from gateway.state import Gateway
 
 KeyHeader = Annotated[

@@ -1,17 +1,25 @@
-"""The response with a picture that anybody may see and cache, by a link or by its path."""
+"""The response with a picture that anybody may see and cache, by a link or by its path.
 
-from collections.abc import Mapping, Sequence
+Streams a file from the object store to a client.
+"""
+
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import AsyncExitStack, aclosing
 from datetime import datetime
 
 from fastapi import Request, Response
 
-from common.domain.principal import visitors_of
+from common.domain.principal import Principal, visitors_of
 from common.errors import ImageNotFound
-from gateway.images.fetch_content import Content
+from common.formats import Format
+from common.ports.blob_store import CHUNK_BYTES
+from gateway.http.conditions import is_known, last_modified, part_asked
+from gateway.http.filenames import content_disposition
+from gateway.http.streaming import Streamed
+from gateway.images.fetch_content import Content, opened_in_parts
+from gateway.limits import Limit
 from gateway.links.check_link import seconds_left
 from gateway.problems import ANY_ORIGIN, drop_traceback, problem_of
-from gateway.responses.downloads import download
-from gateway.responses.reading import head_of, policy_of
 from gateway.state import Gateway
 
 
@@ -67,3 +75,86 @@ def public_headers(
         **ANY_ORIGIN,
         **({"Vary": "Accept"} if picks_format else {}),
     }
+
+
+# An SVG that is opened directly is a document of this origin. The middleware adds `nosniff`.
+_SVG_POLICY = {"Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox"}
+
+
+async def content_response(
+    request: Request, gateway: Gateway, caller: Principal, content: Content, headers: Mapping[str, str]
+) -> Response:
+    """Responds with the bytes of a file, or the part that the client asked for. Asks the object store only if bytes will be sent.
+
+    Raises range_not_satisfiable, ImageNotFound and Unavailable."""
+    name = content_disposition(content.filename, content.content_type, is_attachment=content.may_have_scripts)
+    status, headers, part = head_of(request, content, {**headers, "Content-Disposition": name})
+    if status == 304 or request.method == "HEAD":
+        return Response(status_code=status, headers=headers)
+    return await download(gateway, caller.subject, content, part, headers)
+
+
+def policy_of(content: Content) -> Mapping[str, str]:
+    """Returns the security headers that every response with this file needs."""
+    return _SVG_POLICY if content.content_type == Format.SVG else {}
+
+
+def head_of(
+    request: Request, content: Content, headers: Mapping[str, str], made_at: datetime | None = None
+) -> tuple[int, dict[str, str], range | None]:
+    """Returns the status and headers with which to respond, and the bytes to send; None for all. Raises range_not_satisfiable.
+
+    `made_at`: the time for Last-Modified, if the response has that header."""
+    tag, size = f'"{content.sha256}"', content.size_bytes
+    headers = {**headers, **policy_of(content), "ETag": tag}
+    is_unmodified = False
+    if made_at:
+        headers["Last-Modified"], is_unmodified = last_modified(request.headers, made_at)
+    if is_unmodified or is_known(request.headers, tag):
+        return 304, headers, None
+    headers["Accept-Ranges"] = "bytes"
+    headers["Content-Type"] = content.content_type
+    part = part_asked(request, tag, size)
+    if part:
+        headers["Content-Range"] = f"bytes {part.start}-{part.stop - 1}/{size}"
+    headers["Content-Length"] = str(len(part) if part else size)
+    return 206 if part else 200, headers, part
+
+
+# Large reads are faster, but stay in memory while the client is slow. So only the first few downloads read this much at a time.
+AHEAD_BYTES = 1024 * 1024
+AHEAD_AT_ONCE = 32
+
+
+async def download(
+    gateway: Gateway,
+    account: str,
+    content: Content,
+    part: range | None,
+    headers: Mapping[str, str],
+    *,
+    afterwards: Callable[[], Awaitable[None]] | None = None,
+) -> Streamed:
+    """Opens the file, or a part of it, and returns the response that sends it. Raises ImageNotFound and Unavailable.
+
+    `afterwards` is called when the download is over, however it ends."""
+    limits = gateway.limits
+    async with AsyncExitStack() as opening:
+        if afterwards:
+            opening.push_async_callback(afterwards)
+        await opening.enter_async_context(limits.downloads.slot(account))
+        read_bytes = AHEAD_BYTES if limits.downloads.running <= AHEAD_AT_ONCE else CHUNK_BYTES
+        async with limits.transfers.slot(account):
+            blob = await opening.enter_async_context(opened_in_parts(gateway.ports, content, part, read_bytes))
+        chunks = await opening.enter_async_context(aclosing(_limited(blob.chunks, limits.transfers, account)))
+        return Streamed(chunks, opening.pop_all(), 206 if part else 200, headers)
+
+
+async def _limited(chunks: AsyncIterator[bytes], limit: Limit, account: str) -> AsyncGenerator[bytes, None]:
+    """Holds a slot while a chunk is read, and not while it is sent."""
+    while True:
+        async with limit.slot(account):
+            chunk = await anext(chunks, b"")
+        if not chunk:
+            return
+        yield chunk

@@ -7,7 +7,6 @@ import asyncio
 import re
 import time
 from collections.abc import Callable, Mapping
-from datetime import datetime
 from functools import partial
 from typing import Any
 
@@ -15,22 +14,17 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel
 
 from common.domain.image import Image
-from common.domain.principal import Principal
 from common.domain.rendition import Rendition
 from common.formats import Format
 from common.ports.blob_store import Bucket
 from common.resources import IMAGES, Addresses, ImageResource
-from gateway.http.conditions import is_known, last_modified, part_asked, tags_to_match
+from gateway.http.conditions import is_known, tags_to_match
 from gateway.http.filenames import content_disposition
-from gateway.images.fetch_content import Content
-from gateway.responses.downloads import download
 from gateway.state import Gateway
 
 CACHED = {"Cache-Control": "private, no-cache", "Vary": "Authorization"}
 # For responses that also depend on what the client accepts.
 NEGOTIATED = CACHED | {"Vary": "Accept, Authorization"}
-# An SVG that is opened directly is a document of this origin. The middleware adds `nosniff`.
-_SVG_POLICY = {"Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox"}
 # How long a client may reuse a resource with a presigned link in it.
 LINK_WINDOW_SECONDS = 300
 FEW_RENDITIONS = 4
@@ -94,46 +88,6 @@ def resource_response(
     if is_known(request.headers, tag):
         return Response(status_code=304, headers=headers)
     return json_response(resource, headers)
-
-
-async def content_response(
-    request: Request, gateway: Gateway, caller: Principal, content: Content, headers: Mapping[str, str]
-) -> Response:
-    """Responds with the bytes of a file, or the part that the client asked for. Asks the object store only if bytes will be sent.
-
-    Raises range_not_satisfiable, ImageNotFound and Unavailable."""
-    name = content_disposition(content.filename, content.content_type, is_attachment=content.may_have_scripts)
-    status, headers, part = head_of(request, content, {**headers, "Content-Disposition": name})
-    if status == 304 or request.method == "HEAD":
-        return Response(status_code=status, headers=headers)
-    return await download(gateway, caller.subject, content, part, headers)
-
-
-def policy_of(content: Content) -> Mapping[str, str]:
-    """Returns the security headers that every response with this file needs."""
-    return _SVG_POLICY if content.content_type == Format.SVG else {}
-
-
-def head_of(
-    request: Request, content: Content, headers: Mapping[str, str], made_at: datetime | None = None
-) -> tuple[int, dict[str, str], range | None]:
-    """Returns the status and headers with which to respond, and the bytes to send; None for all. Raises range_not_satisfiable.
-
-    `made_at`: the time for Last-Modified, if the response has that header."""
-    tag, size = f'"{content.sha256}"', content.size_bytes
-    headers = {**headers, **policy_of(content), "ETag": tag}
-    is_unmodified = False
-    if made_at:
-        headers["Last-Modified"], is_unmodified = last_modified(request.headers, made_at)
-    if is_unmodified or is_known(request.headers, tag):
-        return 304, headers, None
-    headers["Accept-Ranges"] = "bytes"
-    headers["Content-Type"] = content.content_type
-    part = part_asked(request, tag, size)
-    if part:
-        headers["Content-Range"] = f"bytes {part.start}-{part.stop - 1}/{size}"
-    headers["Content-Length"] = str(len(part) if part else size)
-    return 206 if part else 200, headers, part
 
 
 async def accepted(gateway: Gateway, image: Image) -> Response:

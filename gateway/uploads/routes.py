@@ -12,7 +12,7 @@ from gateway.auth import Caller
 from gateway.http.json_bodies import is_json
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import REPLACE, ImportRequest, read_json
-from gateway.requests.renditions import DESCRIBED
+from gateway.requests.parameters import DESCRIBED
 from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, options_of, received_form
 from gateway.responses.reading import accepted
 from gateway.state import gateway_of

@@ -31,11 +31,11 @@ async def store_upload(
     stale_after: timedelta,
     idempotency_key: str | None = None,
     max_stored_bytes: int | None = None,
-    turn: AbstractAsyncContextManager[None] | None = None,
+    slot: AbstractAsyncContextManager[None] | None = None,
     ticket_id: UUID | None = None,
 ) -> Image:
     """Stores a new image with its renditions, whose file was checked, and returns it as `uploaded`. Order: object,
-    rows, message. `turn` is held while the object is stored. An image without renditions is `completed`, and needs no message.
+    rows, message. `slot` is held while the object is stored. An image without renditions is `completed`, and needs no message.
 
     `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source`: the file,
     or the key of an object to copy, which raises BlobNotFound if it is gone.
@@ -49,7 +49,7 @@ async def store_upload(
     exception: if the connection to the database breaks during the commit, and the database can't be reached afterwards either, the
     image may exist. A client that repeats the upload with the same key gets that image."""
     key = IdempotencyKey(text=idempotency_key, fingerprint=_fingerprint(image)) if idempotency_key else None
-    await store_original(ports, image, source, turn)
+    await store_original(ports, image, source, slot)
     with span("commit row", image_id=str(image.id)):
         added = await _add(ports, image, key, max_stored_bytes, ticket_id)
     await announce_images(ports, added.displaced)
@@ -67,10 +67,10 @@ async def store_upload(
 
 
 async def store_original(
-    ports: Ports, image: Image, source: Path | bytes | str, turn: AbstractAsyncContextManager[None] | None, *, durable: bool = True
+    ports: Ports, image: Image, source: Path | bytes | str, slot: AbstractAsyncContextManager[None] | None, *, durable: bool = True
 ) -> None:
     """Stores the file of a new image. Leaves no object if it fails."""
-    async with turn or nullcontext():
+    async with slot or nullcontext():
         try:
             with span("store original", size_bytes=image.size_bytes):
                 if isinstance(source, str):

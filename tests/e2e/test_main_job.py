@@ -7,7 +7,7 @@ from contextlib import ExitStack
 import pytest
 from PIL import Image
 
-from gateway.responses.downloads import AHEAD_AT_ONCE
+from gateway.responses.pictures import AHEAD_AT_ONCE
 from tests.support.pictures import photo_jpeg, photo_png
 from tests.support.stack import Stack
 

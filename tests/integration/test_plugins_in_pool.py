@@ -7,7 +7,7 @@ from common.config.settings import load
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
 from common.errors import RenderInterrupted, WrongConfiguration
-from common.ports.renderer import Spool
+from common.ports.renderer import ResultBuffer
 from tests.support.pictures import photo_png
 from tests.support.plugins import installed
 from worker.app import open_renderer
@@ -18,7 +18,7 @@ async def test_a_plugin_loads_outside_the_sandbox_and_draws_inside():
         async with open_renderer(load(worker_processes=1)) as renderer:
             for mood in ("raise", "read") if renderer.is_sandboxed else ("raise",):
                 with pytest.raises(RenderInterrupted, match="step moody has failed") as failed:
-                    await renderer.render(photo_png(8, 8), Spool(None), parse(f"ghost|moody:{mood}"), "owner")
+                    await renderer.render(photo_png(8, 8), ResultBuffer(None), parse(f"ghost|moody:{mood}"), "owner")
                 assert failed.value.failure_code is FailureCode.ATTEMPTS_EXHAUSTED
 
     lines = {line["event"]: line for line in reversed(logs)}

@@ -13,7 +13,7 @@ from common.domain.processing import parse
 from common.domain.rendition import Rendered
 from common.errors import RenderInterrupted
 from common.ports.blob_store import IN_MEMORY_BYTES
-from common.ports.renderer import Spool
+from common.ports.renderer import ResultBuffer
 from tests.support.pictures import photo_jpeg
 from worker.pool.renderer import RenderPool
 
@@ -39,7 +39,7 @@ def _copy_and_spoil(files, text, limits):
 
 async def test_only_large_results_go_to_disk_and_none_changes_later(tmp_path):
     contents = [os.urandom(size) for size in (IN_MEMORY_BYTES, IN_MEMORY_BYTES + 1, 10)]
-    small, large, last = targets = [Spool(lambda: tmp_path / "large") for _ in contents]
+    small, large, last = targets = [ResultBuffer(lambda: tmp_path / "large") for _ in contents]
 
     async with RenderPool(load(worker_processes=1), _copy_and_spoil) as pool:
         for content, target in zip(contents, targets, strict=True):
@@ -50,7 +50,7 @@ async def test_only_large_results_go_to_disk_and_none_changes_later(tmp_path):
 
 
 async def test_the_wish_for_a_quick_render_reaches_the_render_process():
-    usual, quick = Spool(pytest.fail), Spool(pytest.fail)
+    usual, quick = ResultBuffer(pytest.fail), ResultBuffer(pytest.fail)
 
     async with RenderPool(load(worker_processes=1)) as pool:
         await pool.render(photo_jpeg(400, 300), usual, parse("resize:190"), "alice")
@@ -63,12 +63,12 @@ async def test_an_empty_or_oversized_result_counts_as_a_crash():
     async with RenderPool(load(worker_processes=1, max_result_bytes=5), _copy_and_spoil) as pool:
         for content in (b"", b"123456"):
             with pytest.raises(RenderInterrupted, match="crashed"):
-                await pool.render(content, Spool(pytest.fail), STEPS, "mallory")
+                await pool.render(content, ResultBuffer(pytest.fail), STEPS, "mallory")
 
 
 @on_linux
 async def test_a_render_cannot_change_the_source_or_shared_pixels_of_the_next():
-    source, first, second = photo_jpeg(1600, 1200), Spool(pytest.fail), Spool(pytest.fail)
+    source, first, second = photo_jpeg(1600, 1200), ResultBuffer(pytest.fail), ResultBuffer(pytest.fail)
 
     async with RenderPool(load(worker_processes=1), _copy_and_spoil) as pool:
         with await pool.share(source, (1600, 1200), [parse("resize:80"), parse("resize:100")], "mallory") as shared:

@@ -19,7 +19,7 @@ from common.observability.telemetry import (
 )
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.renderer import Renderer, Spool
+from common.ports.renderer import Renderer, ResultBuffer
 from common.usecases.announce import announce, announce_images
 from common.usecases.fetch_file import MarkFiles, fetch_file, find_mark, full_disk_is_an_outage, mark_is_gone, temporary_paths
 from worker.jobs.end_attempt import record_final
@@ -123,7 +123,7 @@ async def _render_and_store(ports: Ports, renderer: Renderer, job: Job, files: S
     steps = parse_cached(job.work)
     marks = [await files.mark(job, mark_id) for mark_id in steps.marks]
     # A large file often has a large result, which then needn't pass through memory.
-    target = files.new_path() if isinstance(source, Path) else Spool(files.new_path)
+    target = files.new_path() if isinstance(source, Path) else ResultBuffer(files.new_path)
     with stage("render"):
         async with slots.slot(job.account):
             await files.share(renderer, job)
@@ -132,6 +132,6 @@ async def _render_and_store(ports: Ports, renderer: Renderer, job: Job, files: S
     if job.is_original_only:
         return result
     with stage("put"):
-        content = target.content if isinstance(target, Spool) else target
+        content = target.content if isinstance(target, ResultBuffer) else target
         await ports.blobs.put(Bucket.PROCESSED, result.key, content, result.content_type)
     return result

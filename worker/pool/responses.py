@@ -15,7 +15,7 @@ from common.domain.rendition import Failure, FailureCode, Measured, Rendered
 from common.errors import RenderInterrupted
 from common.formats import Format
 from common.ports.blob_store import IN_MEMORY_BYTES
-from common.ports.renderer import Spool
+from common.ports.renderer import ResultBuffer
 from worker.pool.render_process import Outcome
 
 _RESPONSE = TypeAdapter[Outcome | bool | int](Outcome | bool | int)
@@ -52,7 +52,7 @@ def _is_harmless(rendered: Rendered) -> bool:
     )
 
 
-async def take_result(rendered: Rendered, written: BinaryIO, target: Path | Spool, max_bytes: int) -> Rendered:
+async def take_result(rendered: Rendered, written: BinaryIO, target: Path | ResultBuffer, max_bytes: int) -> Rendered:
     """Puts a copy of `written` into the target, and returns its true size and hash. The render process can't change the copy. If
     a file grew while it is stored, the object store would take the rest for another request.
 
@@ -60,7 +60,7 @@ async def take_result(rendered: Rendered, written: BinaryIO, target: Path | Spoo
     size_bytes = os.fstat(written.fileno()).st_size
     if not 0 < size_bytes <= max_bytes:
         raise crashed()
-    if isinstance(target, Spool):
+    if isinstance(target, ResultBuffer):
         if size_bytes <= IN_MEMORY_BYTES:
             target.content = content = _read(written, 0, size_bytes)
             return replace(rendered, size_bytes=size_bytes, sha256=hashlib.sha256(content).hexdigest())

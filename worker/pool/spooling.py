@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from common.ports.blob_store import IN_MEMORY_BYTES
-from common.ports.renderer import Spool
+from common.ports.renderer import ResultBuffer
 
 
 def unnamed_file(expected_bytes: int = 0) -> BinaryIO:
@@ -33,7 +33,7 @@ def open_source(content: Path | bytes) -> Iterator[BinaryIO]:
 
 
 @contextmanager
-def open_target(target: Path | Spool) -> Iterator[BinaryIO]:
+def open_target(target: Path | ResultBuffer) -> Iterator[BinaryIO]:
     """Removes the target again if the body raises. Raises OSError."""
     try:
         with target.open("w+b") if isinstance(target, Path) else unnamed_file() as file:

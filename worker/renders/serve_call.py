@@ -14,7 +14,7 @@ from common.observability.telemetry import IN_PROGRESS, PROCESSED, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.render_calls import MEASURE_SECONDS, AnyReply, AnyRequest, MeasureRequest, RenderedPicture
-from common.ports.renderer import Measured, Renderer, Spool
+from common.ports.renderer import Measured, Renderer, ResultBuffer
 from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, full_disk_is_an_outage, temporary_paths
 from worker.renders.render_slots import RenderSlots
 
@@ -70,7 +70,7 @@ class RequestRenderer:
         if isinstance(request, MeasureRequest):
             async with self._slots.slot(request.account):
                 return await self._renderer.measure(original, request.account.owner, MEASURE_SECONDS, request.page)
-        steps, target = parse_cached(request.processing), Spool(new_path)
+        steps, target = parse_cached(request.processing), ResultBuffer(new_path)
         marks = [await self._marks.fetch(ports, each, new_path) for each in request.marks]
         async with self._slots.slot(request.account):
             with stage("render"):

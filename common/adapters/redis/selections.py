@@ -1,4 +1,4 @@
-"""The handover in Redis. The key `image:handover:KEY` holds the bytes.
+"""The selection store in Redis. The key `image:handover:KEY` holds the bytes.
 
 It uses only keys and commands that the programs' account has in every release. Each key expires, so a full Redis may evict it.
 """
@@ -24,7 +24,7 @@ class RedisSelectionStore:
         try:
             await self._redis.set(PREFIX + key, content, px=int(seconds * 1000))
         except Unavailable:
-            # The room stays reserved, because Redis may have got the bytes.
+            # The budget stays reserved, because Redis may have got the bytes.
             return False
         return True
 

@@ -16,13 +16,12 @@ from fastapi import Request
 from multipart import MultipartError, MultipartSegment, PushMultipartParser  # type: ignore[import-untyped] # it ships no types
 
 from common.errors import BadMultipart, BadRequest, InvalidParameter, TooLarge, readable_size
-from common.ports.work_limits import ReceivedFile
+from common.ports.work_limits import ReceivedFile, Spool
 from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.routes import data_uri
 from gateway.http.filenames import header_text, sent_filename
 from gateway.http.json_bodies import is_json
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES, MAX_PARTS, boundary_of, with_min_rate
-from gateway.http.spool import Spool
 from gateway.requests.uploads import upload_deadline
 from gateway.state import Gateway
 from gateway.uploads.accept_upload import receive_file

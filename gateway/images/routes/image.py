@@ -29,6 +29,7 @@ from gateway.images.fetch_content import content_of, find_content, find_original
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import read_json
 from gateway.requests.parameters import ImageId
+from gateway.responses.pictures import content_response
 from gateway.responses.reading import (
     BYTES,
     CACHED,
@@ -36,7 +37,6 @@ from gateway.responses.reading import (
     KNOWN,
     NEGOTIATED,
     add_read,
-    content_response,
     entity_tag,
     image_resource,
     json_response,

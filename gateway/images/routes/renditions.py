@@ -16,12 +16,12 @@ from gateway.auth import Caller, CallerOrReader
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import prefers_json
 from gateway.images.add_rendition import add_named_rendition
-from gateway.images.delete_rendition import delete_rendition
+from gateway.images.delete_image import delete_rendition
 from gateway.images.fetch_content import content_of, find_rendition
 from gateway.problems import DOCUMENTED
-from gateway.requests.parameters import ImageId
-from gateway.requests.renditions import DESCRIBED, resolved
-from gateway.responses.reading import BYTES, IMAGE, NEGOTIATED, add_read, addresses, content_response, json_response
+from gateway.requests.parameters import DESCRIBED, ImageId, resolved
+from gateway.responses.pictures import content_response
+from gateway.responses.reading import BYTES, IMAGE, NEGOTIATED, add_read, addresses, json_response
 from gateway.responses.waiting import awaited
 from gateway.state import Gateway, InGateway
 

@@ -168,7 +168,7 @@ async def test_refusals(world: World) -> None:
 
 @in_virtual_time
 async def test_a_quiet_stream_has_heartbeats(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gateway.events.routes.stream.HEARTBEAT_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.events.routes.HEARTBEAT_SECONDS", 0.01)
     async with stream(world) as client:
         assert [await client.part() for _ in range(3)] == [":\n\n"] * 3
 
@@ -182,7 +182,7 @@ async def test_a_stop_of_the_gateway_ends_streams(world: World) -> None:
 
 @in_virtual_time
 async def test_a_stream_ends_when_its_token_expires(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gateway.events.routes.stream.time", Mock(wraps=time, time=now))
+    monkeypatch.setattr("gateway.events.routes.time", Mock(wraps=time, time=now))
     token = world.tokens.principals["alice-token"]
     world.tokens.principals["alice-token"] = replace(token, expires_at=2)
     async with stream(world) as client:
@@ -193,7 +193,7 @@ async def test_a_stream_ends_when_its_token_expires(world: World, monkeypatch: p
 
 @in_virtual_time
 async def test_an_outage_of_the_database_delays_events(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gateway.events.routes.stream.LONGEST_PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.events.routes.LONGEST_PAUSE_SECONDS", 0.01)
     monkeypatch.setattr("gateway.events.follow_events.LONGEST_PAUSE_SECONDS", 0.01)
     async with stream(world) as client:
         with monkeypatch.context() as outage:

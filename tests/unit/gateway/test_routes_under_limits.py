@@ -13,19 +13,13 @@ from common.formats.check_upload import inspect
 from common.formats.header import Header
 from gateway.images.routes import image
 from gateway.limits import Limit
-from gateway.responses.downloads import AHEAD_AT_ONCE, AHEAD_BYTES
+from gateway.responses.pictures import AHEAD_AT_ONCE, AHEAD_BYTES
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, RESULT, World, running, slug
 from tests.support.polling import eventually
 from tests.support.virtual_time import in_virtual_time
 
 FORM = {"Content-Type": "multipart/form-data; boundary=x"}
 FILES = {"image": ("a.jpg", PICTURE)}
-
-
-@pytest.fixture
-async def world():
-    async with running() as world:
-        yield world
 
 
 async def until(condition):

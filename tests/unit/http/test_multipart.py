@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 
 from common.errors import BadMultipart, InvalidParameter, TooLarge, Unavailable, UnsupportedMedia
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES, MAX_TEXT_BYTES, Form, receive_form
-from gateway.http.spool import MemoryBudget, Spool
+from gateway.http.spool import BudgetedSpool, MemoryBudget
 from gateway.requests.uploads import FIELDS
 
 BOUNDARY = b"3f1c0a52-7d0c-4a55-9a0e-3b1f6c2d0001"
@@ -50,7 +50,7 @@ async def chunked(body: bytes, size: int) -> AsyncIterator[bytes]:
 async def receive(
     *parts: bytes, size: int = 65536, content_type: str = TYPE, length: int | None = None, memory: int = LIMIT
 ) -> tuple[Form, bytes]:
-    with Spool(MemoryBudget(memory)) as spool:
+    with BudgetedSpool(MemoryBudget(memory)) as spool:
         form = await receive_form(chunked(b"".join(parts), size), content_type, length, LIMIT, FIELDS, spool)
         return form, form.content if isinstance(form.content, bytes) else form.content.read_bytes()
 
@@ -155,7 +155,7 @@ async def test_a_name_is_not_repeated_at_any_length() -> None:
 async def test_many_headers_are_parsed_in_a_thread(tags, threads):
     body, in_thread = part('name="tag"', b"cat") * tags + image() + END, Mock(wraps=asyncio.to_thread)
 
-    with Spool(MemoryBudget(LIMIT), in_thread) as spool:
+    with BudgetedSpool(MemoryBudget(LIMIT), in_thread) as spool:
         form = await receive_form(chunked(body, 65536), TYPE, None, LIMIT, FIELDS, spool)
 
         assert (form.content, form.texts, in_thread.call_count) == (b"pixels", {"tag": ["cat"] * tags}, threads)
@@ -173,7 +173,7 @@ async def test_a_length_over_the_limit_is_refused_before_the_body_is_read() -> N
         yield b""
 
     with pytest.raises(TooLarge):
-        await receive_form(body(), TYPE, LIMIT + FORM_ALLOWANCE_BYTES + 1, LIMIT, FIELDS, Spool(MemoryBudget(0)))
+        await receive_form(body(), TYPE, LIMIT + FORM_ALLOWANCE_BYTES + 1, LIMIT, FIELDS, BudgetedSpool(MemoryBudget(0)))
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="a device that is always full is Linux's")
@@ -205,7 +205,7 @@ async def test_memory_is_flat() -> None:
 
     tracemalloc.start()
     try:
-        with Spool(MemoryBudget(1 << 20)) as spool:
+        with BudgetedSpool(MemoryBudget(1 << 20)) as spool:
             form = await receive_form(body(), TYPE, None, 100_000_000, FIELDS, spool)
             _, peak = tracemalloc.get_traced_memory()
     finally:

@@ -7,7 +7,7 @@ import pytest
 
 from common.errors import BadRequest
 from gateway.http.multipart import receive_form
-from gateway.http.spool import MemoryBudget, Spool
+from gateway.http.spool import BudgetedSpool, MemoryBudget
 from gateway.requests.uploads import FIELDS
 from tests.support.virtual_time import VirtualLoop
 
@@ -29,7 +29,7 @@ def received(pauses: list[float], piece: bytes) -> tuple[int, float]:
     async def receive() -> tuple[int, float]:
         began = asyncio.get_running_loop().time()
         try:
-            with Spool(MemoryBudget(0)) as spool:
+            with BudgetedSpool(MemoryBudget(0)) as spool:
                 form = await receive_form(body(), "multipart/form-data; boundary=x", None, LIMIT, FIELDS, spool)
                 return form.size_bytes, asyncio.get_running_loop().time() - began
         except BadRequest:

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from common.ports.blob_store import IN_MEMORY_BYTES
-from gateway.http.spool import MemoryBudget, Spool
+from gateway.http.spool import BudgetedSpool, MemoryBudget
 from gateway.limits import FILES_IN_MEMORY_BYTES
 from gateway.uploads.accept_upload import receive_file
 from tests.support.gateway import ALICE, PICTURE, running
@@ -38,7 +38,7 @@ async def received(spool, content, chunk_bytes=65536):
 @pytest.mark.parametrize(("size", "in_memory"), [(IN_MEMORY_BYTES, True), (IN_MEMORY_BYTES + 1, False)])
 async def test_only_small_files_stay_in_memory(size, in_memory):
     budget = MemoryBudget(FILES_IN_MEMORY_BYTES)
-    with Spool(budget) as spool:
+    with BudgetedSpool(budget) as spool:
         file = await received(spool, bytes(size))
 
         assert isinstance(file.content, bytes) == in_memory
@@ -48,7 +48,7 @@ async def test_only_small_files_stay_in_memory(size, in_memory):
 async def test_files_beyond_the_budget_go_to_the_disk():
     budget = MemoryBudget(10_000)
     with ExitStack() as stack:
-        spools = [stack.enter_context(Spool(budget)) for _ in range(200)]
+        spools = [stack.enter_context(BudgetedSpool(budget)) for _ in range(200)]
 
         files = await asyncio.gather(*(received(spool, bytes([n]) * 1000, 600) for n, spool in enumerate(spools)))
 
@@ -61,7 +61,7 @@ async def test_files_beyond_the_budget_go_to_the_disk():
 
 async def test_a_file_announced_as_large_takes_no_budget():
     budget = MemoryBudget(1000)
-    with Spool(budget, expected_bytes=IN_MEMORY_BYTES + 1) as spool:
+    with BudgetedSpool(budget, expected_bytes=IN_MEMORY_BYTES + 1) as spool:
         spool.write(b"pixels")
         await spool.drain()
 
@@ -70,7 +70,7 @@ async def test_a_file_announced_as_large_takes_no_budget():
 
 @pytest.mark.parametrize("memory", [0, 1000])
 async def test_a_cleared_spool_takes_another_file(memory):
-    with Spool(MemoryBudget(memory)) as spool:
+    with BudgetedSpool(MemoryBudget(memory)) as spool:
         await received(spool, b"the first, longer file")
         spool.clear()
 

@@ -37,8 +37,7 @@ from common.ports.upkeep import Upkeep
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.add_rendition import add_rendition
 from gateway.images.change_image import change_image
-from gateway.images.delete_image import delete_image
-from gateway.images.delete_rendition import delete_rendition
+from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.get_image import get_image
 from gateway.limits import Limits as GatewayLimits
 from tests.support.builders import rendition_of

@@ -11,7 +11,7 @@ from common.domain.rendition import Rendered
 from common.domain.steps import Grayscale
 from common.errors import WrongConfiguration
 from common.formats import Format, Limits, Size
-from common.ports.renderer import Spool
+from common.ports.renderer import ResultBuffer
 from worker.imaging.decoding import DECODERS
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.rendering import render
@@ -21,7 +21,7 @@ from worker.selftest import check_rendering
 
 
 class RendererInThisProcess:
-    async def render(self, source: bytes, target: Spool, processing: Processing, owner: str) -> Rendered:
+    async def render(self, source: bytes, target: ResultBuffer, processing: Processing, owner: str) -> Rendered:
         written = BytesIO()
         rendered = render(Files(BytesIO(source), written), processing.canonical, Limits())
         target.content = written.getvalue()

@@ -1,1 +1,0 @@
-"""The route of the events, and its stream."""
