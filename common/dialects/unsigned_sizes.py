@@ -10,10 +10,7 @@ from fractions import Fraction
 from itertools import takewhile
 
 from common.dialects import Original
-from common.dialects.unsigned_steps import (
-    SIZING,
-    signed_only,
-)
+from common.dialects.unsigned_steps import SIZING, signed_only
 from common.domain.processing import Processing
 from common.domain.step_arguments import MAX_SIDE
 from common.domain.steps import Crop, Fit, Margin, Pad, Resize, Rotate, Step, Text, Trim

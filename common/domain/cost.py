@@ -2,10 +2,7 @@
 
 The figures are CPU milliseconds a megapixel, which `scripts/bench costs` measures. What a picture shows makes a difference too. So
 this refuses what can't be done in time, and leaves close calls to the time limit of the render.
-
-How large a picture and its marks may become during a processing, whatever a `trim` leaves.
-
-What a job's turn costs. docs/architecture.md explains the scheduler.
+The scheduler charges a job's turn by the same estimates (see docs/architecture.md).
 """
 
 from collections import defaultdict
@@ -26,38 +23,8 @@ from common.domain.steps import Cost, Pad, Resize, Step, Trim, Watermark
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
 
-
-def _largest_sizes(processing: Processing, size: Size) -> Iterator[tuple[Step, Size]]:
-    """Yields each step with the largest size after it, for a picture of that size.
-
-    A trim can leave any aspect ratio. A resize after it may then fill its box, and a side that it doesn't name has no limit."""
-    is_trimmed = False
-    for step, untrimmed in processing.sizes(size):
-        is_trimmed |= isinstance(step, Trim)
-        if is_trimmed and isinstance(step, Resize):
-            width, height = step.width or MAX_SIDE, step.height or MAX_SIDE
-            size = (min(width, size[0]), min(height, size[1])) if step.down else (width, height)
-        else:
-            size = untrimmed if isinstance(step, Pad) else step.size_after(size)
-        yield step, size
-
-
-def shared_mark_boxes(processing: Processing, size: Size) -> dict[UUID, Size]:
-    """Returns, for each mark that several steps use, a box that holds the boxes of all those steps."""
-    boxes: dict[UUID, list[Size]] = defaultdict(list)
-    for step, largest in _largest_sizes(processing, size):
-        if isinstance(step, Watermark):
-            boxes[step.image_id].append(step.box(largest))
-    return {
-        mark_id: (max(width for width, _ in each), max(height for _, height in each))
-        for mark_id, each in boxes.items()
-        if len(each) > 1
-    }
-
-
 # The sizes of watermarks in pixels, by their ids.
 MarkSizes = Mapping[UUID, Size]
-
 DECODING = 20
 # In CPU milliseconds for one search, whatever the picture's size and number of frames.
 FINDING_A_FACE = 40
@@ -71,6 +38,24 @@ BYTES_OF_QUALITY = 0.1
 # In a picture with this many megapixels, each costs twice as much as in a small picture: the pixels no longer fit into the CPU's
 # cache.
 TWICE_AT = 50
+# An image's further renditions are made in the same turn for this long. After that, they give way to other accounts.
+TURN_SECONDS = 1.0
+# What each job takes beside its render: statements, requests and messages.
+OVERHEAD_SECONDS = 0.005
+FETCHED_BYTES_PER_SECOND = 100e6
+
+
+def shared_mark_boxes(processing: Processing, size: Size) -> dict[UUID, Size]:
+    """Returns, for each mark that several steps use, a box that holds the boxes of all those steps."""
+    boxes: dict[UUID, list[Size]] = defaultdict(list)
+    for step, largest in _largest_sizes(processing, size):
+        if isinstance(step, Watermark):
+            boxes[step.image_id].append(step.box(largest))
+    return {
+        mark_id: (max(width for width, _ in each), max(height for _, height in each))
+        for mark_id, each in boxes.items()
+        if len(each) > 1
+    }
 
 
 def step_milliseconds(cost: Cost) -> int:
@@ -197,13 +182,6 @@ def _weight(size: Size) -> float:
     return megapixels * (1 + megapixels / TWICE_AT)
 
 
-# An image's further renditions are made in the same turn for this long. After that, they give way to other accounts.
-TURN_SECONDS = 1.0
-# What each job takes beside its render: statements, requests and messages.
-OVERHEAD_SECONDS = 0.005
-FETCHED_BYTES_PER_SECOND = 100e6
-
-
 def estimated_seconds(job: Job) -> float:
     """Returns about how long the job keeps a worker busy."""
     upload = job.upload
@@ -227,3 +205,18 @@ def _render_seconds(processing: str, content_type: str, size: Size, frames: int)
         return render_seconds(parse(processing), Format(content_type), size, max(1, frames))
     except (InvalidProcessing, ValueError):
         return 0.0  # a step or a format of a later version, which the attempt reports at once
+
+
+def _largest_sizes(processing: Processing, size: Size) -> Iterator[tuple[Step, Size]]:
+    """Yields each step with the largest size after it, for a picture of that size.
+
+    A trim can leave any aspect ratio. A resize after it may then fill its box, and a side that it doesn't name has no limit."""
+    is_trimmed = False
+    for step, untrimmed in processing.sizes(size):
+        is_trimmed |= isinstance(step, Trim)
+        if is_trimmed and isinstance(step, Resize):
+            width, height = step.width or MAX_SIDE, step.height or MAX_SIDE
+            size = (min(width, size[0]), min(height, size[1])) if step.down else (width, height)
+        else:
+            size = untrimmed if isinstance(step, Pad) else step.size_after(size)
+        yield step, size

@@ -1,7 +1,4 @@
-"""An image is an upload together with its renditions, as clients see it. No I/O and no clock.
-
-How long images are kept.
-"""
+"""An image is an upload together with its renditions, as clients see it. Also an owner's usage, and how long images are kept."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
@@ -18,6 +15,13 @@ from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Re
 DEFAULT_NAME = "default"
 # The processing of an upload that asks for no rendition.
 NO_PROCESSING = "none"
+# The validator of a copy that its path doesn't show. It has no fingerprint, so it belongs to no origin. Rows store it.
+HIDDEN_VALIDATOR = "hidden"
+# Only the first job of an image has these fields of its upload.
+ONLY_IN_FIRST = ("names", "tags", "metadata", "key", "focus", "copy", "wanted_key", "former_key", "trashed_at", "trashed_key")
+# A rendition takes about this much in the database, however small its picture is. An owner's first ones don't count for that.
+RENDITION_BYTES, FREE_RENDITIONS = 8192, 1000
+TRASH_DAYS = 30
 
 
 class Priority(StrEnum):
@@ -32,10 +36,6 @@ class RawObject(NamedTuple):
     key: str
     size_bytes: int
     sha256: str
-
-
-# The validator of a copy that its path doesn't show. It has no fingerprint, so it belongs to no origin. Rows store it.
-HIDDEN_VALIDATOR = "hidden"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,8 +117,6 @@ class Upload:
 
 
 UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
-# Only the first job of an image has these fields of its upload.
-ONLY_IN_FIRST = ("names", "tags", "metadata", "key", "focus", "copy", "wanted_key", "former_key", "trashed_at", "trashed_key")
 
 
 def original_only_rendition(upload: Upload, now: datetime) -> Rendition:
@@ -257,10 +255,6 @@ class IdempotencyKey:
     fingerprint: str
 
 
-# A rendition takes about this much in the database, however small its picture is. An owner's first ones don't count for that.
-RENDITION_BYTES, FREE_RENDITIONS = 8192, 1000
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Usage:
     """What an owner has stored: how many images, and the bytes of their originals and results together.
@@ -274,9 +268,6 @@ class Usage:
     def of(cls, *, images: int, renditions: int, picture_bytes: int) -> "Usage":
         """Very many tiny or failed renditions count for their rows instead, so that a quota also protects the database."""
         return cls(images=images, stored_bytes=max(picture_bytes, RENDITION_BYTES * (renditions - FREE_RENDITIONS)))
-
-
-TRASH_DAYS = 30
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,6 +1,6 @@
-"""Which image gets a key that two of them want. The *holder* is the owner's image that has the key now.
+"""Which image gets a key that two of them want, and what becomes of keys when an image is moved, trashed or restored.
 
-What happens to keys when a stored image is moved, trashed or restored.
+The *holder* is the owner's image that has the key now.
 """
 
 from collections.abc import Iterable, Sequence
@@ -15,6 +15,7 @@ from common.domain.sentinels import asks_to_replace
 from common.errors import InvalidParameter, KeyTaken
 
 AnyUpload = TypeVar("AnyUpload", bound=Upload)
+_A_COPY = "this image is a source's copy, which follows the file at its origin. Change that file, or delete the copy"
 
 
 def admitted(image: Image, holder: Image | None) -> Image:
@@ -77,9 +78,6 @@ def stays_without_key(image: Upload, heir: Upload | None, *, is_in_use: bool) ->
     labels = (image.tags, image.metadata, image.focus)
     inherited = (heir.tags, heir.metadata, heir.focus) if heir else (None, None, None)
     return image.copy is None or is_in_use or any(own and own != other for own, other in zip(labels, inherited, strict=True))
-
-
-_A_COPY = "this image is a source's copy, which follows the file at its origin. Change that file, or delete the copy"
 
 
 def own_key(image: Upload) -> str | None:

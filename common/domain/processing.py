@@ -26,9 +26,7 @@ from common.domain.steps import (
     Trim,
     Watermark,
 )
-from common.domain.steps.output import (
-    OUTPUT,
-)
+from common.domain.steps.output import OUTPUT
 from common.domain.steps.plugin import AbsentStep, PluginStep
 from common.errors import InvalidProcessing
 from common.formats import Format, Size

@@ -1,11 +1,9 @@
-"""Reads the arguments of steps: their aliases, sides, numbers and positions.
+"""Reads the arguments of steps: their aliases, sides, numbers, positions and texts.
 
 InvalidProcessing from here has the end of a sentence that begins with the step.
 
-How any text becomes one argument of a step.
-
-People write it between quotes, with `""` for a quote. The canonical form is a *coded word*: `~` and the UTF-8 in base64url, without
-padding. `code_quoted` turns the first form into the second, and after that a processing can be split at `|`, `:` and `/`.
+People write a text between quotes, with `""` for a quote. The canonical form is a *coded word*: `~` and the UTF-8 in base64url,
+without padding. `code_quoted` turns the first form into the second. Then a processing can be split at `|`, `:` and `/`.
 """
 
 import re
@@ -41,6 +39,9 @@ _DECIMAL = re.compile(r"[0-9]{1,9}(\.[0-9]{1,3})?", re.ASCII)
 _BOX = re.compile(r"([0-9]{1,9})(?:x([0-9]{1,9}))?|x([0-9]{1,9})", re.ASCII)
 _POINT = re.compile(r"(0(?:\.[0-9]{1,3})?|1(?:\.0{1,3})?)x(0(?:\.[0-9]{1,3})?|1(?:\.0{1,3})?)", re.ASCII)
 _SPACED_SIGN = re.compile(r"(?<=[0-9])\s*([x+])\s*(?=[0-9])")
+_QUOTED = re.compile(r'(:\s*+(?:[A-Za-z-]++\s*+=\s*+)?)"((?:[^"]|"")*+)"(?=\s*+(?:[:|/]|\Z))')
+_CODED = re.compile(r"~[A-Za-z0-9_-]*")
+_HOW = 'Put the whole text between two ", and write "" for a quote in it.'
 
 
 def words_of(step: str) -> list[str]:
@@ -112,11 +113,6 @@ def plain(number: Decimal) -> str:
     """Returns the number without an exponent, a plus sign or trailing zeros."""
     text = f"{number or Decimal(0):f}"  # -0 is 0
     return text.rstrip("0").rstrip(".") if "." in text else text
-
-
-_QUOTED = re.compile(r'(:\s*+(?:[A-Za-z-]++\s*+=\s*+)?)"((?:[^"]|"")*+)"(?=\s*+(?:[:|/]|\Z))')
-_CODED = re.compile(r"~[A-Za-z0-9_-]*")
-_HOW = 'Put the whole text between two ", and write "" for a quote in it.'
 
 
 def coded(text: str) -> str:

@@ -5,8 +5,6 @@ that was cut short has no trailer.
 
 Its *use score* is the number of a day. It begins as the day on which the variant is made. Each use moves it to the day after
 itself or after today, up to MAX_DAYS_AHEAD. So frequent use outweighs a visitor's newer requests, and past use fades.
-
-An image whose upload asked for no rendition borrows the placeholder of a later one.
 """
 
 import hashlib
@@ -33,6 +31,8 @@ TRAILER_BYTES = 160
 MAX_DAYS_AHEAD = 30
 NAME_PATTERN = "v[0-9a-f]{32}"
 _TRAILER = re.compile(rb"variant 1 ([a-z/+.-]+) ([0-9]{1,12}) ([0-9a-f]{64}) ([0-9]{1,11}\.[0-9]{6})(?: (\S+) (\S+))? *")
+# Sides are rounded to whole pixels, which changes the shape of a small picture by a few percent.
+_SAME_SHAPE = 0.05
 
 
 class VariantId(NamedTuple):
@@ -119,13 +119,11 @@ def least_used(uses: Mapping[T, tuple[int, datetime]], count: int) -> list[T]:
     return chosen
 
 
-# Sides are rounded to whole pixels, which changes the shape of a small picture by a few percent.
-_SAME_SHAPE = 0.05
-
-
 def shows_whole_picture(upload: Upload, processing: Processing, result: Rendered) -> bool:
-    """Whether a result looks like the original: all of it, in its colours. If not, its placeholder is only used until there is a
-    better one."""
+    """Whether a result looks like the original: all of it, in its colours.
+
+    An image whose upload asked for no rendition borrows the placeholder of a later picture. If that isn't the whole picture, its
+    placeholder is only used until there is a better one."""
     if (processing.page or 1) > 1:
         return False
     if processing.needs_faces or not all(isinstance(step, Resize | Blur | Sharpen) for step in processing.steps):

@@ -1,35 +1,13 @@
 """The picture formats that the service knows, and how it recognizes them.
 
 kinds.py has one record for each format. Each also has a module here that reads its header, for the gateway and the workers alike
-(see reading.py). Nothing in this package decodes pixels or needs a picture library.
-
-Tells an SVG from a web page by the name of the first element, without a parser. Source: XML 1.0, 2.8 and appendix F.
+(see check_upload.py). Nothing in this package decodes pixels or needs a picture library.
 """
 
 import re
 from dataclasses import dataclass
 
 from common.formats.kinds import Format as Format
-
-_START = re.compile(rb"(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)?[\0\s]{0,4096}+<")
-# Declarations and comments, then a DOCTYPE or an element. Nothing is tried twice, so the time is linear.
-_FIRST_NAME = re.compile(r"(?:\s++|<\?.*?\?>|<!--.*?-->)*+<(?:(?i:!DOCTYPE)\s++)?(?:[\w.-]++:)?([\w.-]++)[\s/>\[]", re.DOTALL)
-
-
-def first_name(head: bytes) -> str | None:
-    """Returns the root element's name without its prefix, or None if these first bytes of a file don't show one."""
-    found = _START.match(head) and _FIRST_NAME.match(text_of(head))
-    return found[1] if found else None
-
-
-def text_of(head: bytes) -> str:
-    """Returns a file's first bytes as text. Only ASCII is sure to be right, because the declared encoding is ignored."""
-    if head.startswith((b"\xff\xfe", b"<\0")):
-        encoding = "utf-16-le"
-    else:
-        encoding = "utf-16-be" if head.startswith((b"\xfe\xff", b"\0<")) else "utf-8"
-    return head.decode(encoding, "replace").removeprefix("\ufeff").lstrip()
-
 
 Size = tuple[int, int]
 """Width and height in pixels."""
@@ -51,6 +29,9 @@ PDF_HEADER_BYTES = 1024
 """A PDF's header may stand anywhere in this many first bytes. Source: Adobe's PDF Reference 1.7, appendix H, note 13."""
 # ZIP, tar and XML.
 _NO_PDF = re.compile(rb"PK\x03\x04|.{257}ustar|(?:\xef\xbb\xbf)?\s*<(?:\?xml|!--)", re.DOTALL)
+_START = re.compile(rb"(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)?[\0\s]{0,4096}+<")
+# Declarations and comments, then a DOCTYPE or an element. Nothing is tried twice, so the time is linear.
+_FIRST_NAME = re.compile(r"(?:\s++|<\?.*?\?>|<!--.*?-->)*+<(?:(?i:!DOCTYPE)\s++)?(?:[\w.-]++:)?([\w.-]++)[\s/>\[]", re.DOTALL)
 SNIFFED_BYTES = 64 * 1024
 """How many of a file's first bytes `sniff` needs at most. Long comments may come before an SVG's root element."""
 
@@ -84,3 +65,20 @@ def sniff(head: bytes) -> Format | None:
 def _has_late_pdf_header(head: bytes) -> bool:
     """Whether a PDF's header follows other bytes. It doesn't count in an archive, or in what may be an SVG."""
     return b"%PDF-" in head and not _NO_PDF.match(head) and first_name(head) != "svg"
+
+
+def first_name(head: bytes) -> str | None:
+    """Returns the root element's name without its prefix, or None if these first bytes of a file don't show one.
+
+    It tells an SVG from a web page without a parser. Source: XML 1.0, 2.8 and appendix F."""
+    found = _START.match(head) and _FIRST_NAME.match(text_of(head))
+    return found[1] if found else None
+
+
+def text_of(head: bytes) -> str:
+    """Returns a file's first bytes as text. Only ASCII is sure to be right, because the declared encoding is ignored."""
+    if head.startswith((b"\xff\xfe", b"<\0")):
+        encoding = "utf-16-le"
+    else:
+        encoding = "utf-16-be" if head.startswith((b"\xfe\xff", b"\0<")) else "utf-8"
+    return head.decode(encoding, "replace").removeprefix("\ufeff").lstrip()

@@ -1,8 +1,6 @@
-"""Checks an upload's header: its format and size, before the upload is accepted.
+"""Reads the header of a file of any format, to check an upload before it is accepted, and for a worker to decode it.
 
-Reads the header of a file of any format: what kind of picture it is, how large it is, and where its pixels are.
-
-To add a format, write a module with a reader, and add it to READERS.
+To add a format, write a module with a reader, and add it to _READERS.
 """
 
 import os
@@ -25,6 +23,12 @@ from common.formats.tiff import read_tiff
 from common.formats.unsupported import NAMED_BY, refusal_of
 from common.formats.webp import read_webp
 
+WINDOW_BYTES = 64 * 1024
+# A few milliseconds. common/formats/header.py says what a step is.
+QUICK_STEPS = 8000
+# The search for a JPEG's next marker counts no steps, so its input is limited instead. Cameras write less before the pixels.
+QUICK_JPEG_BYTES = 128 * 1024
+
 
 def _refuse_pdf(data: FileBytes) -> Header:
     """Refuses the file, because only a render process parses a PDF.
@@ -33,7 +37,7 @@ def _refuse_pdf(data: FileBytes) -> Header:
     raise refusal_of(data.content[:NAMED_BY])
 
 
-READERS: dict[Format, Callable[[FileBytes], Header]] = {
+_READERS: dict[Format, Callable[[FileBytes], Header]] = {
     Format.JPEG: read_jpeg,
     Format.PNG: read_png,
     Format.WEBP: read_webp,
@@ -59,10 +63,7 @@ def read_header(content: Content, limits: Limits) -> Header:
     kind = sniff(head) or sniff(content[:SNIFFED_BYTES])
     if kind is None:
         raise refusal_of(head)
-    return READERS[kind](FileBytes(kind, content, limits))
-
-
-WINDOW_BYTES = 64 * 1024
+    return _READERS[kind](FileBytes(kind, content, limits))
 
 
 class FileWindow:
@@ -95,12 +96,6 @@ class FileWindow:
         return self._window[start - self._start : stop - self._start]
 
 
-# A few milliseconds. common/formats/header.py says what a step is.
-QUICK_STEPS = 8000
-# The search for a JPEG's next marker counts no steps, so its input is limited instead. Cameras write less before the pixels.
-QUICK_JPEG_BYTES = 128 * 1024
-
-
 def inspect(source: bytes | Path, limits: Limits) -> Header:
     """Returns what the picture is. Raises UnsupportedMedia or TooLarge. Blocks, so call it in a thread."""
     if not (len(source) if isinstance(source, bytes) else source.stat().st_size):
@@ -119,7 +114,7 @@ def inspect_quickly(content: bytes, limits: Limits) -> Header | None:
     if kind is None:
         return None
     try:
-        return _summary(READERS[kind](_QuickBytes(kind, content[:QUICK_JPEG_BYTES] if kind is Format.JPEG else content, limits)))
+        return _summary(_READERS[kind](_QuickBytes(kind, content[:QUICK_JPEG_BYTES] if kind is Format.JPEG else content, limits)))
     except (_OutOfStepsError, UnsupportedMedia):
         return None
 

@@ -1,8 +1,6 @@
-"""The boxes of a HEIC or AVIF file that list its items, their properties and their references.
+"""The boxes of a HEIC or AVIF file that list its items, their references, and the properties that say how they are shown.
 
-Source: ISO/IEC 14496-12, 8.11.
-
-The properties that say how a picture of a HEIC or AVIF file is shown. Source: ISO/IEC 23008-12, 6.5.
+Sources: ISO/IEC 14496-12, 8.11; ISO/IEC 23008-12, 6.5 (properties).
 """
 
 from collections.abc import Iterator
@@ -13,6 +11,9 @@ from common.formats.header import Box, Extent, FileBytes
 
 # A phone's picture of 200 megapixels has about 1,000 tiles, each in four lists. This allows for 20,000 parts.
 _STEPS_A_PART = 20
+_LONGEST_PROFILE = 4 << 20
+# EXIF's orientation, by where the upright picture's right and down point in the stored one. There, 1 is right and 1j is down.
+_ORIENTATIONS = {(1, 1j): 1, (-1, 1j): 2, (-1, -1j): 3, (1, -1j): 4, (1j, 1): 5, (-1j, 1): 6, (-1j, -1): 7, (1j, -1): 8}
 
 
 class Span:
@@ -61,6 +62,9 @@ class Span:
 
     def spend(self, parts: int = 1) -> None:
         self.file.spend(parts * _STEPS_A_PART)
+
+
+Properties = list[tuple[bytes, Span]]
 
 
 def inside_meta(file: Span) -> dict[bytes, Span]:
@@ -114,9 +118,9 @@ def kinds(box: Span) -> Iterator[tuple[int, bytes]]:
                 yield item, entry.take(4)
 
 
-def properties(box: Span) -> dict[int, list[tuple[bytes, Span]]]:
+def properties(box: Span) -> dict[int, Properties]:
     """Returns the properties of each item. The file has one list of properties, and another list that assigns them to items."""
-    found: dict[int, list[tuple[bytes, Span]]] = {}
+    found: dict[int, Properties] = {}
     parts = list(box.boxes())
     listed = next((list(part.boxes()) for name, part in parts if name == b"ipco"), [])
     for name, part in parts:
@@ -137,13 +141,6 @@ def references(box: Span) -> Iterator[tuple[bytes, int, tuple[int, ...]]]:
         item, count = entry.number(width), entry.number(2)
         entry.spend(count)
         yield name, item, tuple(entry.number(width) for _ in range(count))
-
-
-Properties = list[tuple[bytes, Span]]
-
-_LONGEST_PROFILE = 4 << 20
-# EXIF's orientation, by where the upright picture's right and down point in the stored one. There, 1 is right and 1j is down.
-_ORIENTATIONS = {(1, 1j): 1, (-1, 1j): 2, (-1, -1j): 3, (1, -1j): 4, (1j, 1): 5, (-1j, 1): 6, (-1j, -1): 7, (1j, -1): 8}
 
 
 def shown(listed: Properties, size: Size) -> tuple[Box, int]:

@@ -10,11 +10,7 @@ from functools import partial
 
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix.description import AS_JSON
-from common.dialects.imgix.layout import (
-    read_edges,
-    read_face_zoom,
-    read_layout,
-)
+from common.dialects.imgix.layout import read_edges, read_face_zoom, read_layout
 from common.dialects.imgix.names import is_ignored, is_refused
 from common.dialects.imgix.query import Query
 from common.dialects.imgix.steps import PADS, Layout, steps_for

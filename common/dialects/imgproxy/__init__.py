@@ -1,9 +1,6 @@
-"""imgproxy's URLs: `/SIGNATURE/option:argument/…/ADDRESS`. docs/reference/imgproxy.md lists the options.
+"""Reads imgproxy's URLs: `/SIGNATURE/option:argument/…/ADDRESS`. docs/reference/imgproxy.md lists the options.
 
-forms.py finds the options in a path, and reading.py reads them into `Options`. geometry.py computes the sizes that imgproxy would
-make, and translation.py writes the steps.
-
-Tells the three forms of imgproxy's paths apart: options, presets alone, and version 2's `/fit/WIDTH/HEIGHT/GRAVITY/ENLARGE/`.
+option_parser.py reads them into `Options`, geometry.py computes the sizes that imgproxy would make, and steps.py writes the steps.
 """
 
 import base64
@@ -28,39 +25,6 @@ from common.formats import Format
 
 _BASIC_TYPES = ("fit", "fill", "fill-down", "force", "auto", "crop")
 _BEFORE_ADDRESSES = ("plain", "enc")
-
-
-def options_and_address(segments: list[str], presets: Container[str], *, only_presets: bool) -> tuple[list[str], list[str]]:
-    """Returns the options, each as `name:argument…`, and the segments of the address."""
-    if only_presets:
-        return [f"preset:{segments[0]}"], segments[1:]
-    if len(segments) > 5 and segments[0] in _BASIC_TYPES and segments[1].isdecimal() and segments[2].isdecimal():
-        return _basic_options(*segments[:5]), segments[5:]
-    if _begins_with_presets(segments, presets):
-        return [f"preset:{segments[0]}"], segments[1:]
-    count = next((at for at, segment in enumerate(segments) if ":" not in segment), len(segments))
-    return segments[:count], segments[count:]
-
-
-def _basic_options(kind: str, width: str, height: str, gravity: str, enlarge: str) -> list[str]:
-    # Version 2's type `crop` cuts without scaling.
-    size = f"crop:{width}:{height}" if kind == "crop" else f"resize:{kind}:{width}:{height}"
-    return [size, f"gravity:{gravity}", f"enlarge:{enlarge}"]
-
-
-def _begins_with_presets(segments: list[str], presets: Container[str]) -> bool:
-    """Returns whether the first segment names a preset, and can't be an option or the beginning of an address."""
-    name, colon, _ = segments[0].partition(":")
-    if name not in presets or len(segments) < 2:
-        return False
-    return name not in LONG_NAMES if colon else not (name in _BEFORE_ADDRESSES or _is_base64_text(segments))
-
-
-def _is_base64_text(segments: list[str]) -> bool:
-    try:
-        return from_base64("".join(segments).partition(".")[0]).decode().isprintable()
-    except ValueError:
-        return False
 
 
 MAX_PATH = 8_192
@@ -117,7 +81,7 @@ def parse(path: str, config: Config, *, unsigned: Collection[str] | None = None)
     if len(path) > MAX_PATH:
         raise InvalidParameter("path", f"may have {MAX_PATH} characters")
     segments = _restored(path).removeprefix("/").split("/")
-    given, rest = options_and_address(segments, config.named_presets, only_presets=config.only_presets)
+    given, rest = _options_and_address(segments, config.named_presets, only_presets=config.only_presets)
     is_encrypted = rest[:1] == ["enc"]
     address, extension = (b"", "") if is_encrypted else _address_and_extension(rest)
     given = [*given, f"format:{extension}"] if extension else given
@@ -211,3 +175,38 @@ def _encoded(address: bytes, base_url: bytes) -> str:
 
 def _bytes(text: str) -> bytes:
     return text.encode(errors="surrogatepass")
+
+
+def _options_and_address(segments: list[str], presets: Container[str], *, only_presets: bool) -> tuple[list[str], list[str]]:
+    """Returns the options, each as `name:argument…`, and the segments of the address.
+
+    A path has one of three forms: options, presets alone, or version 2's `/fit/WIDTH/HEIGHT/GRAVITY/ENLARGE/`."""
+    if only_presets:
+        return [f"preset:{segments[0]}"], segments[1:]
+    if len(segments) > 5 and segments[0] in _BASIC_TYPES and segments[1].isdecimal() and segments[2].isdecimal():
+        return _basic_options(*segments[:5]), segments[5:]
+    if _begins_with_presets(segments, presets):
+        return [f"preset:{segments[0]}"], segments[1:]
+    count = next((at for at, segment in enumerate(segments) if ":" not in segment), len(segments))
+    return segments[:count], segments[count:]
+
+
+def _basic_options(kind: str, width: str, height: str, gravity: str, enlarge: str) -> list[str]:
+    # Version 2's type `crop` cuts without scaling.
+    size = f"crop:{width}:{height}" if kind == "crop" else f"resize:{kind}:{width}:{height}"
+    return [size, f"gravity:{gravity}", f"enlarge:{enlarge}"]
+
+
+def _begins_with_presets(segments: list[str], presets: Container[str]) -> bool:
+    """Returns whether the first segment names a preset, and can't be an option or the beginning of an address."""
+    name, colon, _ = segments[0].partition(":")
+    if name not in presets or len(segments) < 2:
+        return False
+    return name not in LONG_NAMES if colon else not (name in _BEFORE_ADDRESSES or _is_base64_text(segments))
+
+
+def _is_base64_text(segments: list[str]) -> bool:
+    try:
+        return from_base64("".join(segments).partition(".")[0]).decode().isprintable()
+    except ValueError:
+        return False

@@ -4,15 +4,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Self
 
-from common.domain.step_arguments import (
-    CENTER,
-    MAX_SIDE,
-    Point,
-    position_text,
-    read_box,
-    read_pixels,
-    read_position,
-)
+from common.domain.step_arguments import CENTER, MAX_SIDE, Point, position_text, read_box, read_pixels, read_position
 from common.domain.steps.step import Cost, Step
 from common.errors import InvalidProcessing
 from common.formats import Size

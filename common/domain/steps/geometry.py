@@ -7,17 +7,7 @@ from enum import StrEnum
 from fractions import Fraction
 from typing import Self
 
-from common.domain.step_arguments import (
-    CENTER,
-    MAX_SIDE,
-    Point,
-    plain,
-    position_text,
-    read_box,
-    read_decimal,
-    read_focus,
-    within,
-)
+from common.domain.step_arguments import CENTER, MAX_SIDE, Point, plain, position_text, read_box, read_decimal, read_focus, within
 from common.domain.steps.step import Cost, Filter, Step
 from common.errors import InvalidProcessing
 from common.formats import Size
