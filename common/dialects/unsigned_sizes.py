@@ -12,7 +12,7 @@ from itertools import takewhile
 from common.dialects import Original
 from common.dialects.unsigned_steps import SIZING, signed_only
 from common.domain.processing import Processing
-from common.domain.step_arguments import MAX_SIDE
+from common.domain.step_arguments import MAX_SIDE, whole_pixels
 from common.domain.steps import Crop, Fit, Margin, Pad, Resize, Rotate, Step, Text, Trim
 from common.domain.steps.plugin import PluginStep
 from common.errors import SignatureNeeded
@@ -152,7 +152,7 @@ def _after_trim(steps: tuple[Step, ...], size: Size, original: Size, widths: tup
 
 def _shrunk(steps: tuple[Step, ...], size: Size, scale: Fraction) -> list[Step]:
     def side(length: int) -> int:
-        return min(_side(length * scale), MAX_SIDE)
+        return min(whole_pixels(length * scale), MAX_SIDE)
 
     shrunk: list[Step] = []
     for step in steps:
@@ -160,9 +160,7 @@ def _shrunk(steps: tuple[Step, ...], size: Size, scale: Fraction) -> list[Step]:
             case Resize(width=width, height=height):
                 shrunk.append(replace(step, width=width and side(width), height=height and side(height), down=True))
             case Crop():
-                width, height = min(side(step.width), size[0]), min(side(step.height), size[1])
-                x, y = min(round(step.x * scale), size[0] - width), min(round(step.y * scale), size[1] - height)
-                shrunk.append(Crop(width=width, height=height, x=x, y=y))
+                shrunk.append(_crop(step, size, (side(step.width), side(step.height)), scale))
             case Pad():
                 shrunk.append(_canvas(step, size, (side(step.width), side(step.height))))
             case Margin():
@@ -199,14 +197,12 @@ def _tightened(processing: Processing, original: Size) -> list[Step]:
         # A later crop or resize counts on the size that was asked for.
         is_needed = any(isinstance(later, Crop | Resize) for later in processing.steps[index:])
         is_too_large = step.adds_alpha and _canvas_scale(_fractions(after), original) < back
-        steps.append(_tight(step, before, after) if is_too_large and not is_needed else step)
-        before = steps[-1].size_after(before)
+        if is_too_large and not is_needed:
+            scale = max(Fraction(before[0], after[0]), Fraction(before[1], after[1]))
+            step = _canvas(step, before, (whole_pixels(after[0] * scale), whole_pixels(after[1] * scale)))
+        steps.append(step)
+        before = step.size_after(before)
     return steps
-
-
-def _tight(step: Step, picture: Size, canvas: Size) -> Step:
-    scale = max(Fraction(picture[0], canvas[0]), Fraction(picture[1], canvas[1]))
-    return _canvas(step, picture, (_side(canvas[0] * scale), _side(canvas[1] * scale)))
 
 
 def _stages(steps: list[Step], size: Size) -> list[list[Step]]:
@@ -261,21 +257,26 @@ def _scaled(stage: list[Step], exact: list[Exact], size: Size, scale: Fraction) 
     """Returns the steps with all their lengths scaled, for a picture that has this size before them."""
     steps: list[Step] = []
     for step, unscaled in zip(stage, exact, strict=True):
-        width, height = _side(unscaled[0] * scale), _side(unscaled[1] * scale)
+        width, height = whole_pixels(unscaled[0] * scale), whole_pixels(unscaled[1] * scale)
         match step:
             case Resize():
                 fit = Fit.FILL if step.fit is Fit.FILL else Fit.STRETCH
                 steps.append(replace(step, width=width, height=height, fit=fit, down=False))
             case Crop():
-                width, height = min(width, size[0]), min(height, size[1])
-                x, y = min(round(step.x * scale), size[0] - width), min(round(step.y * scale), size[1] - height)
-                steps.append(Crop(width=width, height=height, x=x, y=y))
+                steps.append(_crop(step, size, (width, height), scale))
             case Text():
                 steps.append(step.scaled(scale))
             case _:
                 steps.append(_canvas(step, size, (width, height)))
         size = steps[-1].size_after(size)
     return steps
+
+
+def _crop(step: Crop, picture: Size, part: Size, scale: Fraction) -> Crop:
+    """Returns the crop for another size of the part, at its scaled position and within the picture."""
+    width, height = min(part[0], picture[0]), min(part[1], picture[1])
+    x, y = min(round(step.x * scale), picture[0] - width), min(round(step.y * scale), picture[1] - height)
+    return Crop(width=width, height=height, x=x, y=y)
 
 
 def _canvas(step: Step, picture: Size, canvas: Size) -> Step:
@@ -303,8 +304,3 @@ def _size_after(steps: Sequence[Step], size: Size) -> Size:
 
 def _fractions(size: Size) -> Exact:
     return Fraction(size[0]), Fraction(size[1])
-
-
-def _side(length: Fraction) -> int:
-    """Rounds half up, as a resize does."""
-    return max(1, int(length + Fraction(1, 2)))

@@ -30,18 +30,13 @@ def check_unsigned(options: UrlOptions, allowed: Collection[str] = ()) -> None:
     """Raises SignatureNeeded, which names what needs a signature. It needs no picture, so a refused request fetches none.
 
     `allowed`: the source's `unsigned`."""
-    if names := needing_signature(options, allowed):
-        raise SignatureNeeded(names)
-
-
-def needing_signature(options: UrlOptions, allowed: Collection[str] = ()) -> list[str]:
-    """Returns the options or steps that an unsigned request may not have."""
     names = [name for name in options.signed_only if not _is_allowed(name, allowed)]
     if not (names or options.is_preset or options.is_checked):
         # The steps may fit the real picture, and are checked then.
         with suppress(InvalidProcessing, InvalidParameter):
             names = signed_only(options.processing(_SAMPLE), allowed)
-    return names
+    if names:
+        raise SignatureNeeded(names)
 
 
 def signed_only(processing: Processing, allowed: Collection[str]) -> list[str]:

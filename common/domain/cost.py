@@ -105,7 +105,7 @@ def _milliseconds(processing: Processing, given: Format, size: Size, frames: int
     processing = _estimated(processing.applied_to(given), size)
     if given.is_drawn:
         framing, processing = processing.split_at_drawing()
-        size = [size, *(after for _, after in framing.sizes(size))][-1]  # it is drawn at that size
+        size = framing.size_after(size)  # it is drawn at that size
     milliseconds: dict[str, float] = defaultdict(float)
     decoding = milliseconds[_FIRST_DECODING] = DECODING * _weight(size)
     for step, size_after in processing.sizes(size):

@@ -10,7 +10,7 @@ from itertools import takewhile
 from uuid import UUID
 
 from common.domain.encoder_effort import Effort
-from common.domain.step_arguments import code_quoted, readable, words_of
+from common.domain.step_arguments import code_quoted, printable, readable, words_of
 from common.domain.steps import (
     STEPS,
     Brightness,
@@ -140,6 +140,10 @@ class Processing:
                 raise InvalidProcessing(f"{step.canonical}: {error.detail}") from None
             yield step, possible[0]
 
+    def size_after(self, size: Size) -> Size:
+        """Returns the last of `sizes`."""
+        return [size, *(after for _, after in self.sizes(size))][-1]
+
     def output_format(self, given: Format) -> Format:
         return self.format or given.traits.default_output or given
 
@@ -198,7 +202,7 @@ def parse(text: str | None, *, keeps_unknown: bool = False) -> Processing:
         try:
             found = _with_step(found, part, parts[: number - 1], keeps_unknown=keeps_unknown)
         except InvalidProcessing as error:
-            raise InvalidProcessing(f"{_shown(readable(part)) or f'step {number}'}: {error.detail}") from None
+            raise InvalidProcessing(f"{printable(readable(part).strip(), 100) or f'step {number}'}: {error.detail}") from None
     if found.format is Format.SVG and found != Processing(format=Format.SVG):
         raise InvalidProcessing("format:svg: gives the cleaned file, and takes no other step. Leave them out, or use format:png.")
     if len(marks := found.marks) > MAX_MARKS:
@@ -215,10 +219,6 @@ def parse(text: str | None, *, keeps_unknown: bool = False) -> Processing:
     if any(isinstance(step, PluginStep) for step in found.steps) and len(counted.canonical) > found.max_text - _OUTPUT_TEXT:
         raise InvalidProcessing("With the defaults of its steps, the processing is too long. Leave some steps out.")
     return found
-
-
-def _shown(text: str) -> str:
-    return "".join(char if char.isprintable() else "?" for char in text.strip()[:100])
 
 
 def _with_step(found: Processing, text: str, before: list[str], *, keeps_unknown: bool) -> Processing:
@@ -251,8 +251,8 @@ def resolve(text: str | None, presets: Mapping[str, Processing], *, presets_only
         # The names of two presets may differ in their case alone.
         meant = [text[1:]] if text[1:] in presets else [name for name in presets if name.lower() == text[1:].lower()]
         if len(meant) != 1:
-            raise InvalidProcessing(f"{_shown(text)}: unknown preset; the presets are: {names}.")
+            raise InvalidProcessing(f"{printable(text, 100)}: unknown preset; the presets are: {names}.")
         return presets[meant[0]]
     if text and presets_only:
-        raise InvalidProcessing(f"{_shown(text)}: only presets are allowed here: {names}.")
+        raise InvalidProcessing(f"{printable(text, 100)}: only presets are allowed here: {names}.")
     return parse(text)

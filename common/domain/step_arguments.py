@@ -10,6 +10,7 @@ import re
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from contextlib import suppress
 from decimal import Decimal
+from fractions import Fraction
 from uuid import UUID
 
 from common.errors import InvalidProcessing
@@ -73,6 +74,11 @@ def read_pixels(arguments: list[str], what: str, minimum: int, maximum: int) -> 
     return [within(int(argument), what, minimum, maximum) for argument in arguments]
 
 
+def four_sides(given: list[int]) -> tuple[int, ...]:
+    """Completes one to four margins or radii as CSS does."""
+    return (*given, given[1]) if len(given) == 3 else tuple(given * (4 // len(given)))
+
+
 def read_decimal(text: str, what: str, minimum: str, maximum: str) -> Decimal:
     """A sign is allowed if `minimum` has one."""
     digits = text[1:] if minimum.startswith("-") and text.startswith(("-", "+")) else text
@@ -113,6 +119,16 @@ def plain(number: Decimal) -> str:
     """Returns the number without an exponent, a plus sign or trailing zeros."""
     text = f"{number or Decimal(0):f}"  # -0 is 0
     return text.rstrip("0").rstrip(".") if "." in text else text
+
+
+def whole_pixels(length: Fraction) -> int:
+    """Returns a side after scaling: rounded half up, and at least 1."""
+    return max(1, int(length + Fraction(1, 2)))
+
+
+def printable(text: str, max_characters: int = 40) -> str:
+    """Returns the start of a client's text, for a message."""
+    return "".join(char if char.isprintable() else "?" for char in text[:max_characters])
 
 
 def coded(text: str) -> str:

@@ -148,7 +148,7 @@ class _Items:
             columns=columns,
             part=part,
             orientation=orientation,
-            code_points=self._colours(item, items[0])[1],
+            code_points=colours(self._properties[item] + self._properties[items[0]])[1],
         )
 
     def _tile(self, item: int, size: Size) -> Tile:
@@ -187,10 +187,6 @@ class _Items:
 
     def _shown(self, item: int, size: Size) -> tuple[Box, int]:
         return shown(self._properties.get(item, []), size)
-
-    def _colours(self, item: int, tile: int) -> tuple[bytes | None, bytes | None]:
-        """Returns the picture's own profile and code points, or else its tiles'."""
-        return colours([*self._properties.get(item, ()), *self._properties.get(tile, ())])
 
     def _alphas(self, pictures: set[int]) -> list[int]:
         """Returns the items that are the transparency of any of these."""

@@ -42,7 +42,7 @@ async def describe_picture(
         ).placeholder
 
     def result_size() -> Size:
-        return [original.size, *(size for _, size in request.processing(original).sizes(original.size))][-1]
+        return request.processing(original).size_after(original.size)
 
     facts = Facts(
         kind=original.kind,

@@ -8,7 +8,7 @@ from functools import partial
 from common.dialects import Original, UrlOptions
 from common.dialects.cloudinary.effects import read_effects
 from common.dialects.cloudinary.layers import Caption, layer_path, read_layer
-from common.dialects.cloudinary.parameters import Parameters, checked_number, printable
+from common.dialects.cloudinary.parameters import Parameters, checked_number
 from common.dialects.cloudinary.sizing import Sizing, read_sizing
 from common.dialects.cloudinary.url import Url, delivery_path, is_signed, split
 from common.dialects.imgix import merged
@@ -17,6 +17,7 @@ from common.dialects.watermarks import Mark
 from common.domain import processing as grammar
 from common.domain.processing import MAX_STEPS, Processing
 from common.domain.source import Source
+from common.domain.step_arguments import printable
 from common.domain.steps import Crop, Fit, Margin, Pad, Resize, Step, Trim
 from common.domain.steps.output import MAX_PAGE
 from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded, UnsupportedOptions
@@ -56,15 +57,11 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
         raise UnsupportedOptions([*dict.fromkeys(reading.unsupported)])
     picks_format = (named_format or "").partition(":")[0] == "auto"
     output = merged(reading.output, Processing(quality=_quality(quality), first_frame=bool(page)))
-    output = replace(
-        output,
-        format=None
-        if picks_format
-        else _format("f", named_format)
-        if named_format
-        else output.format or _format("", url.extension),
-        page=round(checked_number("pg", page, 1, MAX_PAGE)) if page else output.page,
-    )
+    if named_format:
+        kind = None if picks_format else _format("f", named_format)
+    else:
+        kind = output.format or _format("", url.extension)
+    output = replace(output, format=kind, page=round(checked_number("pg", page, 1, MAX_PAGE)) if page else output.page)
     is_preset = reading.preset_count == 1 and not (reading.adds_to_preset or as_stored)
     make = partial(_processing, tuple(reading.actions), output, bool(named_format or reading.output.format))
     return UrlOptions(
@@ -161,8 +158,8 @@ def _processing(actions: Sequence[Action], output: Processing, names_format: boo
         if isinstance(action, Step):
             steps = [action]
         else:
-            sizes = [original.size, *(size for _, size in processing.applied_to(original.kind).sizes(original.size))]
-            steps = action.steps(sizes[-1], None if processing.steps else original.focus)
+            size = processing.applied_to(original.kind).size_after(original.size)
+            steps = action.steps(size, None if processing.steps else original.focus)
         processing = replace(processing, steps=(*processing.steps, *steps))
     # Workers parse the text, with a format that may be picked later, and with a resize that the bounds may add.
     text = replace(processing, format=Format.AVIF).canonical
@@ -177,7 +174,7 @@ def _in_writable_format(processing: Processing, original: Original) -> Processin
     kind = original.kind
     if not kind.is_written or processing.output_format(kind) is not kind:
         return processing
-    size = [original.size, *(size for _, size in processing.sizes(original.size))][-1]
+    size = processing.size_after(original.size)
     max_pixels = (processing.output_frames(kind, original.frames) > 1 and kind.traits.max_moving_pixels) or kind.max_pixels
     if max(size) <= kind.max_side and size[0] * size[1] <= max_pixels:
         return processing

@@ -4,7 +4,7 @@ from fractions import Fraction
 
 from common.dialects.cloudinary.parameters import Parameters, checked_number, rgba
 from common.dialects.values import number_in, thousandths
-from common.domain.step_arguments import MAX_SIDE
+from common.domain.step_arguments import MAX_SIDE, four_sides
 from common.domain.steps import (
     Blur,
     Brightness,
@@ -79,10 +79,8 @@ def _effect(given: Parameters) -> list[Step]:
 
 
 def _corners(text: str, dpr: Fraction) -> list[Step]:
-    """Two or three radii are completed as in CSS."""
     if not text:
         return []
     words = [str(MAX_SIDE)] if text == "max" else text.split(":", 3)
     radii = [min(round(checked_number("r", word, 0, MAX_SIDE) * dpr), MAX_SIDE) for word in words]
-    radii = [*radii, radii[1]] if len(radii) == 3 else radii * (4 // len(radii))
-    return [Corners(radii=tuple(radii))] if any(radii) else []
+    return [Corners(radii=four_sides(radii))] if any(radii) else []

@@ -9,7 +9,7 @@ from fractions import Fraction
 
 from common.dialects.colour_names import NAMED_COLOURS
 from common.dialects.values import Length, number_in
-from common.domain.step_arguments import MAX_SIDE
+from common.domain.step_arguments import MAX_SIDE, printable
 from common.errors import InvalidParameter
 
 _PARAMETER = re.compile(
@@ -110,7 +110,3 @@ def rgba(name: str, text: str) -> str:
     if not (found := _COLOUR.fullmatch("0000" if text in ("transparent", "none") else NAMED_COLOURS.get(text, text))):
         raise InvalidParameter(name, "takes a colour's name, or rgb: and 3, 4, 6 or 8 hexadecimal digits, as in rgb:ff8800")
     return (found[1] if len(found[1]) > 4 else "".join(digit * 2 for digit in found[1])).ljust(8, "f")
-
-
-def printable(name: str) -> str:
-    return "".join(char if char.isprintable() else "?" for char in name[:40])

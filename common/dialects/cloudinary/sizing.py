@@ -6,7 +6,7 @@ from fractions import Fraction
 
 from common.dialects.cloudinary.parameters import Parameters
 from common.dialects.values import Length, number_in, thousandths
-from common.domain.step_arguments import CENTER, MAX_SIDE, POSITIONS, Point
+from common.domain.step_arguments import CENTER, MAX_SIDE, POSITIONS, Point, whole_pixels
 from common.domain.steps import Crop, Fit, Pad, Resize, Step
 from common.domain.steps.geometry import DEFAULT_ZOOM
 from common.errors import InvalidParameter, UnsupportedOptions
@@ -89,7 +89,7 @@ class Sizing:
             width = width or (height * self.ratio if height else around(Fraction(size[0]), size[1] * self.ratio))
             height = width / self.ratio
         scale = min(Fraction(1), MAX_SIDE / max(side for side in (width, height) if side))
-        width_pixels, height_pixels = (max(1, int(side * scale + Fraction(1, 2))) if side else None for side in (width, height))
+        width_pixels, height_pixels = (whole_pixels(side * scale) if side else None for side in (width, height))
         return width_pixels, height_pixels
 
     def _focus(self, size: Size, own: Point | None) -> Point | None:

@@ -20,6 +20,7 @@ from common.dialects.values import number_in
 from common.domain.encoder_effort import Effort
 from common.domain.link import parse_linked
 from common.domain.processing import MAX_STEPS, Processing, resolve
+from common.domain.step_arguments import printable
 from common.domain.steps import Step, Trim
 from common.domain.steps.output import MAX_PAGE
 from common.domain.steps.plugin import PluginStep
@@ -108,7 +109,7 @@ def _processing(
     if original.kind.is_drawn:
         before = Processing(steps=before).applied_to(original.kind).steps
         layout = replace(layout, fit=_ENLARGING_FITS.get(layout.fit, layout.fit))
-    size = [original.size, *(size for _, size in Processing(steps=before).sizes(original.size))][-1]
+    size = Processing(steps=before).size_after(original.size)
     processing = replace(output, steps=(*before, *steps_for(layout, size, None if before else original.focus), *after))
     # Workers parse the text, with a format that may be picked later.
     text = replace(processing, format=Format.AVIF).canonical if before or after else ""
@@ -128,7 +129,7 @@ def _refuse_unsupported(given: Mapping[str, str]) -> None:
             case "frame", frames if re.fullmatch("[0-9,-]+", frames) and number_in(frames) not in (0, 1):
                 names.append("frame other than 1")
             case _ if is_refused(name, value):
-                names.append("".join(char if char.isprintable() else "?" for char in name[:40]))
+                names.append(printable(name))
     if names:
         raise UnsupportedOptions(names)
 

@@ -25,8 +25,10 @@ _USUAL_RADIUS = Length(Fraction(1, 5), is_relative=True)
 
 def read_layout(given: Query, edges: Edges, face_zoom: Decimal | None, ignored: list[str]) -> Layout:
     """Adds to `ignored` what is only approximated."""
-    fit, crops = _fit(given, ignored), _known_words(given, "crop", _CROPS, ignored)
-    fit = _NEAREST_FITS.get(fit, fit)
+    # A second word is imgix's fallback for `facearea`.
+    fit, *_ = _known_words(given, "fit", (*_FITS, *_NEAREST_FITS), ignored) or ["clip"]
+    ignored += ["fit=clamp"] if fit == "clamp" else []
+    fit, crops = _NEAREST_FITS.get(fit, fit), _known_words(given, "crop", _CROPS, ignored)
     ratio, zoom = _ratio(given), given.number("fp-z", 0, 100, "2") or Fraction(1)
     return Layout(
         rect=_rect(given),
@@ -56,13 +58,6 @@ def read_face_zoom(given: Query) -> Decimal | None:
         return None
     # No value is refused: a page gets its picture with the nearest zoom.
     return thousandths(min(max(number_in(given.text("facepad").lower()) or Fraction(1), Fraction(1)), Fraction(10)))
-
-
-def _fit(given: Query, ignored: list[str]) -> str:
-    """A second word is imgix's fallback for `facearea`."""
-    words = _known_words(given, "fit", (*_FITS, *_NEAREST_FITS), ignored) or ["clip"]
-    ignored += ["fit=clamp"] if words[0] == "clamp" else []
-    return words[0]
 
 
 def _known_words(given: Query, name: str, known: Collection[str], ignored: list[str]) -> list[str]:
@@ -170,11 +165,9 @@ def _trim(given: Query) -> Trim | None:
     if kind not in ("auto", "color"):
         return None
     given.text("trim")
-    return (
-        Trim.parse([])
-        if kind == "auto"
-        else Trim(amount=thousandths(min(_number(given, "trim-tol") or Fraction(0), Fraction(255))))
-    )
+    if kind == "auto":
+        return Trim.parse([])
+    return Trim(amount=thousandths(min(_number(given, "trim-tol") or Fraction(0), Fraction(255))))
 
 
 def _number(given: Query, name: str) -> Fraction | None:

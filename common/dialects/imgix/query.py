@@ -47,6 +47,11 @@ class Query:
         keeps_mark = unsigned is not None and bool(usual.get("mark") or usual.get("m"))
         self.rest = usual | {name: value for name, value in self.rest.items() if not (keeps_mark and is_of_mark(name))}
 
+    @property
+    def dpr(self) -> Fraction:
+        """Leaves the parameter in `rest`. The layout reads it later, and refuses a wrong one."""
+        return number_in(self.rest.get("dpr", "").lower()) or Fraction(1)
+
     def text(self, name: str) -> str:
         return self.rest.pop(name, "")
 

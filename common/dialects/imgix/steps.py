@@ -9,12 +9,11 @@ from fractions import Fraction
 from typing import NamedTuple
 
 from common.dialects.values import Length, thousandths
-from common.domain.step_arguments import CENTER, MAX_SIDE, Point
+from common.domain.step_arguments import CENTER, MAX_SIDE, Point, whole_pixels
 from common.domain.steps import Corners, Crop, Fit, Margin, Pad, Resize, Rotate, Step, Trim
 from common.formats import Size
 
 CUTS, PADS, NEVER_ENLARGES = ("crop", "min"), ("fill", "fillmax"), ("max", "min", "fillmax")
-_HALF = Fraction(1, 2)
 
 
 class Span(NamedTuple):
@@ -25,7 +24,7 @@ class Span(NamedTuple):
 
     def within(self, side: int) -> tuple[int, int]:
         """Returns the start and the length in pixels, moved inside the side."""
-        length = min(_pixels(self.length.of(side)), side)
+        length = min(whole_pixels(self.length.of(side)), side)
         start = self.start.of(side) if isinstance(self.start, Length) else self.start * (side - length)
         return min(max(int(start), 0), side - length), length
 
@@ -133,7 +132,7 @@ def _box(layout: Layout, size: Size) -> tuple[int | None, int | None]:
         else:
             width = (max if layout.fit in PADS else min)(Fraction(size[0]), size[1] * ratio)
         height = width / ratio
-    pixels = _pixels(width) if width else None, _pixels(height) if height else None
+    pixels = whole_pixels(width) if width else None, whole_pixels(height) if height else None
     if layout.fit == "fillmax" and not all(pixels) and ((pixels[0] or 0) > size[0] or (pixels[1] or 0) > size[1]):
         return Resize(width=pixels[0], height=pixels[1]).size_after(size)
     return pixels
@@ -145,7 +144,9 @@ def _capped(layout: Layout, size: Size, box: tuple[int | None, int | None]) -> t
         return box
     whole = Resize(width=box[0], height=box[1], fit=Fit.FILL).size_after(size) if any(box) else size
     limits = layout.edges.max_width, layout.edges.max_height
-    width, height = (min(side, _pixels(limit * layout.dpr)) if limit else side for side, limit in zip(whole, limits, strict=True))
+    width, height = (
+        min(side, whole_pixels(limit * layout.dpr)) if limit else side for side, limit in zip(whole, limits, strict=True)
+    )
     return box if (width, height) == whole else (width, height)
 
 
@@ -180,7 +181,3 @@ def _focus_in(crop: Crop, size: Size, focus: Point) -> Point:
     """Returns where a point of the picture lies in a part of it, or the nearest point there."""
     x, y = (Fraction(focus[0]) * size[0] - crop.x) / crop.width, (Fraction(focus[1]) * size[1] - crop.y) / crop.height
     return thousandths(min(max(x, Fraction(0)), Fraction(1))), thousandths(min(max(y, Fraction(0)), Fraction(1)))
-
-
-def _pixels(length: Fraction) -> int:
-    return max(1, int(length + _HALF))

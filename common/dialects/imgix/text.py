@@ -3,7 +3,7 @@
 from fractions import Fraction
 
 from common.dialects.imgix.query import Query
-from common.dialects.values import number_in, thousandths
+from common.dialects.values import thousandths
 from common.domain.step_arguments import MAX_SIDE, coded
 from common.domain.steps import Text
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
@@ -21,11 +21,9 @@ def read_text_steps(given: Query) -> tuple[Text, ...]:
         return ()
     if text == "\N{REPLACEMENT CHARACTER}":
         raise InvalidParameter("txt", "takes UTF-8, and txt64 takes UTF-8 in base64url")
-    # The layout reads `dpr` later, and refuses a wrong one.
-    dpr = number_in(given.rest.get("dpr", "").lower()) or Fraction(1)
 
     def pixels(length: Fraction, least: int = 1) -> str:
-        return str(thousandths(min(max(length * dpr, Fraction(least)), Fraction(MAX_SIDE))))
+        return str(thousandths(min(max(length * given.dpr, Fraction(least)), Fraction(MAX_SIDE))))
 
     pad = given.number("txt-pad", 0, MAX_SIDE, "20")
     options = [

@@ -5,7 +5,6 @@ from fractions import Fraction
 from urllib.parse import quote
 
 from common.dialects.imgix.query import Query
-from common.dialects.values import number_in
 from common.dialects.watermarks import Mark
 from common.domain.steps.placement import MAX_MARK_SIDE, Align, Extent, Place, Placement
 from common.errors import InvalidParameter
@@ -35,7 +34,7 @@ def read_marks(given: Query) -> tuple[Mark, ...]:
         width, height, own_width, own_height = Extent.percent(float(scale)), _WHOLE, 0, 0
     has_size = bool(scale or width.number or height.number or own_width or own_height)
     down = given.choice("mark-fit", ("clip", "max")) == "max" or not has_size
-    alpha, dpr = given.number("mark-alpha", 0, 100, "50"), _dpr(given)
+    alpha, dpr = given.number("mark-alpha", 0, 100, "50"), float(given.dpr)
     mark = Mark(
         address=quote(address.lstrip("/"), safe="/:?@[]!$&'()*+,;=%", errors="replace"),
         is_path=is_path,
@@ -45,11 +44,6 @@ def read_marks(given: Query) -> tuple[Mark, ...]:
         dpr=lambda _: dpr,
     )
     return (mark,)
-
-
-def _dpr(given: Query) -> float:
-    """The layout reads `dpr` later, and refuses a wrong one."""
-    return float(number_in(given.rest.get("dpr", "").lower()) or 1)
 
 
 def _places(given: Query) -> list[Place]:

@@ -78,9 +78,7 @@ def parse(path: str, config: Config, *, unsigned: Collection[str] | None = None)
     """Reads the path that follows the signature, with its leading slash. Raises InvalidParameter.
 
     `unsigned`: the source's, if the URL has no signature."""
-    if len(path) > MAX_PATH:
-        raise InvalidParameter("path", f"may have {MAX_PATH} characters")
-    segments = _restored(path).removeprefix("/").split("/")
+    segments = _segments(path)
     given, rest = _options_and_address(segments, config.named_presets, only_presets=config.only_presets)
     is_encrypted = rest[:1] == ["enc"]
     address, extension = (b"", "") if is_encrypted else _address_and_extension(rest)
@@ -113,9 +111,7 @@ def parse(path: str, config: Config, *, unsigned: Collection[str] | None = None)
 
 def parse_info(path: str, config: Config, *, unsigned: Collection[str] | None = None) -> UrlOptions:
     """Reads the path that follows `/info/` and the signature, as `parse` reads a picture's."""
-    if len(path) > MAX_PATH:
-        raise InvalidParameter("path", f"may have {MAX_PATH} characters")
-    segments = _restored(path).removeprefix("/").split("/")
+    segments = _segments(path)
     given = [*takewhile(lambda segment: ":" in segment, segments)]
     info, rest = read_info(given), segments[len(given) :]
     if rest[:1] == ["enc"]:
@@ -140,6 +136,12 @@ def _auto_formats(named: Format | None, config: Config) -> frozenset[Format]:
         # Negotiation falls back only to these formats, so other clients wouldn't get any other named one.
         offered = {Format.WEBP: config.enforce_webp and named in (Format.JPEG, Format.PNG, Format.GIF)}
     return frozenset(kind for kind, is_on in offered.items() if is_on)
+
+
+def _segments(path: str) -> list[str]:
+    if len(path) > MAX_PATH:
+        raise InvalidParameter("path", f"may have {MAX_PATH} characters")
+    return _restored(path).removeprefix("/").split("/")
 
 
 def _restored(path: str) -> str:
@@ -181,20 +183,16 @@ def _options_and_address(segments: list[str], presets: Container[str], *, only_p
     """Returns the options, each as `name:argument…`, and the segments of the address.
 
     A path has one of three forms: options, presets alone, or version 2's `/fit/WIDTH/HEIGHT/GRAVITY/ENLARGE/`."""
-    if only_presets:
-        return [f"preset:{segments[0]}"], segments[1:]
-    if len(segments) > 5 and segments[0] in _BASIC_TYPES and segments[1].isdecimal() and segments[2].isdecimal():
-        return _basic_options(*segments[:5]), segments[5:]
-    if _begins_with_presets(segments, presets):
+    is_basic = len(segments) > 5 and segments[0] in _BASIC_TYPES and segments[1].isdecimal() and segments[2].isdecimal()
+    if is_basic and not only_presets:
+        kind, width, height, gravity, enlarge, *address = segments
+        # Version 2's type `crop` cuts without scaling.
+        size = f"crop:{width}:{height}" if kind == "crop" else f"resize:{kind}:{width}:{height}"
+        return [size, f"gravity:{gravity}", f"enlarge:{enlarge}"], address
+    if only_presets or _begins_with_presets(segments, presets):
         return [f"preset:{segments[0]}"], segments[1:]
     count = next((at for at, segment in enumerate(segments) if ":" not in segment), len(segments))
     return segments[:count], segments[count:]
-
-
-def _basic_options(kind: str, width: str, height: str, gravity: str, enlarge: str) -> list[str]:
-    # Version 2's type `crop` cuts without scaling.
-    size = f"crop:{width}:{height}" if kind == "crop" else f"resize:{kind}:{width}:{height}"
-    return [size, f"gravity:{gravity}", f"enlarge:{enlarge}"]
 
 
 def _begins_with_presets(segments: list[str], presets: Container[str]) -> bool:

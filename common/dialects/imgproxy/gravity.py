@@ -61,15 +61,9 @@ class Axis:
         return max(0, min(start, free))
 
     def reversed(self) -> "Axis":
-        match self.anchor:
-            case Anchor.START:
-                return Axis(Anchor.END, self.offset)
-            case Anchor.MIDDLE:
-                return Axis(Anchor.MIDDLE, -self.offset)
-            case Anchor.END:
-                return Axis(Anchor.START, self.offset)
-            case Anchor.POINT:
-                return Axis(Anchor.POINT, 1 - self.offset)
+        if self.anchor in (Anchor.START, Anchor.END):
+            return Axis(Anchor.END if self.anchor is Anchor.START else Anchor.START, self.offset)
+        return Axis(self.anchor, 1 - self.offset if self.anchor is Anchor.POINT else -self.offset)
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from common.dialects.imgproxy.gravity import ANCHORS, Axis, Gravity
 from common.dialects.imgproxy.option_syntax import LARGEST, colour, factor, flag, from_base64, number, padded, whole
 from common.dialects.imgproxy.options import Options
 from common.dialects.imgproxy.watermark import read_mark
+from common.domain.step_arguments import printable
 from common.domain.steps.output import MAX_PAGE
 from common.errors import InvalidParameter
 from common.formats import OUTPUTS, Format
@@ -82,15 +83,11 @@ def read_presets(lines: Iterable[str]) -> Presets:
 def _option(segment: str) -> Option:
     name, *arguments = segment.split(":")
     if name not in names.LONG_NAMES:
-        raise InvalidParameter(_shown(name) or "option", "is not an option of imgproxy")
+        raise InvalidParameter(printable(name, 50) or "option", "is not an option of imgproxy")
     # imgproxy's documentation gives `co` to both contrast and crop_objects. Only the latter takes more than a number.
     if name == "co" and (len(arguments) > 1 or "".join(arguments)[:1].isalpha()):
         return "crop_objects", arguments
     return names.LONG_NAMES[name], arguments
-
-
-def _shown(text: str) -> str:
-    return "".join(char if char.isprintable() else "?" for char in text[:50])
 
 
 def _applied(options: Options, given: Sequence[Option], presets: Presets, skipped: Collection[str]) -> Options:
@@ -116,7 +113,7 @@ def _expanded(given: Sequence[Option], presets: Presets, within: tuple[str, ...]
             continue
         for preset in arguments:
             if preset not in presets:
-                raise InvalidParameter("preset", f"{_shown(preset)!r} is not in IMGPROXY_PRESETS")
+                raise InvalidParameter("preset", f"{printable(preset, 50)!r} is not in IMGPROXY_PRESETS")
             yield name, [preset]
             if preset not in within:
                 yield from _expanded(presets[preset], presets, (*within, preset))

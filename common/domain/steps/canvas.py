@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Self
 
-from common.domain.step_arguments import CENTER, MAX_SIDE, Point, position_text, read_box, read_pixels, read_position
+from common.domain.step_arguments import CENTER, MAX_SIDE, Point, four_sides, position_text, read_box, read_pixels, read_position
 from common.domain.steps.step import Cost, Step
 from common.errors import InvalidProcessing
 from common.formats import Size
@@ -67,18 +67,13 @@ class Margin(Step):
 
     @classmethod
     def parse(cls, arguments: list[str]) -> Self:
-        match read_pixels(arguments, "a margin", 0, MAX_SIDE):
-            case [every]:
-                return cls(top=every, right=every, bottom=every, left=every)
-            case [top, right]:
-                return cls(top=top, right=right, bottom=top, left=right)
-            case [top, right, bottom]:
-                return cls(top=top, right=right, bottom=bottom, left=right)
-            case [top, right, bottom, left]:
-                return cls(top=top, right=right, bottom=bottom, left=left)
-        raise InvalidProcessing(
-            "takes pixels for all sides, or for top, right, bottom and left, as in margin:10 or margin:0:5:20:5."
-        )
+        sides = read_pixels(arguments, "a margin", 0, MAX_SIDE)
+        if not 1 <= len(sides) <= 4:
+            raise InvalidProcessing(
+                "takes pixels for all sides, or for top, right, bottom and left, as in margin:10 or margin:0:5:20:5."
+            )
+        top, right, bottom, left = four_sides(sides)
+        return cls(top=top, right=right, bottom=bottom, left=left)
 
     @property
     def canonical(self) -> str:
@@ -111,7 +106,7 @@ class Corners(Step):
             raise InvalidProcessing(
                 "takes one radius in pixels, or four from the top left on, as in corners:20 or corners:20:20:0:0."
             )
-        return cls(radii=tuple(radii * (4 // len(radii))))
+        return cls(radii=four_sides(radii))
 
     @property
     def canonical(self) -> str:

@@ -7,7 +7,18 @@ from enum import StrEnum
 from fractions import Fraction
 from typing import Self
 
-from common.domain.step_arguments import CENTER, MAX_SIDE, Point, plain, position_text, read_box, read_decimal, read_focus, within
+from common.domain.step_arguments import (
+    CENTER,
+    MAX_SIDE,
+    Point,
+    plain,
+    position_text,
+    read_box,
+    read_decimal,
+    read_focus,
+    whole_pixels,
+    within,
+)
 from common.domain.steps.step import Cost, Filter, Step
 from common.errors import InvalidProcessing
 from common.formats import Size
@@ -93,7 +104,9 @@ class Resize(Step):
         width, height = size
         if self.width is None or self.height is None:
             scale = Fraction(self.width, width) if self.width else Fraction(self.height or 1, height)
-            return size if self.down and scale >= 1 else (self.width or _side(width, scale), self.height or _side(height, scale))
+            if self.down and scale >= 1:
+                return size
+            return self.width or whole_pixels(width * scale), self.height or whole_pixels(height * scale)
         if self.fit is Fit.STRETCH:
             return (min(self.width, width), min(self.height, height)) if self.down else (self.width, self.height)
         across, upward = Fraction(self.width, width), Fraction(self.height, height)
@@ -101,11 +114,11 @@ class Resize(Step):
             scale = min(across, upward)
             if self.down and scale >= 1:
                 return size
-            return (self.width, _side(height, scale)) if across <= upward else (_side(width, scale), self.height)
+            return (self.width, whole_pixels(height * scale)) if across <= upward else (whole_pixels(width * scale), self.height)
         if self.down and max(across, upward) > 1:
             # The largest part of the picture that has the box's shape.
             part = 1 / max(across, upward)
-            return min(width, _side(self.width, part)), min(height, _side(self.height, part))
+            return min(width, whole_pixels(self.width * part)), min(height, whole_pixels(self.height * part))
         return self.width, self.height
 
     def size_between(self, before: Size, after: Size) -> Size:
@@ -211,8 +224,3 @@ class Mirror(Step):
     name = "mirror"
     examples = ("mirror",)
     works_on_gray = True
-
-
-def _side(length: int, scale: Fraction) -> int:
-    """Returns a side after scaling: rounded half up, and at least 1."""
-    return max(1, int(length * scale + Fraction(1, 2)))

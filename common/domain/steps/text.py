@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from fractions import Fraction
+from operator import attrgetter
 from typing import Any, NamedTuple, Self
 
 from common.domain.step_arguments import (
@@ -157,18 +158,14 @@ def _one_of(*choices: str) -> Callable[[str, str], str]:
     return read
 
 
-def _distance_text(distance: Distance) -> str:
-    return distance.canonical
-
-
 # What reads each option and what writes it, in the order of the canonical text.
 _OPTIONS: dict[str, tuple[Callable[[str, str], Any], Callable[[Any], str]]] = {
-    "size": (_distance, _distance_text),
+    "size": (_distance, attrgetter("canonical")),
     "color": (_colour, str),
     "background": (_colour, str),
     "at": (lambda word, name: read_position(word, "at="), position_text),
-    "pad": (_distance, _distance_text),
-    "width": (_distance, _distance_text),
+    "pad": (_distance, attrgetter("canonical")),
+    "width": (_distance, attrgetter("canonical")),
     "align": (_one_of("left", "center", "right"), str),
     "font": (_font, coded),
     "weight": (_one_of("normal", "bold"), str),
