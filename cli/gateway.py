@@ -20,8 +20,7 @@ from common.observability.log_output import configure_logging, log_loop_error
 from common.observability.telemetry import log
 from common.observability.tracing import exporting
 from common.runtime.connections import is_loopback
-from common.runtime.freed_memory import releasing_freed_memory
-from common.runtime.http_server import allow_open_files, copies_of, listen, measured_lag, server_config
+from common.runtime.http_server import allow_open_files, copies_of, listen, server_config, watching_process
 from common.runtime.plugins import load_plugins, plugin_names
 from common.usecases.guard_database import MAKE_KEY, DatabaseGuard
 from common.wiring import open_ports
@@ -118,7 +117,7 @@ class GatewayProcess:
         LimitedProtocol.max_memory_bytes = settings.max_connections_bytes
         sys.setswitchinterval(SWITCH_SECONDS)
         stopping = scope["state"]["stopping"] = asyncio.Event()
-        with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), measured_lag(), releasing_freed_memory():
+        with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), watching_process():
             async with open_ports(settings, shares_keys=True) as ports, applying_bucket_cors(settings, ports.blobs):
                 guard = DatabaseGuard(ports, has_development_key=settings.has_development_link_key, is_verified=self._is_verified)
                 app = self._app = create_app(settings, ports, stopping=stopping, guard=guard)

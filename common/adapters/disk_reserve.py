@@ -1,4 +1,4 @@
-"""Keeps room on the disk of an SQLite database. Without room, even a deletion or a revocation can't be written."""
+"""Keeps free space on the disk of an SQLite database. Without it, even a deletion or a revocation can't be written."""
 
 import shutil
 from collections.abc import Iterator
@@ -19,8 +19,9 @@ _DETAIL = "The server's disk is nearly full, so it stores no new pictures. Delet
 class ReservingBlobStore:
     """Wraps a BlobStore, and raises Full for an object that would use the disk's reserve.
 
-    Uploads and a source's copies and variants are refused first. They also leave room for a copy of the database, which a migration
-    or a backup on this disk needs. `is_on_disk`: if False, the objects are in a bucket, and only their rows take room."""
+    Uploads and a source's copies and variants are refused first. They also leave space for a copy of the database, which a
+    migration or a backup on this disk needs.
+    `is_on_disk`: if False, the objects are in a bucket, and only their rows take space."""
 
     def __init__(self, blobs: BlobStore, database: Path, *, is_on_disk: bool) -> None:
         self._blobs, self._database, self._is_on_disk = blobs, database, is_on_disk
@@ -49,7 +50,7 @@ class ReservingBlobStore:
 
     @contextmanager
     def _space_for(self, size_bytes: int, *, is_accepted: bool) -> Iterator[None]:
-        """Counts the object until it is written, so that concurrent writes don't share the same room."""
+        """Counts the object until it is written, so that concurrent writes don't share the same space."""
         size_bytes = size_bytes if self._is_on_disk else 0
         self._require(self._writing_bytes + size_bytes, is_accepted=is_accepted)
         self._writing_bytes += size_bytes

@@ -1,4 +1,4 @@
-"""Callers' request rates, counted by the library `limits`. `redis/limiter.py` describes the method."""
+"""Callers' request rates, counted by the library `limits`. `redis/rate_limiter.py` describes the method."""
 
 import asyncio
 import time

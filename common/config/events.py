@@ -20,8 +20,3 @@ class EventSettings(BaseModel, title="Events", defer_build=True):
         if not all(_HOST.fullmatch(host) for host in value):
             raise ValueError("must be names of hosts, separated by commas, as in localhost,hooks.internal")
         return [host.lower() for host in value]
-
-    @property
-    def private_hosts(self) -> frozenset[str]:
-        """WEBHOOK_HOSTS."""
-        return frozenset(self.webhook_hosts)

@@ -1,7 +1,4 @@
-"""Settings for the message broker.
-
-Settings for PostgreSQL and Redis.
-"""
+"""Settings for the message broker, PostgreSQL and Redis."""
 
 import re
 from typing import Annotated, Literal, Self

@@ -11,12 +11,7 @@ from pathlib import Path
 from typing import get_args
 
 from pydantic import SecretStr
-from pydantic_settings import (
-    BaseSettings,
-    EnvSettingsSource,
-    InitSettingsSource,
-    PydanticBaseSettingsSource,
-)
+from pydantic_settings import BaseSettings, EnvSettingsSource, InitSettingsSource, PydanticBaseSettingsSource
 
 from common.errors import WrongConfiguration
 
@@ -146,8 +141,12 @@ def config_file(settings_cls: type[BaseSettings], dotenv: PydanticBaseSettingsSo
         raise WrongConfiguration("CONFIG_FILE", f"there is no file {named}")
     if len(found) > 1:
         warn_once("config.yml is not read, because there is a config.yaml. Keep one of them.")
+    if not found:
+        return InitSettingsSource(settings_cls, init_kwargs={})
+    from common.config.yaml_file import read_yaml
+
     values: dict[str, object] = {}
-    for key, value in (_read_yaml(found[0]) if found else {}).items():
+    for key, value in read_yaml(found[0], encoding_of(found[0])).items():
         name = str(key).lower().replace("-", "_")
         if name not in settings_cls.model_fields and _OF_PEERS.fullmatch(name):
             _warn_of_peers_setting(name, frozenset(settings_cls.model_fields), str(found[0]))
@@ -162,9 +161,3 @@ def config_file(settings_cls: type[BaseSettings], dotenv: PydanticBaseSettingsSo
         if value not in (None, ""):
             values[name] = value
     return InitSettingsSource(settings_cls, init_kwargs=values)
-
-
-def _read_yaml(path: Path) -> dict[object, object]:
-    from common.config.yaml_file import read_yaml
-
-    return read_yaml(path, encoding_of(path))

@@ -2,8 +2,9 @@
 
 import math
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
+from itertools import chain
 from typing import TypeVar
 
 from prometheus_client import Counter, Gauge, Histogram
@@ -28,6 +29,15 @@ def _from_zero(metric: M, *values: str) -> M:
     for value in values:
         metric.labels(value)
     return metric
+
+
+def _counter(name: str, meaning: str, **label: Iterable[str]) -> Counter:
+    """`label`: the name of the only label, with all its values."""
+    return _from_zero(Counter(name, meaning, label), *chain(*label.values()))
+
+
+def _histogram(name: str, meaning: str, buckets: Sequence[float] = Histogram.DEFAULT_BUCKETS, **label: Iterable[str]) -> Histogram:
+    return _from_zero(Histogram(name, meaning, label, buckets=buckets), *chain(*label.values()))
 
 
 def _unknown(gauge: Gauge, *values: str) -> Gauge:
@@ -56,23 +66,16 @@ HTTP_SECONDS = Histogram(
 UPLOADS = Counter("image_processor_uploads_total", "Uploads accepted", ["content_type"])
 UPLOAD_BYTES = Counter("image_processor_upload_bytes_total", "Bytes of accepted uploads")
 PUBLISH_DEFERRED = Counter("image_processor_publish_deferred_total", "Uploads whose publish was left to the dispatcher")
-CACHE_READS = _from_zero(
-    Counter("image_processor_cache_reads_total", "Status reads by cache result", ["result"]),
-    "hit",
-    "miss",
-    "unavailable",
-)
+CACHE_READS = _counter("image_processor_cache_reads_total", "Status reads by cache result", result=["hit", "miss", "unavailable"])
 CACHE_LOST_INVALIDATIONS = Counter(
     "image_processor_cache_lost_invalidations_total",
     "Failed cache invalidations; readers may see an old state for a few seconds",
 )
 LOST_NOTIFICATIONS = Counter("image_processor_lost_notifications_total", "Failed notifications of final states to waiting readers")
-WAITS = _from_zero(
-    Counter("image_processor_waits_total", "Reads that waited for a final state, by how that ended", ["result"]),
-    "woken",
-    "polled",
-    "over",
-    "declined",
+WAITS = _counter(
+    "image_processor_waits_total",
+    "Reads that waited for a final state, by how that ended",
+    result=["woken", "polled", "over", "declined"],
 )
 WAIT_SECONDS = Histogram("image_processor_wait_seconds", "Time that a read waited for a final state", buckets=LONG)
 EVENT_STREAMS = Gauge("image_processor_event_streams", "Open event streams", multiprocess_mode="livesum")
@@ -80,13 +83,11 @@ EVENTS_SENT = Counter("image_processor_events_sent_total", "Events sent on strea
 DELETED = Counter("image_processor_deleted_total", "Images deleted, with everything that belonged to them")
 EXPIRED = Counter("image_processor_expired_total", "Images deleted because they were kept for long enough")
 KEYS_EXPIRED = Counter("image_processor_expired_keys_total", "Idempotency keys deleted because they had expired")
-SWEPT = _from_zero(
-    Counter("image_processor_swept_objects_total", "Objects removed because no row names them", ["bucket"]),
-    "raw-images",
-    "processed-images",
+SWEPT = _counter(
+    "image_processor_swept_objects_total", "Objects removed because no row names them", bucket=["raw-images", "processed-images"]
 )
-SWEEPS = _from_zero(
-    Counter("image_processor_sweeps_total", "Runs of the sweeper by how they ended", ["result"]), "done", "doubtful", "unavailable"
+SWEEPS = _counter(
+    "image_processor_sweeps_total", "Runs of the sweeper by how they ended", result=["done", "doubtful", "unavailable"]
 )
 ROWS_WITHOUT_OBJECT = _system_wide("image_processor_rows_without_object", "Final images whose objects are gone, at the last sweep")
 SOURCE_FETCHES = Counter(
@@ -98,12 +99,10 @@ SOURCE_REVALIDATIONS = Counter(
 SOURCE_EVICTIONS = Counter(
     "image_processor_source_evictions_total", "Sizes that were deleted to make room for new ones", ["source"]
 )
-SOURCE_HANDOVERS = _from_zero(
-    Counter(
-        "image_processor_source_handovers_total", "New small sizes by whether the gateway got them from the worker", ["result"]
-    ),
-    "taken",
-    "missed",
+SOURCE_HANDOVERS = _counter(
+    "image_processor_source_handovers_total",
+    "New small sizes by whether the gateway got them from the worker",
+    result=["taken", "missed"],
 )
 RATE_LIMITED = Counter("image_processor_rate_limited_total", "Requests refused because they were over their caller's rate")
 RATE_UNKNOWN = Counter("image_processor_rate_unknown_total", "Requests let through because the rate could not be looked up")
@@ -116,102 +115,67 @@ QUOTA_USED = Histogram(
 REPLAYED = Counter(
     "image_processor_replayed_uploads_total", "Uploads that returned an earlier upload's image by their idempotency key"
 )
-PROCESSED = _from_zero(
-    Counter("image_processor_processed_total", "Attempts by how they ended", ["outcome"]),
-    "completed",
-    "retried",
-    "fenced",
-    "not-claimed",
-    *FAILURES,
+PROCESSED = _counter(
+    "image_processor_processed_total",
+    "Attempts by how they ended",
+    outcome=["completed", "retried", "fenced", "not-claimed", *FAILURES],
 )
-PROCESS_SECONDS = _from_zero(
-    Histogram("image_processor_process_seconds", "Time by stage of processing one image", ["stage"]),
-    "fetch",
-    "render",
-    "put",
-    "complete",
+PROCESS_SECONDS = _histogram(
+    "image_processor_process_seconds", "Time by stage of processing one image", stage=["fetch", "render", "put", "complete"]
 )
-ATTEMPTS = _from_zero(
-    Histogram(
-        "image_processor_attempts",
-        "Attempts that an image had when it became final",
-        ["status"],
-        buckets=(1, 2, 3, 4, 5, 10, 20, 50, 100, 200),
-    ),
-    "completed",
-    "failed",
+ATTEMPTS = _histogram(
+    "image_processor_attempts",
+    "Attempts that an image had when it became final",
+    (1, 2, 3, 4, 5, 10, 20, 50, 100, 200),
+    status=["completed", "failed"],
 )
-QUEUE_SECONDS = _from_zero(
-    Histogram("image_processor_queue_seconds", "Time from an upload to its first attempt", ["priority"], buckets=LONG), *Priority
-)
-TURNAROUND_SECONDS = _from_zero(
-    Histogram("image_processor_turnaround_seconds", "Time from an upload to its final state", ["status"], buckets=LONG),
-    "completed",
-    "failed",
+QUEUE_SECONDS = _histogram("image_processor_queue_seconds", "Time from an upload to its first attempt", LONG, priority=Priority)
+TURNAROUND_SECONDS = _histogram(
+    "image_processor_turnaround_seconds", "Time from an upload to its final state", LONG, status=["completed", "failed"]
 )
 # The reason for a retry after an error in this program. Others are failure codes and names of services.
 PROGRAM_ERROR = "program-error"
-RETRIES = _from_zero(
-    Counter("image_processor_retries_total", "Attempts that will be repeated, by what ended them", ["reason"]),
-    PROGRAM_ERROR,
-    FailureCode.ATTEMPTS_EXHAUSTED,
-    "object store",
-    "database",
-    "renderer",
-    "disk of the worker",
+RETRIES = _counter(
+    "image_processor_retries_total",
+    "Attempts that will be repeated, by what ended them",
+    reason=[PROGRAM_ERROR, FailureCode.ATTEMPTS_EXHAUSTED, "object store", "database", "renderer", "disk of the worker"],
 )
 LEASES_LOST = Counter("image_processor_leases_lost_total", "Leases that ended while their worker was still at work")
 POOL_RESTARTS = Counter(
     "image_processor_pool_restarts_total", "Idle render processes and fork servers replaced because they were killed"
 )
-CHILDREN_LOST = _from_zero(
-    Counter("image_processor_children_lost_total", "Render processes that ended with their picture", ["reason"]),
-    "time-limit",
-    "crashed",
-    "hung",
+CHILDREN_LOST = _counter(
+    "image_processor_children_lost_total",
+    "Render processes that ended with their picture",
+    reason=["time-limit", "crashed", "hung"],
 )
 CHILDREN_OUTGROWN = Counter(
     "image_processor_children_outgrown_total", "Renders after which the process had too much memory, and gave back what it could"
 )
 CHILDREN_KEPT = Gauge("image_processor_children_kept", "Idle render processes kept for their owners", multiprocess_mode="livesum")
-CHILDREN_USED = _from_zero(
-    Counter("image_processor_children_used_total", "Renders by whether their process was reused or new", ["process"]),
-    "reused",
-    "new",
+CHILDREN_USED = _counter(
+    "image_processor_children_used_total", "Renders by whether their process was reused or new", process=["reused", "new"]
 )
 IN_PROGRESS = Gauge("image_processor_in_progress", "Images being processed now", multiprocess_mode="livesum")
-DISPATCHED = _from_zero(
-    Counter("image_processor_dispatched_total", "Due images by what the dispatcher did", ["outcome"]),
-    "published",
-    "given-up",
-    "dead-letter",
-    "unavailable",
+DISPATCHED = _counter(
+    "image_processor_dispatched_total",
+    "Due images by what the dispatcher did",
+    outcome=["published", "given-up", "dead-letter", "unavailable"],
 )
-DELIVERIES = _from_zero(
-    Counter("image_processor_deliveries_total", "Messages that workers received, by outcome", ["outcome"]),
-    "ack",
-    "requeue",
-    "reject",
+DELIVERIES = _counter(
+    "image_processor_deliveries_total", "Messages that workers received, by outcome", outcome=["ack", "requeue", "reject"]
 )
-DEAD_LETTERS = _from_zero(
-    Counter("image_processor_dead_letters_total", "Failed images; on RabbitMQ, each has a dead letter", ["code"]),
-    *FAILURES,
-)
-PUBLISHES = _from_zero(
-    Counter("image_processor_publishes_total", "Messages sent to the broker, by its response", ["result"]),
-    "confirmed",
-    "refused",
-    "unroutable",
-    "timed-out",
-    "blocked",
-    "unavailable",
+DEAD_LETTERS = _counter("image_processor_dead_letters_total", "Failed images; on RabbitMQ, each has a dead letter", code=FAILURES)
+PUBLISHES = _counter(
+    "image_processor_publishes_total",
+    "Messages sent to the broker, by its response",
+    result=["confirmed", "refused", "unroutable", "timed-out", "blocked", "unavailable"],
 )
 PUBLISH_SECONDS = Histogram("image_processor_publish_seconds", "Time until the broker confirmed a message")
-WEBHOOK_DELIVERIES = _from_zero(
-    Counter("image_processor_webhook_deliveries_total", "Attempts to send an event to a webhook, by how they ended", ["outcome"]),
-    "delivered",
-    "retried",
-    "failed",
+WEBHOOK_DELIVERIES = _counter(
+    "image_processor_webhook_deliveries_total",
+    "Attempts to send an event to a webhook, by how they ended",
+    outcome=["delivered", "retried", "failed"],
 )
 # These are about the whole system, and the same from every worker. They are NaN while the database or the broker is unavailable.
 BACKLOG = _unknown(_system_wide("image_processor_backlog", "Images that are not final yet", ["status"]), *UNFINISHED)
@@ -226,8 +190,8 @@ QUEUE_DEPTH = _unknown(_system_wide("image_processor_queue_depth", "Messages tha
 UNDELIVERED_SECONDS = _unknown(
     _system_wide("image_processor_webhook_undelivered_seconds", "Age of the oldest event that a webhook is still to get")
 )
-JWKS_FETCHES = _from_zero(
-    Counter("image_processor_jwks_fetches_total", "Fetches of the realm's keys by how they ended", ["result"]), "ok", "failed"
+JWKS_FETCHES = _counter(
+    "image_processor_jwks_fetches_total", "Fetches of the realm's keys by how they ended", result=["ok", "failed"]
 )
 LOOP_LAG_SECONDS = Histogram(
     "image_processor_event_loop_lag_seconds",

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Literal
 
 from opentelemetry import trace
 from opentelemetry.context import Context
-from opentelemetry.trace import Span, SpanKind, StatusCode, Tracer
+from opentelemetry.trace import Span as Span  # exported, because no other module may import OpenTelemetry
+from opentelemetry.trace import SpanKind, StatusCode, Tracer
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from common.errors import WrongConfiguration
@@ -27,18 +28,6 @@ NAME = "image_processor"
 FLUSH_SECONDS = 3
 Kind = Literal["internal", "server", "producer", "consumer"]
 Attribute = str | int | float | bool
-__all__ = [
-    "NO_SPAN",
-    "Span",
-    "exporting",
-    "ids",
-    "is_tracing",
-    "mark_failed",
-    "propagate_w3c_alone",
-    "recording",
-    "span",
-    "traceparent",
-]
 
 _W3C = TraceContextTextMapPropagator()
 NO_SPAN = nullcontext(trace.INVALID_SPAN)

@@ -1,14 +1,15 @@
-"""Which certificate authorities (CAs) are trusted for TLS to the services. Certificates and host names are always verified.
+"""How the services are reached: which certificate authorities (CAs) are trusted, and which hosts skip the proxy.
 
-TLS parameters in a service's URL override this, because its SDK reads them.
-
-Services on this machine are reached directly, even if the environment names a proxy.
+Certificates and host names are always verified. TLS parameters in a service's URL override this, because its SDK reads them.
 """
 
 import ssl
 from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
+
+# For httpx's `mounts`. Services on this machine are reached directly, even if the environment names a proxy.
+DIRECT = dict.fromkeys(("all://localhost", "all://127.0.0.1", "all://[::1]"))
 
 
 def trusting(ca_file: Path | None) -> ssl.SSLContext:
@@ -26,10 +27,6 @@ def trusting_also(ca_file: Path | None) -> ssl.SSLContext:
     if ca_file is not None:
         context.load_verify_locations(cafile=ca_file)
     return context
-
-
-# For httpx's `mounts`.
-DIRECT = dict.fromkeys(("all://localhost", "all://127.0.0.1", "all://[::1]"))
 
 
 def is_loopback(url: str) -> bool:

@@ -4,8 +4,7 @@ import asyncio
 import ctypes
 import mmap
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 
 INTERVAL_SECONDS = 2.0
@@ -31,17 +30,8 @@ class Trimming:
             self._least_bytes = self._resident_bytes()
 
 
-@contextmanager
-def releasing_freed_memory() -> Iterator[None]:
-    """Needs a running event loop. Does nothing without glibc and /proc."""
-    releasing = asyncio.create_task(_release_when_idle())
-    try:
-        yield
-    finally:
-        releasing.cancel()
-
-
-async def _release_when_idle() -> None:
+async def release_when_idle() -> None:
+    """Runs until it is cancelled. Does nothing without glibc and /proc."""
     libc = ctypes.CDLL(None)
     if not hasattr(libc, "malloc_trim"):
         return

@@ -12,7 +12,7 @@ import uvicorn
 
 from common.errors import WrongConfiguration
 from common.observability.telemetry import LOOP_LAG_SECONDS
-from common.runtime.freed_memory import releasing_freed_memory
+from common.runtime.freed_memory import release_when_idle
 
 # uvicorn's own, or "MODULE:CLASS".
 Protocol = type[asyncio.Protocol] | str
@@ -113,7 +113,7 @@ async def serve(
     """Serves until `stop` is set, then finishes running requests, for `drain_seconds` at most."""
     allow_open_files()
     server = _Server(server_config(app, drain_seconds, protocol))
-    with measured_lag(), releasing_freed_memory():
+    with watching_process():
         serving = asyncio.create_task(server.serve(copies_of(listener)))
         stopping = asyncio.create_task(stop.wait())
         try:
@@ -126,16 +126,18 @@ async def serve(
 
 
 @contextlib.contextmanager
-def measured_lag() -> Iterator[None]:
-    """Measures how late the event loop is: whatever blocks it delays every request of this process."""
-    measuring = asyncio.create_task(_measure_lag())
+def watching_process() -> Iterator[None]:
+    """Measures the event loop's lag and releases freed memory during the block. Needs a running event loop."""
+    tasks = asyncio.create_task(_measure_lag()), asyncio.create_task(release_when_idle())
     try:
         yield
     finally:
-        measuring.cancel()
+        for task in tasks:
+            task.cancel()
 
 
 async def _measure_lag() -> None:
+    """Whatever blocks the event loop delays every request of this process."""
     loop = asyncio.get_running_loop()
     while True:
         due = loop.time() + LAG_INTERVAL_SECONDS

@@ -23,8 +23,7 @@ _RESERVED = {*OUTPUT, *ALIASES, EXPIRES, "fill", "none", "original", "steps"}
 def load_plugins() -> None:
     """Imports each plugin and adds its step, on the first call only.
 
-    Raises WrongConfiguration, which names the plugin in one
-    line."""
+    Raises WrongConfiguration, which names the plugin in one line."""
     before = dict(STEPS)
     for entry in sorted(entry_points(group=GROUP), key=lambda each: (each.name, each.value)):
         package = f"{entry.dist.name} {entry.dist.version}" if entry.dist else entry.module

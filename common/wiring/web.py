@@ -29,7 +29,7 @@ class WebClientOnUse:
         with without_extras("httpx"):
             from common.adapters.web.client import HttpWebClient
 
-        web = HttpWebClient(self._settings.private_hosts, RESPONSE_TIMEOUT_SECONDS, self._settings.tls_ca_file)
+        web = HttpWebClient(self._settings.webhook_hosts, RESPONSE_TIMEOUT_SECONDS, self._settings.tls_ca_file)
         self._stack.push_async_callback(web.close)
         return web
 

@@ -34,7 +34,7 @@ BACKUP_ID = "backup.id"
 ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
 # A delete removes folders that it has emptied, perhaps just when a put needs them. That doesn't happen so often in a row.
 MOVE_ATTEMPTS = 100
-# Room for an ordinary upload and its result. A larger file that finds no room is refused by itself.
+# Space for an ordinary upload and its result. A larger file that doesn't fit is refused by itself.
 LEAST_FREE_BYTES = 32 * 1024 * 1024
 FETCHED_BYTES = 256 * 1024
 LISTED_AT_ONCE = 1000
@@ -242,7 +242,8 @@ class FileBlobStore:
 def holding_deleted(root: Path) -> Iterator[None]:
     """Keeps the objects that any process deletes during the block, for `open_held`. Waits for the end of another such block."""
     root.mkdir(exist_ok=True)
-    with _locked(root, fcntl.LOCK_EX):
+    with _descriptor_of(root) as handle:
+        fcntl.flock(handle, fcntl.LOCK_EX)
         (root / HELD).mkdir(exist_ok=True)
         try:
             if os.geteuid() == 0:
@@ -266,7 +267,8 @@ def _hold_for_backup(root: Path, path: Path) -> bool:
     if not (root / HELD).exists():
         return False
     try:
-        with _locked(root, fcntl.LOCK_SH | fcntl.LOCK_NB):
+        with _descriptor_of(root) as handle:
+            fcntl.flock(handle, fcntl.LOCK_SH | fcntl.LOCK_NB)
             shutil.rmtree(root / HELD, ignore_errors=True)  # the backup was killed
     except BlockingIOError:
         # If the disk is full, deleting matters more. The backup then reports the object as lost.
@@ -281,11 +283,10 @@ def _held_path(root: Path, path: Path) -> Path:
 
 
 @contextmanager
-def _locked(folder: Path, how: int) -> Iterator[None]:
+def _descriptor_of(folder: Path) -> Iterator[int]:
     handle = os.open(folder, os.O_RDONLY)
     try:
-        fcntl.flock(handle, how)
-        yield
+        yield handle
     finally:
         os.close(handle)
 
@@ -311,14 +312,8 @@ def _read(file: BinaryIO, count: int) -> bytes:
 
 def _sync(folder: Path) -> None:
     """Makes sure that the folder's list of names is on the disk."""
-    try:
-        handle = os.open(folder, os.O_RDONLY)
-    except FileNotFoundError:
-        return  # a delete has just emptied it
-    try:
+    with suppress(FileNotFoundError), _descriptor_of(folder) as handle:  # a delete may just have emptied it
         os.fsync(handle)
-    finally:
-        os.close(handle)
 
 
 def _remove_leftovers(incoming: Path) -> None:

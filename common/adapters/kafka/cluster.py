@@ -1,6 +1,6 @@
-"""Where Kafka is, how aiokafka's clients start and stop, and the translation of its errors.
+"""Kafka's address and topics, how aiokafka's clients start and stop, and the translation of its errors.
 
-The topics: one for each priority, and one for messages that nobody can read. A topic that exists is never changed.
+There is a topic for each priority, and one for messages that nobody can read. A topic that exists is never changed.
 """
 
 import asyncio
@@ -26,6 +26,11 @@ CLOSE_SECONDS = 2.0
 IDLE_LIMITS = {"connections_max_idle_ms": 180_000, "metadata_max_age_ms": 180_000}
 # How a TLS alert begins (RFC 8446, section 5.1). aiokafka takes it for the first two of a response size's four bytes.
 TLS_ALERT = 0x1503
+# Six are shared evenly by one, two, three or six workers.
+PARTITIONS = {str(priority): 6 for priority in Priority} | {DEAD: 1}
+# The dispatcher sends a message again long before a day is over. A compacted topic would refuse messages, which have no key.
+CONFIGURATION = {"retention.ms": str(24 * 60 * 60 * 1000), "cleanup.policy": "delete"}
+DEFAULT_REPLICATION = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,13 +144,6 @@ def translated() -> Iterator[None]:
         if task is None or task.cancelling():
             raise
         raise Unavailable("queue", "the connection was closed") from None
-
-
-# Six are shared evenly by one, two, three or six workers.
-PARTITIONS = {str(priority): 6 for priority in Priority} | {DEAD: 1}
-# The dispatcher sends a message again long before a day is over. A compacted topic would refuse messages, which have no key.
-CONFIGURATION = {"retention.ms": str(24 * 60 * 60 * 1000), "cleanup.policy": "delete"}
-DEFAULT_REPLICATION = -1
 
 
 async def create_missing(admin: AIOKafkaAdminClient, cluster: Cluster) -> None:

@@ -4,7 +4,7 @@ A message's offset is committed when the worker takes it, not when its job is do
 what waits. If the worker dies, the row's `due_at` brings the image back. Fetching goes on while pictures are rendered, so a long
 render doesn't end the membership.
 
-Kafka gives a partition to one member, however busy that is. So a worker with room also borrows: it reads what has waited in the
+Kafka gives a partition to one member, however busy that is. So an idle worker also borrows: it reads what has waited in the
 partitions of others, and commits nothing. The message's owner later finds the image done.
 """
 

@@ -59,22 +59,11 @@ class RemoteJwks:
         self._client = httpx.AsyncClient(timeout=timeout_seconds, mounts=DIRECT, verify=self._trusting(ca_file))
 
     async def find(self, kid: str) -> Mapping[str, Key] | None:
-        if self._keys is None or kid not in self._keys:
-            await self._fetched()
-        else:
-            self._refresh_if_old()
-        if self._keys is None:
-            raise Unavailable("identity provider", self._failure)
-        return self._keys.get(kid)
+        return (await self._current(must_fetch=self._keys is None or kid not in self._keys)).get(kid)
 
     async def check(self) -> None:
         """Old keys are good enough, so this fails only if there are none. Probes keep an idle gateway's keys fresh."""
-        if self._keys is None:
-            await self._fetched()
-        else:
-            self._refresh_if_old()
-        if self._keys is None:
-            raise Unavailable("identity provider", self._failure)
+        await self._current(must_fetch=self._keys is None)
 
     async def close(self) -> None:
         if self._fetching is not None:
@@ -90,9 +79,14 @@ class RemoteJwks:
         if self._fetching is not None:
             await asyncio.wait([self._fetching])
 
-    def _refresh_if_old(self) -> None:
-        if self._clock() >= self._fetched_at + self._refresh_seconds:
+    async def _current(self, *, must_fetch: bool) -> Keys:
+        if must_fetch:
+            await self._fetched()
+        elif self._clock() >= self._fetched_at + self._refresh_seconds:
             self._start_fetch()
+        if self._keys is None:
+            raise Unavailable("identity provider", self._failure)
+        return self._keys
 
     def _start_fetch(self) -> None:
         if self._fetching is None and (self._keys is None or self._clock() >= self._ended_at + self._cooldown_seconds):

@@ -9,7 +9,7 @@ from typing import Any
 from common.observability.telemetry import log
 from common.ports.issuer import MAX_DOCUMENT_CHARACTERS, IssuerKeyStore
 
-# The document may be stale, as in a restored backup. The issuer may have withdrawn its keys since.
+# The document may be stale, as in a restored backup. The issuer may have retired its keys since.
 MAX_AGE = timedelta(hours=24)
 LOAD_SECONDS = 2.0
 RETRY_SECONDS = 10.0
@@ -28,7 +28,7 @@ class SharedKeys:
         document = json.dumps(content)
         if len(document) > MAX_DOCUMENT_CHARACTERS:
             log.warning("the issuer's keys are too large to be shared", characters=len(document))
-            document = "{}"  # the earlier document may hold withdrawn keys
+            document = "{}"  # the earlier document may hold retired keys
         if self._saving is not None:
             self._saving.cancel()
         self._saving = asyncio.create_task(self._save(document, age))

@@ -19,7 +19,7 @@ from aiohttp.http import StreamWriter
 from minio.credentials.credentials import Credentials
 from yarl import URL
 
-from common.adapters.minio import retries as failures
+from common.adapters.minio import retries
 from common.adapters.minio.signing import signed_headers
 from common.ports.blob_store import CHUNK_BYTES
 
@@ -63,16 +63,16 @@ class S3Client:
     async def request(
         self, method: str, url: SplitResult, headers: Mapping[str, str], body: ObjectBody | None = None
     ) -> ClientResponse:
-        """Returns a successful response, which the caller releases. Raises one of `failures.FAILURES`."""
+        """Returns a successful response, which the caller releases. Raises one of `retries.FAILURES`."""
         if body:
             headers = {**headers, "Content-Length": str(body.size_bytes), "Content-MD5": body.md5}
-        retries = 0
+        repeats = 0
         while (response := await self._send(method, url, headers, body)).status not in _SUCCESSES:
             document = await self.document(response)
-            if response.status not in failures.BUSY or retries == failures.MAX_RETRIES:
-                raise failures.ErrorResponse(response.status, response.headers, document)
-            await asyncio.sleep(failures.pause_seconds(retries))
-            retries += 1
+            if response.status not in retries.BUSY or repeats == retries.MAX_RETRIES:
+                raise retries.ErrorResponse(response.status, response.headers, document)
+            await asyncio.sleep(retries.pause_seconds(repeats))
+            repeats += 1
         return response
 
     async def piece(self, response: ClientResponse, max_bytes: int) -> bytes:

@@ -66,10 +66,10 @@ class MinioBlobStore:
         upload_proxy: str | None = None,
     ) -> None:
         """`endpoint`: HOST:PORT, or with http:// or https:// before it. `public_endpoint`: the same as clients reach it, for links.
-        `concurrency`: how many calls run at the same time. `ca_file`: see common/runtime/connections.py. Without keys, the credentials
-        come from AWS's chain. `locations`: for each Bucket, the store's bucket and the prefix of all its keys; nothing outside of
-        that prefix is listed or changed. `upload_endpoint`: the address that uploads are signed for. `upload_proxy`: the URL of
-        a proxy that passes them on to it. Raises WrongConfiguration."""
+        `concurrency`: how many calls run at the same time. `ca_file`: see common/runtime/connections.py. Without keys, the
+        credentials come from AWS's chain. `locations`: for each Bucket, the store's bucket and the prefix of all its keys; nothing
+        outside of that prefix is listed or changed. `upload_endpoint`: the address that uploads are signed for. `upload_proxy`:
+        the URL of a proxy that passes them on to it. Raises WrongConfiguration."""
         self._region = region
         self._locations = locations or {bucket.value: (bucket.value, "") for bucket in Bucket}
         self._timeout_seconds = timeout_seconds / 2

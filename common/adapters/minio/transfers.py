@@ -25,7 +25,7 @@ PIECE_BYTES = 256 * 1024
 
 
 class Transfers:
-    """Every method raises one of `failures.FAILURES`."""
+    """Every method raises one of `retries.FAILURES`."""
 
     def __init__(self, client: S3Client, threads: Executor) -> None:
         self._client = client

@@ -1,4 +1,4 @@
-"""The places where a source's pictures lie: see Origin in common/ports/origin.py. Each module imports only its own library."""
+"""The origins of sources' pictures: see Origin in common/ports/origin.py. Each module imports only its own library."""
 
 import asyncio
 from collections.abc import AsyncIterator, Collection

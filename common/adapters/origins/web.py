@@ -23,7 +23,7 @@ from yarl import URL
 from common.adapters.origins import ask_for_missing_file, refusal, time_limit
 from common.adapters.origins.compression import decompressed, is_compressed
 from common.adapters.origins.proxy import proxy_for
-from common.adapters.web.downloads import HEADERS, MAX_REDIRECTS, REDIRECTS, HttpDownloader, Response, target_of
+from common.adapters.web.downloads import HEADERS, MAX_REDIRECTS, REDIRECTS, HttpDownloader, Response, declared_bytes, target_of
 from common.domain.source import NO_PICTURE
 from common.errors import AddressRefused, ImageNotFound, ImportFailed, OriginFailed
 from common.formats import sniff
@@ -86,7 +86,7 @@ class WebOrigin:
     @asynccontextmanager
     async def open(self, path: str, validator: str = "", target: str = "") -> AsyncIterator[OriginFile | None]:
         asked = self._prefix + (target or quote(path))
-        # A page that stands in for a deleted file may be older than the file, and would count as unmodified.
+        # A page that substitutes for a deleted file may be older than the file, and would count as unmodified.
         condition = "" if "html" in self._missing and validator.split(" ")[1:2] == ["last-modified"] else validator
         async with time_limit(self._time_limit_seconds), self._get(asked, condition) as response, AsyncExitStack() as stack:
             url, head, body = response
@@ -98,7 +98,7 @@ class WebOrigin:
             if (current := _validator(url, head.headers)) and current == validator:
                 yield None
                 return
-            chunks, size_bytes = await stack.enter_async_context(aclosing(_translated(body))), _size(head)
+            chunks, size_bytes = await stack.enter_async_context(aclosing(_translated(body))), declared_bytes(head)
             if is_compressed(head.headers.get("content-encoding", "")):
                 chunks, size_bytes = await stack.enter_async_context(aclosing(decompressed(chunks))), None
             beginning = await _beginning(chunks)
@@ -200,12 +200,6 @@ def _condition(validator: str, url: str) -> dict[str, str]:
 def _digest(url: str) -> str:
     """Leaves out the query, which in a signed URL changes every time."""
     return f"{zlib.crc32(url.partition('?')[0].encode()):08x}"
-
-
-def _size(head: ResponseHead) -> int | None:
-    declared = head.headers.get("content-length", "")
-    # The parser allows 64 bits, after any number of zeros.
-    return int(declared[-20:]) if declared.isdecimal() else None
 
 
 def _is_page(head: ResponseHead, beginning: bytes) -> bool:

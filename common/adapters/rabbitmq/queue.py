@@ -5,8 +5,6 @@ for a second at most, whatever the time limit. A message whose publishing failed
 
 Consuming uses connections of its own: RabbitMQ stops reading from a publisher's connection when its memory runs low, and
 acknowledgements must not wait behind that.
-
-Removes chosen messages from the dead-letter queue.
 """
 
 import asyncio
@@ -41,6 +39,8 @@ RENEW_SECONDS = 10.0
 # broker's disk.
 DEAD_LETTER_TTL = timedelta(hours=1)
 RESULTS = ((PublishError, "unroutable"), (DeliveryError, "refused"))
+# Gets a message's image, why it is there, and for how long.
+Choice = Callable[[UUID | None, str, timedelta | None], bool]
 
 
 class RabbitMqQueue:
@@ -201,14 +201,12 @@ def _message(job: JobMessage, headers: Mapping[str, str | int]) -> Message:
     )
 
 
-# Gets a message's image, why it is there, and for how long.
-Choice = Callable[[UUID | None, str, timedelta | None], bool]
-
-
 async def purge_dead(
     broker: BrokerAddress, chosen: Choice, limit: int | None, time_limit_seconds: float, *, dry_run: bool
 ) -> list[str]:
-    """Returns the reason of each removed message. The others go back when the connection closes. Raises Unavailable."""
+    """Removes the chosen messages from the dead-letter queue, and returns the reason of each. Raises Unavailable.
+
+    The others go back when the connection closes."""
     session = await open_session(broker, "image-processor purge", time_limit_seconds)
     reasons: list[str] = []
     try:

@@ -1,4 +1,4 @@
-"""The status cache, the notifications for waiting readers, the handover and the rate limiter, all in Redis.
+"""The status cache, the notifications for waiting readers, the selection store and the rate limiter, all in Redis.
 
 The limiter is imported from its module, so that workers don't load its library.
 """

@@ -120,7 +120,7 @@ class RedisCallQueue:
         self._name = uuid4().hex
         self._arrival = asyncio.Event()
         self._replies: dict[bytes, asyncio.Event] = {}
-        # Calls that couldn't be removed. Their files would take room beside those of new calls.
+        # Calls that couldn't be removed. Their files would take memory beside those of new calls.
         self._abandoned: set[UUID] = set()
         self._listening: asyncio.Task[None] | None = None
 

@@ -1,4 +1,4 @@
-"""The job queue on Redis. A worker reads only when it has room, so a backlog stays in the streams for all workers."""
+"""The job queue on Redis. A worker reads only when it has capacity, so a backlog stays in the streams for all workers."""
 
 import asyncio
 import time
@@ -68,7 +68,7 @@ class RedisQueue:
                 arrived.extend(await self._streams.read())
             except Unavailable as error:
                 # The group goes with its stream: by a restart, FLUSHALL or eviction. It is created only then, because a full Redis
-                # refuses the command, and reading is what makes room.
+                # refuses the command, and reading is what frees memory.
                 if "NOGROUP" not in error.reason and "UNBLOCKED" not in error.reason:
                     raise
                 await self._streams.create()

@@ -58,7 +58,7 @@ class CallQueue(Protocol):
     async def renew(self, call_id: UUID) -> None: ...
 
     async def reply(self, call_id: UUID, message: bytes) -> bool:
-        """Stores the reply to a call, unless the call is gone. Returns False if this process has no room for the reply's file."""
+        """Stores the reply to a call, unless the call is gone. Returns False if the reply's file exceeds this process's budget."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

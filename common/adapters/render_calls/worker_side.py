@@ -70,11 +70,10 @@ async def _take(queue: CallQueue, skipped_accounts: set[str]) -> Taken | None:
 async def _serve_call(queue: CallQueue, blobs: BlobStore, handle: RenderHandler, taken: Taken) -> None:
     renewing = asyncio.create_task(_renew(queue, taken.call_id))
     try:
-        try:
-            await _render_and_reply(queue, blobs, handle, taken)
-        except Unavailable as error:
-            # If the queue itself has failed, the lease ends and the gateway sends the request again.
-            log.warning("render call not served", service=error.service, reason=error.reason)
+        await _render_and_reply(queue, blobs, handle, taken)
+    except Unavailable as error:
+        # If the queue itself has failed, the lease ends and the gateway sends the request again.
+        log.warning("render call not served", service=error.service, reason=error.reason)
     except Exception:  # noqa: BLE001 - one call's fault must not end the others
         log.exception("render call failed")
     finally:

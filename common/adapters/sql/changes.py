@@ -1,12 +1,12 @@
 """Changes a stored image: its labels, its key, and whether it is in the trash. common/domain/image_keys.py decides about the keys.
 
-The locks follow the order in keys.py: the keys, the image's first row, the holder's, and then those of earlier versions.
+The locks follow the order in image_keys.py: the keys, the image's first row, the holder's, and then those of earlier versions.
 """
 
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, delete, select, text, type_coerce, update
+from sqlalchemy import ColumnElement, delete, select, type_coerce, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.conversions import label_columns, to_job, to_upload
@@ -16,14 +16,13 @@ from common.adapters.sql.image_keys import LOCKING_KEYS, leave_without_key, lock
 from common.adapters.sql.image_rows import lock_further_rows, locked_image, whole_images
 from common.adapters.sql.pins import is_pinned
 from common.adapters.sql.tables import IMAGES, IN_TRASH, KEYS, UtcDateTime
+from common.adapters.sql.trash_and_versions import HAS_FORMER_KEY
 from common.domain import image_keys
 from common.domain.change import Change
 from common.domain.image import Image
 from common.ports.image_store import ChangedImage
 
 _C = IMAGES.c
-# As in the index `images_former_key`.
-_WAS_REPLACED = text("former_key IS NOT NULL AND NOT deleted")
 _SAME_NAME = ("filename", "key", "wanted_key", "former_key", "trashed_key", "trashed_at")
 
 
@@ -85,7 +84,7 @@ async def _move_versions(db: Database, connection: AsyncConnection, image: Image
     if key is None or (old_key := image_keys.own_key(image)) is None:
         return []
     owned = select(IMAGES).where(_C.owner == image.owner, _C.id != image.id)
-    rows = await connection.execute(owned.where(_WAS_REPLACED, _C.former_key == old_key).order_by(_C.id).with_for_update())
+    rows = await connection.execute(owned.where(HAS_FORMER_KEY, _C.former_key == old_key).order_by(_C.id).with_for_update())
     if not (replaced := [to_upload(row) for row in rows.mappings()]):
         return []
     holding = owned.where(_C.key == old_key, ~_C.deleted).union_all(owned.where(IN_TRASH, _C.trashed_key == old_key))

@@ -112,8 +112,12 @@ class Database:
         return to_job(row) if row is not None else None
 
     async def changed(self, statement: Update) -> Job | None:
-        row = (await self.execute(statement.returning(IMAGES))).mappings().one_or_none()
-        return to_job(row) if row is not None else None
+        return await self.one(statement.returning(IMAGES), to_job)
+
+    async def one(self, statement: Executable, convert: Callable[[Row], T]) -> T | None:
+        """Returns the statement's only row, converted, or None if it has no row."""
+        row = (await self.execute(statement)).mappings().one_or_none()
+        return None if row is None else convert(row)
 
     async def execute(self, statement: Executable, parameters: dict[str, Any] | None = None) -> CursorResult[Any]:
         # A read needn't keep SQLite's writers waiting.

@@ -1,4 +1,4 @@
-"""Counts and evicts the rows of `images` that are charged to a source: copies by query, and the sizes of earlier releases.
+"""Counts and evicts the rows of `images` that are charged to a source: copies by query, and legacy variants.
 
 _CHARGED and _BYTES are written as in the index `images_charged`, and OUTSIDE_QUOTA as in `images_of_sources`.
 """
@@ -35,7 +35,7 @@ def is_legacy_variant(row: Row) -> bool:
 
 
 def taking_over(db: Database, changing: Update, account: Account) -> Update:
-    """Extends the update so that an earlier size becomes the owner's rendition, with a turn of this account."""
+    """Extends the update so that a legacy variant becomes the owner's rendition, with a turn of this account."""
     turn = new_turn(literal(account_name(account)), _C.cost, is_postgres=db.is_postgres)
     return changing.values(by_source=False, priority=Priority.HIGH, turn=turn)
 
@@ -66,7 +66,7 @@ def least_used_rows(source: str, limit: int, *, of_copies: bool) -> Select[Any]:
 
 
 async def evict_legacy_variants(db: Database, job_ids: Collection[UUID], *, skip_locked: bool) -> list[UUID]:
-    """Evicts the jobs that are still earlier sizes, and returns their ids.
+    """Evicts the jobs that are still legacy variants, and returns their ids.
 
     Use `skip_locked` for the rows of several images, because waiting for them could deadlock."""
     nobody = case(*((_C.id == each, literal(sentinels.upload_id_of_evicted(), _C.id.type)) for each in job_ids))
@@ -77,7 +77,7 @@ async def evict_legacy_variants(db: Database, job_ids: Collection[UUID], *, skip
 
 
 async def drop_copy(db: Database, image_id: UUID) -> list[Job]:
-    """Deletes a copy, and returns its jobs. A copy with the owner's work on it stays, and is no longer charged."""
+    """Deletes a copy, and returns its jobs. A pinned copy stays, and is no longer charged."""
     is_it = _C.id == image_id
     async with db.transaction() as connection:
         image = await locked_image(connection, is_it)

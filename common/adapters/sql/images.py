@@ -11,14 +11,7 @@ from common.adapters.sql.changes import change_image
 from common.adapters.sql.conversions import completed_original_only, new_row, to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_keys import leave_without_key, lock_holder, this_moment, waiting_upload
-from common.adapters.sql.image_rows import (
-    ROWS_OF_IMAGE,
-    first_row,
-    inserting,
-    mark_rows_deleted,
-    new_rows,
-    whole_images,
-)
+from common.adapters.sql.image_rows import ROWS_OF_IMAGE, first_row, inserting, mark_rows_deleted, new_rows, whole_images
 from common.adapters.sql.mark_queued import PublishedBatch
 from common.adapters.sql.migrate import current_revision, head_revision
 from common.adapters.sql.new_copies import CopyBatch
@@ -81,7 +74,8 @@ class SqlImageStore:
                 if image_keys.confirms(image, holder):
                     await connection.execute(update(IMAGES).where(_C.id == holder.id).values(accepted_at=this_moment(self._db)))
                 return AddedImage(holder, [])
-            await check_quota(connection, image.owner, image.size_bytes + _expected_bytes(image), max_stored_bytes)
+            more_bytes = image.size_bytes + sum(each.expected_bytes for each in image.renditions)
+            await check_quota(connection, image.owner, more_bytes, max_stored_bytes)
             displaced = [await leave_without_key(self._db, connection, holder, stored)] if holder and stored.key else []
             await self._insert(connection, stored, due_in)
         return AddedImage(stored, displaced)
@@ -167,7 +161,3 @@ class SqlImageStore:
             )
             .returning(KEYS.c.image_id)
         )
-
-
-def _expected_bytes(image: Image) -> int:
-    return sum(each.expected_bytes for each in image.renditions)

@@ -10,6 +10,7 @@ from uuid import UUID
 from sqlalchemy import ARRAY, any_, bindparam, func, or_, select, update
 
 from common.adapters.sql.database import Database
+from common.adapters.sql.job_states import now_in
 from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.tables import IMAGES
 from common.domain.rendition import AskedBy, ImageStatus
@@ -73,16 +74,10 @@ class PublishedBatch:
         else:
             ids = bindparam("of_images", type_=_C.id.type, expanding=True)
             of_images = or_(_C.id.in_(ids), _C.upload_id.in_(ids))
-        # `lower` only keeps PostgreSQL from `images_status`, as in transitions.py.
+        # `lower` only keeps PostgreSQL from `images_status`, as in job_states.py.
         is_new = (func.lower(_C.status) == ImageStatus.UPLOADED.value) & (_C.asked_by == AskedBy.UPLOAD) & ~_C.deleted
         # A locked row is usually being claimed. If not, the dispatcher finds it.
         new = select(_C.id).where(of_images, is_new).with_for_update(skip_locked=True).cte("new")
-        now = self._db.current_time()
-        queued = {
-            "status": ImageStatus.QUEUED,
-            "version": _C.version + 1,
-            "updated_at": now,
-            "queued_at": now,
-            "due_at": self._db.due(),
-        }
+        queued = now_in(self._db, ImageStatus.QUEUED)
+        queued |= {"queued_at": queued["updated_at"], "due_at": self._db.due()}
         return self._db.prepared(update(IMAGES).where(_C.id.in_(select(new.c.id))).values(queued))

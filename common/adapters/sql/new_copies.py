@@ -3,7 +3,6 @@
 import asyncio
 from dataclasses import dataclass
 from datetime import timedelta
-from functools import cached_property
 from typing import Any
 from uuid import UUID
 
@@ -14,7 +13,7 @@ from common.adapters.sql.database import Database
 from common.adapters.sql.image_keys import LOCKING_KEYS, this_moment
 from common.adapters.sql.image_rows import inserting, new_rows
 from common.adapters.sql.job_states import JOB_ID
-from common.adapters.sql.prepared import PreparedStatement, Steps
+from common.adapters.sql.prepared import Steps
 from common.adapters.sql.tables import IMAGES
 from common.domain.image import Image
 from common.domain.job import jobs_of
@@ -41,6 +40,7 @@ class CopyBatch:
         completing = update(IMAGES).where(_C.id == JOB_ID, ~_C.deleted).values(status=ImageStatus.COMPLETED, due_at=None)
         self._completing = database.prepared(completing.returning(_C.id))
         self._locking = database.prepared(LOCKING_KEYS)
+        self._inserting = database.prepared(inserting(database).values(accepted_at=this_moment(database)).on_conflict_do_nothing())
         database.before_close(self._close)
 
     async def add(self, image: Image) -> bool:
@@ -89,7 +89,3 @@ class CopyBatch:
     def _row(self, image: Image) -> dict[str, Any]:
         result = {name: value for name, value in completed_original_only(image).items() if name not in _COMPLETING}
         return new_rows(self._db, jobs_of(image), timedelta(0))[0] | result
-
-    @cached_property
-    def _inserting(self) -> PreparedStatement:
-        return self._db.prepared(inserting(self._db).values(accepted_at=this_moment(self._db)).on_conflict_do_nothing())

@@ -1,6 +1,6 @@
-"""Whether a source's copy has the owner's work on it: labels, a named rendition, or a link that was issued or served.
+"""Whether a source's copy is pinned: by labels, a named rendition, or a link that was issued or served.
 
-Whatever adds such work locks the image's first row. So lock that row first, and test these conditions in a later statement.
+Whatever pins a copy locks the image's first row. So lock that row first, and test these conditions in a later statement.
 """
 
 from uuid import UUID

@@ -1,4 +1,4 @@
-"""Gives the stand-in of an image without renditions the placeholder of a later picture. See common/domain/variant.py."""
+"""Gives an original-only row the placeholder of a later picture. See common/domain/variant.py."""
 
 from collections.abc import Mapping
 from contextlib import suppress

@@ -73,7 +73,7 @@ def trading_turns() -> Update:
 
 
 def next_accounts() -> Select[Any]:
-    # Only the sizes of earlier releases are unsigned.
+    # Only legacy variants are unsigned.
     jobs = waiting(_C.owner, (_C.asked_by == "link").label("is_linked"), ACCOUNT.like("unsigned %").label("is_unsigned"), _C.turn)
     soon = jobs.order_by(_C.turn, _C.id).limit(NEXT_TURNS).subquery()
     account = soon.c.owner, soon.c.is_linked, soon.c.is_unsigned

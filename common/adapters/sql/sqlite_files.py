@@ -1,7 +1,4 @@
-"""Checks of SQLite and of a database's files, before anything writes to them. All calls block.
-
-Copies an SQLite database before a migration changes it.
-"""
+"""Checks SQLite and a database's files before anything writes to them, and copies them before a migration. All calls block."""
 
 import os
 import sqlite3

@@ -18,6 +18,10 @@ Row = RowMapping | Mapping[str, Any]
 NOT_COMPLETED = text("status <> 'completed'")
 # Likewise for the index `images_trashed`.
 IN_TRASH = text("trashed_at IS NOT NULL AND NOT deleted")
+# How long an idempotency key is valid.
+KEY_LIFE = timedelta(hours=24)
+# Programs of a later version may write others, which this one leaves out.
+KNOWN_EVENTS = tuple(EventType)
 
 
 class UtcDateTime(TypeDecorator[datetime]):
@@ -39,7 +43,7 @@ class ImageRow(SQLModel, table=True):
 
     `due_at`: from when on somebody should put the image on the queue (again); null once it is finished.
     `queued_at`: when its message was put in the queue; null while a worker has the image or while it waits for its next attempt.
-    `turn`: the job's place among those that wait (see turns.py); null if it is claimed with another job of its image.
+    `turn`: the job's place among those that wait (see scheduler.py); null if it is claimed with another job of its image.
     `cost`: what a turn that begins with this job is estimated to take, in milliseconds.
     `result_size_bytes`: until there is a result, how large it may become. `names`, `tags`, `metadata_json`: JSON.
     `deaths`: the job's `crashes`. common/domain/sentinels.py explains the values that have a second meaning.
@@ -302,12 +306,6 @@ class ApiKeyRow(SQLModel, table=True):
     expires_at: datetime | None = Field(sa_type=UtcDateTime)
     last_used_on: date | None
 
-
-# How long an idempotency key is valid.
-KEY_LIFE = timedelta(hours=24)
-
-# Programs of a later version may write others, which this one leaves out.
-KNOWN_EVENTS = tuple(EventType)
 
 METADATA = SQLModel.metadata
 IMAGES: Table = METADATA.tables["images"]

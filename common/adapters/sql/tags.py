@@ -3,18 +3,7 @@
 from functools import cache, partial
 from typing import Any
 
-from sqlalchemy import (
-    ColumnElement,
-    FromClause,
-    Select,
-    Text,
-    TextClause,
-    bindparam,
-    func,
-    select,
-    text,
-    union_all,
-)
+from sqlalchemy import ColumnElement, FromClause, Select, Text, TextClause, bindparam, func, select, text, union_all
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.paging import Order, Paging, written_out

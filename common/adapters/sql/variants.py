@@ -71,9 +71,9 @@ class SqlVariantStore:
         return int((await self._db.scan(both)).scalar_one())
 
     async def free_bytes(self, source: str, wanted_bytes: int, limit: int) -> Freed:
-        earlier = _enough((await self._db.scan(least_used_rows(source, limit, of_copies=False))).all(), wanted_bytes)
-        if earlier and (gone := await eviction.evict_legacy_variants(self._db, [row.id for row in earlier], skip_locked=True)):
-            return Freed(sum(row.size_bytes for row in earlier if row.id in gone), [], len(gone), [])
+        legacy = _enough((await self._db.scan(least_used_rows(source, limit, of_copies=False))).all(), wanted_bytes)
+        if legacy and (gone := await eviction.evict_legacy_variants(self._db, [row.id for row in legacy], skip_locked=True)):
+            return Freed(sum(row.size_bytes for row in legacy if row.id in gone), [], len(gone), [])
         own = select(VARIANTS).where(_C.source == source).order_by(_C.use_score, _C.size_bytes.desc()).limit(limit)
         rows = [*await self._db.scan(own), *await self._db.scan(least_used_rows(source, limit, of_copies=True))]
         chosen = _enough(sorted(rows, key=lambda row: (row.use_score, -row.size_bytes))[:limit], wanted_bytes)

@@ -34,8 +34,7 @@ class SqlWebhookStore:
             await connection.execute(insert(WEBHOOKS).values(columns | {"types": json.dumps(webhook.types)}))
 
     async def webhook(self, webhook_id: UUID) -> Webhook | None:
-        row = (await self._db.execute(select(WEBHOOKS).where(_W.id == webhook_id))).mappings().one_or_none()
-        return _webhook(row) if row else None
+        return await self._db.one(select(WEBHOOKS).where(_W.id == webhook_id), _webhook)
 
     async def webhooks_of(self, owners: Collection[str] | None) -> Sequence[Webhook]:
         found = select(WEBHOOKS).order_by(_W.id)
@@ -53,8 +52,7 @@ class SqlWebhookStore:
         if not changes:
             return await self.webhook(webhook_id)
         changed = update(WEBHOOKS).where(_W.id == webhook_id).values(changes).returning(WEBHOOKS)
-        row = (await self._db.execute(changed)).mappings().one_or_none()
-        return _webhook(row) if row else None
+        return await self._db.one(changed, _webhook)
 
     async def remove_webhook(self, webhook_id: UUID) -> bool:
         """Leaves its deliveries, of which there may be very many, until they are old."""
@@ -76,8 +74,7 @@ class SqlWebhookStore:
     async def retry_delivery(self, webhook_id: UUID, event_id: UUID) -> Delivery | None:
         again = update(DELIVERIES).where(_is(webhook_id, event_id))
         again = again.values(status=DeliveryStatus.PENDING, due_at=self._db.current_time()).returning(DELIVERIES)
-        row = (await self._db.execute(again)).mappings().one_or_none()
-        return _delivery(row) if row else None
+        return await self._db.one(again, _delivery)
 
     async def due_webhooks(self) -> Sequence[Webhook]:
         due = select(_D.event_id).where(_D.webhook_id == _W.id, _D.due_at <= self._db.current_time(), _is_known)
@@ -92,8 +89,7 @@ class SqlWebhookStore:
         oldest = due.with_for_update(skip_locked=True).cte("oldest")
         taken = update(DELIVERIES).where(_is(webhook_id, select(oldest.c.event_id).scalar_subquery()))
         taken = taken.values(attempts=_D.attempts + 1, last_attempt_at=now, due_at=self._db.after(hold)).returning(DELIVERIES)
-        row = (await self._db.execute(taken)).mappings().one_or_none()
-        return _delivery(row) if row else None
+        return await self._db.one(taken, _delivery)
 
     async def note_delivered(self, delivery: Delivery, status: int) -> None:
         done = self._end(delivery, DeliveryStatus.DELIVERED, None) | {"last_status": status, "last_error": None}

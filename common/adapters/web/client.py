@@ -5,7 +5,7 @@ name first doesn't help: DNS may return one address for the check, and another f
 checks the addresses, and connects to one of them. TLS still verifies the name.
 
 httpx reads the URL, httpcore connects and httptools parses the response. httpx's own client would let one server stop a worker's
-event loop. It decodes certificates there (see tls_client.py), and its parser, h11, takes time that grows with the square of a
+event loop. It decodes certificates there (see tls.py), and its parser, h11, takes time that grows with the square of a
 crafted header's length: seconds for 16 KiB of spaces and a NUL, for which httptools takes 0.1 ms.
 """
 

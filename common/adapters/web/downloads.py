@@ -1,4 +1,4 @@
-"""Fetches files for imports, through the guard in web.py. See Downloader in common/ports/web_client.py."""
+"""Fetches files for imports, through the guard in client.py. See Downloader in common/ports/web_client.py."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping
@@ -37,7 +37,7 @@ class HttpDownloader(HttpWebClient):
     @asynccontextmanager
     async def open(self, url: str, owner: str) -> AsyncIterator[Download]:
         async with self.get(url, owner) as (_, head, body):
-            yield Download(httpx.URL(url.strip()).path.rpartition("/")[2], size_of_file(head), body)
+            yield Download(httpx.URL(url.strip()).path.rpartition("/")[2], _size_of_file(head), body)
 
     @asynccontextmanager
     async def get(
@@ -87,12 +87,16 @@ def target_of(url: str, location: str) -> str:
         raise AddressRefused("isn't an address") from None
 
 
-def size_of_file(head: ResponseHead) -> int | None:
+def _size_of_file(head: ResponseHead) -> int | None:
     """Raises ImportFailed if the response's body isn't the file."""
     if head.status not in (HTTPStatus.OK, HTTPStatus.NON_AUTHORITATIVE_INFORMATION):
         raise ImportFailed(f"The address responds with the status {head.status}. Check that it works without a login.")
     if any(name.strip() in _COMPRESSED for name in head.headers.get("content-encoding", "").lower().split(",")):
         raise ImportFailed("The address responds with a compressed file (Content-Encoding). Download it, and upload it.")
+    return declared_bytes(head)
+
+
+def declared_bytes(head: ResponseHead) -> int | None:
     declared = head.headers.get("content-length", "")
     # The parser allows 64 bits, after any number of zeros.
     return int(declared[-20:]) if declared.isdecimal() else None
