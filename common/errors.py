@@ -12,6 +12,7 @@ from common.domain.rendition import Failure, FailureCode
 
 # Which numbers of an OSError mean that a disk is full.
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
+SEND_SMALLER = "Send a smaller one."
 
 
 def readable_size(size_bytes: int) -> str:
@@ -211,7 +212,7 @@ class QuotaExceeded(ImageProcessorError):
 
 
 class TooManyTickets(ImageProcessorError):
-    """The caller's tickets take all the room that the quota has for them."""
+    """The caller's tickets take their whole share of the quota."""
 
 
 class TooManyRenditions(ImageProcessorError):
@@ -319,9 +320,6 @@ class WrongConfiguration(ImageProcessorError):
     def __init__(self, variable: str, detail: str) -> None:
         super().__init__(f"{variable}: {detail}")
         self.variable = variable
-
-
-SEND_SMALLER = "Send a smaller one."
 
 
 def too_large(what: str, max_file_bytes: int, advice: str = SEND_SMALLER, send_to: str | None = None) -> TooLarge:

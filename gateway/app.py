@@ -40,8 +40,8 @@ from gateway.responses.reading import add_read
 from gateway.sources.routes.pictures import show_by_path, sources_router, thumbor_healthcheck
 from gateway.sources.routes.purges import purges_router
 from gateway.state import Gateway, gateway_of
-from gateway.tickets.routes.direct_uploads import announced_files_router, direct_uploads_router
-from gateway.tickets.routes.tickets import by_ticket_router, tickets_router
+from gateway.tickets.routes.direct_uploads import direct_uploads_router
+from gateway.tickets.routes.tickets import tickets_router
 from gateway.uploads.routes import uploads_router
 from gateway.webhooks.routes import webhooks_router
 
@@ -61,9 +61,7 @@ ROUTERS = (
     links_router,
     listing_router,
     tickets_router,
-    by_ticket_router,
     direct_uploads_router,
-    announced_files_router,
     processing_router,
     events_router,
     webhooks_router,

@@ -51,7 +51,7 @@ class _Slots:
 
 
 class Limit:
-    """Lets `size` things run at once, and `queue` more wait for up to `deadline_seconds`.
+    """Implements the port `Slots`. Lets `size` things run at once, and `queue` more wait for up to `deadline_seconds`.
 
     One account may use nine tenths of both. A slot that comes free goes to the waiting account that has fewest, and accounts with
     equally many alternate. `what` names the work in messages, in the plural. `on_refusal` is called for each refusal.
@@ -88,9 +88,6 @@ class Limit:
 
     @asynccontextmanager
     async def slot(self, account: str) -> AsyncIterator[None]:
-        """Waits for a slot, and holds it. Raises Unavailable if the queue is full, or at the deadline.
-
-        Don't ask for a second slot of the same limit while you hold one: all holders could wait for each other."""
         if self.is_free_for(account):
             self._running.add(account, 1)
         else:

@@ -231,7 +231,7 @@ class Guard:
 
 
 def _log_cut_response(error: Exception) -> None:
-    # Starlette wraps an error that it has a handler for. Behind the shortcut, nothing does.
+    # Starlette wraps an error that it has a handler for. Behind RouterBypass, nothing does.
     reason = error if isinstance(error, ImageProcessorError) else error.__cause__
     if isinstance(reason, ImageProcessorError):
         log.warning("answer cut short", reason=repr(reason))

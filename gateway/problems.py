@@ -2,8 +2,6 @@
 
 Every error is `application/problem+json` (RFC 9457), with the headers that its status needs: the challenge of a 401 or 403 (RFC
 6750), or `Retry-After`. The response to an internal error contains only the request's id.
-
-The JSON of an error (RFC 9457). Names and types are part of the contract.
 """
 
 import re
@@ -21,60 +19,11 @@ from starlette.exceptions import HTTPException
 from starlette.routing import Match
 from starlette.types import Scope
 
+from common import errors
 from common.dialects.url_parser import PREFIXES
 from common.domain.cloudinary import API_PREFIX, API_VERSION
 from common.domain.link import PREFIX
-from common.errors import (
-    AddressRefused,
-    AddressUnknown,
-    BadMultipart,
-    BadRequest,
-    BlobNotFound,
-    EventsExpired,
-    FileLost,
-    Forbidden,
-    Full,
-    HeadersTooLarge,
-    IdempotencyMismatch,
-    ImageNotFound,
-    ImageProcessorError,
-    ImageTrashed,
-    ImportFailed,
-    InvalidLink,
-    InvalidParameter,
-    InvalidProcessing,
-    InvalidTicket,
-    KeyTaken,
-    LinkExpired,
-    Misdirected,
-    NoResponse,
-    NotAcceptable,
-    NotMigrated,
-    NotUploaded,
-    OriginFailed,
-    OriginRefused,
-    PictureRefused,
-    PreconditionFailed,
-    ProcessingFailed,
-    QuotaExceeded,
-    RateLimited,
-    RenderInterrupted,
-    RenditionOfUpload,
-    ResultNotReady,
-    SignatureNeeded,
-    TicketExpired,
-    TooLarge,
-    TooManyRenditions,
-    TooManyTickets,
-    TooManyWebhooks,
-    Unauthorized,
-    Unavailable,
-    UnreadableMessage,
-    UnsupportedMedia,
-    UnsupportedOptions,
-    WebhookNotFound,
-    WrongConfiguration,
-)
+from common.errors import ImageProcessorError
 from common.observability.telemetry import log
 
 MEDIA_TYPE = "application/problem+json"
@@ -95,6 +44,7 @@ _WRONG_PREFIX = (
 _NOT_QUOTED = re.compile(r"[^\x20-\x21\x23-\x5b\x5d-\x7e]")
 
 
+# The names and types of these two are part of the contract.
 class FieldError(BaseModel):
     field: str
     message: str
@@ -135,65 +85,64 @@ QUOTA_EXCEEDED = Kind(409, "quota-exceeded", "Quota exceeded")
 UNAVAILABLE = Kind(503, "unavailable", "Temporarily unavailable")
 INTERNAL = Kind(500, "internal", "Internal error")
 HEADERS_TOO_LARGE = Kind(431, "headers-too-large", "Headers too large")
-RANGE_NOT_SATISFIABLE = Kind(416, "range-not-satisfiable", "Range not satisfiable")
 
 ERRORS: dict[type[ImageProcessorError], Kind] = {
-    BadRequest: BAD_REQUEST,
-    BadMultipart: Kind(400, "bad-multipart", "Malformed upload"),
-    InvalidParameter: VALIDATION,
-    AddressRefused: VALIDATION,
-    UnsupportedOptions: VALIDATION,
-    InvalidProcessing: Kind(422, "invalid-processing", "Invalid processing"),
-    UnsupportedMedia: Kind(415, "unsupported-media-type", "Unsupported media type"),
-    TooLarge: Kind(413, "too-large", "Too large"),
-    HeadersTooLarge: HEADERS_TOO_LARGE,
-    Misdirected: Kind(421, "misdirected", "Misdirected request"),
-    Unauthorized: Kind(401, "unauthorized", "Unauthorized"),
-    Forbidden: Kind(403, "forbidden", "Forbidden"),
-    InvalidLink: Kind(403, "invalid-link", "Invalid link"),
-    SignatureNeeded: Kind(403, "invalid-link", "Invalid link"),
-    ImageNotFound: NOT_FOUND,
-    AddressUnknown: NOT_FOUND,
-    FileLost: NOT_FOUND,
-    ImageTrashed: NOT_FOUND,
-    WebhookNotFound: NOT_FOUND,
-    LinkExpired: Kind(410, "link-expired", "Link expired"),
-    InvalidTicket: Kind(403, "invalid-ticket", "Invalid ticket"),
-    TicketExpired: Kind(410, "ticket-expired", "Ticket expired"),
-    NotUploaded: Kind(409, "not-uploaded", "Not uploaded"),
-    ImportFailed: Kind(422, "import-failed", "Import failed"),
-    OriginFailed: Kind(502, "origin-failed", "Origin failed"),
-    OriginRefused: Kind(502, "origin-failed", "Origin failed"),
-    EventsExpired: Kind(410, "events-expired", "Events expired"),
-    RateLimited: Kind(429, "rate-limited", "Too many requests"),
-    NotAcceptable: Kind(406, "not-acceptable", "Not acceptable"),
-    RenditionOfUpload: Kind(409, "rendition-of-upload", "Rendition of the upload"),
-    KeyTaken: Kind(409, "key-taken", "Key taken"),
-    PreconditionFailed: Kind(412, "precondition-failed", "Precondition failed"),
-    IdempotencyMismatch: Kind(409, "idempotency-mismatch", "Idempotency key used already"),
-    QuotaExceeded: QUOTA_EXCEEDED,
-    TooManyTickets: QUOTA_EXCEEDED,
-    TooManyWebhooks: QUOTA_EXCEEDED,
-    TooManyRenditions: Kind(409, "too-many-renditions", "Too many renditions"),
-    ResultNotReady: Kind(409, "not-ready", "Not ready"),
-    ProcessingFailed: Kind(409, "processing-failed", "Processing failed"),
-    Unavailable: UNAVAILABLE,
-    Full: UNAVAILABLE,
+    errors.BadRequest: BAD_REQUEST,
+    errors.BadMultipart: Kind(400, "bad-multipart", "Malformed upload"),
+    errors.InvalidParameter: VALIDATION,
+    errors.AddressRefused: VALIDATION,
+    errors.UnsupportedOptions: VALIDATION,
+    errors.InvalidProcessing: Kind(422, "invalid-processing", "Invalid processing"),
+    errors.UnsupportedMedia: Kind(415, "unsupported-media-type", "Unsupported media type"),
+    errors.TooLarge: Kind(413, "too-large", "Too large"),
+    errors.HeadersTooLarge: HEADERS_TOO_LARGE,
+    errors.Misdirected: Kind(421, "misdirected", "Misdirected request"),
+    errors.Unauthorized: Kind(401, "unauthorized", "Unauthorized"),
+    errors.Forbidden: Kind(403, "forbidden", "Forbidden"),
+    errors.InvalidLink: Kind(403, "invalid-link", "Invalid link"),
+    errors.SignatureNeeded: Kind(403, "invalid-link", "Invalid link"),
+    errors.ImageNotFound: NOT_FOUND,
+    errors.AddressUnknown: NOT_FOUND,
+    errors.FileLost: NOT_FOUND,
+    errors.ImageTrashed: NOT_FOUND,
+    errors.WebhookNotFound: NOT_FOUND,
+    errors.LinkExpired: Kind(410, "link-expired", "Link expired"),
+    errors.InvalidTicket: Kind(403, "invalid-ticket", "Invalid ticket"),
+    errors.TicketExpired: Kind(410, "ticket-expired", "Ticket expired"),
+    errors.NotUploaded: Kind(409, "not-uploaded", "Not uploaded"),
+    errors.ImportFailed: Kind(422, "import-failed", "Import failed"),
+    errors.OriginFailed: Kind(502, "origin-failed", "Origin failed"),
+    errors.OriginRefused: Kind(502, "origin-failed", "Origin failed"),
+    errors.EventsExpired: Kind(410, "events-expired", "Events expired"),
+    errors.RateLimited: Kind(429, "rate-limited", "Too many requests"),
+    errors.NotAcceptable: Kind(406, "not-acceptable", "Not acceptable"),
+    errors.RenditionOfUpload: Kind(409, "rendition-of-upload", "Rendition of the upload"),
+    errors.KeyTaken: Kind(409, "key-taken", "Key taken"),
+    errors.PreconditionFailed: Kind(412, "precondition-failed", "Precondition failed"),
+    errors.IdempotencyMismatch: Kind(409, "idempotency-mismatch", "Idempotency key used already"),
+    errors.QuotaExceeded: QUOTA_EXCEEDED,
+    errors.TooManyTickets: QUOTA_EXCEEDED,
+    errors.TooManyWebhooks: QUOTA_EXCEEDED,
+    errors.TooManyRenditions: Kind(409, "too-many-renditions", "Too many renditions"),
+    errors.ResultNotReady: Kind(409, "not-ready", "Not ready"),
+    errors.ProcessingFailed: Kind(409, "processing-failed", "Processing failed"),
+    errors.Unavailable: UNAVAILABLE,
+    errors.Full: UNAVAILABLE,
     # A request can't cause these, so here they are bugs.
-    NoResponse: INTERNAL,
-    BlobNotFound: INTERNAL,
-    UnreadableMessage: INTERNAL,
-    PictureRefused: INTERNAL,
-    RenderInterrupted: INTERNAL,
-    NotMigrated: INTERNAL,
-    WrongConfiguration: INTERNAL,
+    errors.NoResponse: INTERNAL,
+    errors.BlobNotFound: INTERNAL,
+    errors.UnreadableMessage: INTERNAL,
+    errors.PictureRefused: INTERNAL,
+    errors.RenderInterrupted: INTERNAL,
+    errors.NotMigrated: INTERNAL,
+    errors.WrongConfiguration: INTERNAL,
 }
 
 # Errors that the framework raises with a status only.
 STATUSES: dict[int, Kind] = {
     404: NOT_FOUND,
     405: Kind(405, "method-not-allowed", "Method not allowed"),
-    416: RANGE_NOT_SATISFIABLE,
+    416: Kind(416, "range-not-satisfiable", "Range not satisfiable"),
 }
 
 # Describes the problems of every operation for OpenAPI.
@@ -216,7 +165,7 @@ def problem(
     kind: Kind,
     detail: str,
     headers: Mapping[str, str] | None = None,
-    errors: Sequence[FieldError] | None = None,
+    wrong_fields: Sequence[FieldError] | None = None,
     send_to: str | None = None,
 ) -> Response:
     is_from_sdk = _CLOUDINARY_CALL.match(scope["path"][:QUOTED_CHARACTERS]) is not None
@@ -229,7 +178,7 @@ def problem(
         detail=detail,
         instance=quote(scope["path"][:QUOTED_CHARACTERS], safe="/:@!$&'()*+,;=~"),
         request_id=scope["state"]["request_id"],
-        errors=list(errors) if errors else None,
+        errors=list(wrong_fields) if wrong_fields else None,
         send_to=send_to,
         error={"message": detail} if is_from_sdk else None,
     )
@@ -249,26 +198,24 @@ def internal_problem(scope: Scope) -> Response:
 
 
 def problem_of(scope: Scope, error: ImageProcessorError) -> Response:
-    kind = kind_of(error)
-    errors = [FieldError(field=error.field, message=error.message)] if isinstance(error, InvalidParameter) else None
-    return problem(
-        scope, kind, error.detail, _headers(scope, error), errors, error.send_to if isinstance(error, TooLarge) else None
-    )
+    wrong_fields = [FieldError(field=error.field, message=error.message)] if isinstance(error, errors.InvalidParameter) else None
+    send_to = error.send_to if isinstance(error, errors.TooLarge) else None
+    return problem(scope, kind_of(error), error.detail, _headers(scope, error), wrong_fields, send_to)
 
 
 def _headers(scope: Scope, error: ImageProcessorError) -> dict[str, str]:
     match error:
-        case Unauthorized(token_given=False):
+        case errors.Unauthorized(token_given=False):
             return {"WWW-Authenticate": _challenge(scope)}
-        case Unauthorized():
+        case errors.Unauthorized():
             return {"WWW-Authenticate": _challenge(scope, error="invalid_token", error_description=error.detail)}
-        case Forbidden():
+        case errors.Forbidden():
             return {"WWW-Authenticate": _challenge(scope, error="insufficient_scope", error_description=error.detail)}
-        case ResultNotReady():
+        case errors.ResultNotReady():
             return {"Retry-After": "1"}
-        case NotAcceptable():
+        case errors.NotAcceptable():
             return {"Vary": "Accept, Authorization"}
-        case RateLimited():
+        case errors.RateLimited():
             # draft-ietf-httpapi-ratelimit-headers-06
             return {
                 "Retry-After": str(error.reset_seconds),
@@ -277,7 +224,7 @@ def _headers(scope: Scope, error: ImageProcessorError) -> dict[str, str]:
                 "RateLimit-Reset": str(error.reset_seconds),
                 "RateLimit-Policy": f"{error.limit};w={error.window_seconds}",
             }
-        case Unavailable() | OriginFailed():
+        case errors.Unavailable() | errors.OriginFailed():
             return {"Retry-After": UNAVAILABLE_SECONDS}
         case _:
             return {}
@@ -295,7 +242,7 @@ def install_problems(app: FastAPI) -> None:
     def on_error(request: Request, error: ImageProcessorError) -> Response:
         if kind_of(error) is INTERNAL:
             raise error
-        if isinstance(error, Unavailable):
+        if isinstance(error, errors.Unavailable):
             log.warning("answered as unavailable", service=error.service, reason=error.reason)
         return problem_of(request.scope, error)
 
@@ -311,11 +258,11 @@ def install_problems(app: FastAPI) -> None:
         return problem(request.scope, STATUSES.get(error.status_code, BAD_REQUEST), detail, headers)
 
     def on_validation(request: Request, error: RequestValidationError) -> Response:
-        errors = [
+        wrong_fields = [
             FieldError(field=_field(found["loc"]), message=found["msg"].removeprefix("Value error, ")) for found in error.errors()
         ]
-        detail = "; ".join(f"{found.field}: {found.message}" for found in errors)
-        return problem(request.scope, VALIDATION, detail, errors=errors)
+        detail = "; ".join(f"{found.field}: {found.message}" for found in wrong_fields)
+        return problem(request.scope, VALIDATION, detail, wrong_fields=wrong_fields)
 
     app.exception_handler(ImageProcessorError)(partial(_handle, on_error))
     app.exception_handler(HTTPException)(partial(_handle, on_http_exception))

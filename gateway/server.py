@@ -2,8 +2,6 @@
 
 The parser is h11. It reads one request at a time, keeps trailers apart from headers, and reads the body of a request with
 `Upgrade`. httptools is faster, but takes that body for the next request. Floods are the proxy's job (docs/operations/limits.md).
-
-Sends a response's head together with its body. That saves a system call and a packet, and wakes the client only once.
 """
 
 import asyncio
@@ -26,39 +24,6 @@ from common.errors import BadRequest, HeadersTooLarge, ImageProcessorError, Unav
 from common.observability.telemetry import HTTP_REQUESTS, log
 from common.runtime.http_server import max_connections
 from gateway.problems import HEADERS_TOO_LARGE, kind_of, problem_of
-
-
-class JoinedWrites:
-    """What uvicorn needs of a transport to send one response.
-
-    The first write waits for the second, but only until the event loop's next iteration: a stream's head isn't delayed."""
-
-    def __init__(self, transport: asyncio.Transport) -> None:
-        self._transport = transport
-        self._head = b""
-        self._has_begun = False
-
-    def write(self, data: bytes) -> None:
-        if not self._has_begun:
-            self._head, self._has_begun = data, True
-            asyncio.get_running_loop().call_soon(self._send_head)
-        elif self._head:
-            self._send_head(data)
-        else:
-            self._transport.write(data)
-
-    def is_closing(self) -> bool:
-        return self._transport.is_closing()
-
-    def close(self) -> None:
-        self._send_head()
-        self._transport.close()
-
-    def _send_head(self, body: bytes = b"") -> None:
-        head, self._head = self._head, b""
-        if head and not self._transport.is_closing():
-            self._transport.writelines([head, body] if body else [head])
-
 
 # These two are higher than the middleware's limits, because its response explains more.
 MAX_HEAD_BYTES = 64 * 1024
@@ -136,6 +101,38 @@ def _checked(request: h11.Request) -> h11.Request:
     return h11.Request(
         method=request.method, target=_ORIGIN.sub(b"/", request.target), headers=remaining, http_version=request.http_version
     )
+
+
+class JoinedWrites:
+    """A transport that sends a response's head with its body. That saves a system call and a packet, and wakes the client once.
+
+    The first write waits for the second, but only until the event loop's next iteration: a stream's head isn't delayed."""
+
+    def __init__(self, transport: asyncio.Transport) -> None:
+        self._transport = transport
+        self._head = b""
+        self._has_begun = False
+
+    def write(self, data: bytes) -> None:
+        if not self._has_begun:
+            self._head, self._has_begun = data, True
+            asyncio.get_running_loop().call_soon(self._send_head)
+        elif self._head:
+            self._send_head(data)
+        else:
+            self._transport.write(data)
+
+    def is_closing(self) -> bool:
+        return self._transport.is_closing()
+
+    def close(self) -> None:
+        self._send_head()
+        self._transport.close()
+
+    def _send_head(self, body: bytes = b"") -> None:
+        head, self._head = self._head, b""
+        if head and not self._transport.is_closing():
+            self._transport.writelines([head, body] if body else [head])
 
 
 class LimitedProtocol(H11Protocol):

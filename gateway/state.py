@@ -9,19 +9,18 @@ from uuid import UUID
 from fastapi import Depends, Request
 
 from common.config.settings import Settings
-from common.domain.event import EventType
+from common.domain.event import Event
 from common.domain.image import Image
 from common.domain.principal import Principal
 from common.observability.telemetry import count_source_from_zero
 from common.ports import Ports
 from common.runtime.face_models import are_installed
+from common.usecases.describe_event import describe_event
 from gateway.archives.create_archive import Selections
 from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.cloudinary.transform_file import Transformer
 from gateway.cloudinary.upload_picture import CloudUploads
 from gateway.events.follow_events import EventFeed
-from gateway.events.read_events import DescribedEvent, read_events
-from gateway.http.streaming import server_sent_event
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.get_image import get_image
 from gateway.limits import Limits
@@ -52,7 +51,7 @@ class Gateway:
         self.links = LinkedPictures(ports, self.limits, self.renditions, self.stopping)
         self.sources = SourcePictures(ports, self.limits, self.uploads, settings.import_seconds, self.stopping)
         self.previews = Previews(ports, self.limits, self.renditions, self.stopping)
-        self.urls = UrlTranslator(ports, self.limits, self.renditions)
+        self.urls = UrlTranslator(ports, self.limits, self.renditions, self.sources)
         # Both by the cloud's name.
         self.cloud_pictures = {
             source.cloud.name: CloudPictures(
@@ -64,7 +63,7 @@ class Gateway:
         self.cloud_uploads = {name: self._uploads_to(pictures) for name, pictures in self.cloud_pictures.items()}
         self.selections = Selections(ports)
         keep_for = timedelta(days=settings.event_days)
-        self.events = EventFeed(ports, self.read_events, server_sent_event, keep_for, self.limits.reads, self.stopping)
+        self.events = EventFeed(ports, self._describe, keep_for, self.limits.reads, self.stopping)
         for name in settings.named_sources:
             count_source_from_zero(name)
 
@@ -84,19 +83,10 @@ class Gateway:
         async with self.limits.reads.slot(caller.subject):
             return await get_image(self.ports, caller, image_id)
 
-    async def read_events(self, caller: Principal, position: UUID, types: frozenset[EventType]) -> list[DescribedEvent]:
-        """Returns the caller's next events after a position. Raises EventsExpired."""
+    async def _describe(self, event: Event) -> str:
         settings = self.settings
-        keep_for = timedelta(days=settings.event_days)
-        return await read_events(
-            self.ports,
-            caller,
-            position,
-            types,
-            keep_for,
-            lambda row: settings.link(row.image_id, row.processing),
-            settings.retention,
-            settings.signing_keys,
+        return await describe_event(
+            self.ports, event, lambda row: settings.link(row.image_id, row.processing), settings.retention, settings.signing_keys
         )
 
 

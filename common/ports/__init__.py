@@ -70,7 +70,7 @@ class Ports(Stores):
     web: WebClient
     known_keys: KnownApiKeys | None = None
     shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them
-    check_free_space: Callable[[], None] | None = None  # on one server: raises Full if its disk has no room for new pictures
+    check_free_space: Callable[[], None] | None = None  # on one server: raises Full if its disk is too full for new pictures
     gauge: QueueGauge | None = None
     dead_letters: DeadLetters | None = None
     discovery: IssuerDiscovery | None = None  # only with an issuer other than Keycloak

@@ -7,6 +7,11 @@ from enum import StrEnum
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
+CHUNK_BYTES = 64 * 1024
+# Callers keep a file in memory up to this size, and a larger one on disk.
+IN_MEMORY_BYTES = 4 * 1024 * 1024
+LINK_SECONDS = 15 * 60
+
 
 class Bucket(StrEnum):
     RAW = "raw-images"
@@ -34,12 +39,6 @@ class UploadLink(NamedTuple):
 
     url: str
     headers: dict[str, str]
-
-
-CHUNK_BYTES = 64 * 1024
-# Callers keep a file in memory up to this size, and a larger one on disk.
-IN_MEMORY_BYTES = 4 * 1024 * 1024
-LINK_SECONDS = 15 * 60
 
 
 class BlobStore(Protocol):

@@ -31,7 +31,7 @@ class ImageKeyStore(Protocol):
         """Marks a copy as deleted, due now, and returns it. Returns None if the image is gone, or isn't a copy.
 
         A copy with tags, metadata, a focus, a named rendition, or a link that was issued or served only gets HIDDEN_VALIDATOR.
-        A concurrent call that adds such work either keeps the copy or finds no image."""
+        A concurrent call that pins it either keeps the copy or finds no image."""
 
     async def finish_replacements(self, limit: int) -> list[Image]:
         """Does what `JobStore.complete` and `fail` do about keys, for up to `limit` replacements that workers of earlier

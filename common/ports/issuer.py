@@ -7,6 +7,8 @@ from typing import Protocol
 
 from common.domain.principal import Principal
 
+MAX_DOCUMENT_CHARACTERS = 65_536
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Endpoints:
@@ -32,9 +34,6 @@ class IssuerDiscovery(Protocol):
 
     async def endpoints(self) -> Endpoints:
         """Returns what the issuer said last. Raises Unavailable if it has never responded."""
-
-
-MAX_DOCUMENT_CHARACTERS = 65_536
 
 
 class IssuerKeyStore(Protocol):

@@ -15,6 +15,9 @@ from common.domain.job import Account
 from common.domain.rendition import Failure, Rendered
 from common.ports.renderer import Measured
 
+# Measuring a PDF takes milliseconds, unless its table of objects has to be rebuilt.
+MEASURE_SECONDS = 3.0
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenderRequest:
@@ -84,7 +87,3 @@ class RenderCalls(Protocol):
 
     async def waiting(self) -> int:
         """Returns how many requests of all gateways have no reply yet. It includes the queued ones, as of a few seconds ago."""
-
-
-# Measuring a PDF takes milliseconds, unless its table of objects has to be rebuilt.
-MEASURE_SECONDS = 3.0

@@ -31,14 +31,14 @@ class RenditionStore(Protocol):
         Raises TooManyRenditions if the upload would have more than `max_renditions`, and QuotaExceeded as `ImageStore.add` does,
         also for a retry.
 
-        A size that an earlier release stored for a source counts for neither limit, until this call takes it over."""
+        A legacy variant counts for neither limit, until this call takes it over."""
 
     async def remove_name(self, image_id: UUID, name: str, kept: str | None = None) -> Image | None:
         """Removes a rendition's name, and returns the image, with a higher version. Writes no event.
 
         Unless another name has the rendition, its job is marked as deleted in any state, and is due after DELETION_GRACE. It
         counts for no limit from then on, and its processing can be added again at once. But if it has a result and the
-        processing `kept`, it stays as if a link had asked for it. A copy stays the owner's work.
+        processing `kept`, it stays as if a link had asked for it. A copy stays pinned.
         Returns None if the image is gone or trashed, or lacks the name. Raises RenditionOfUpload if the upload asked for it."""
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:

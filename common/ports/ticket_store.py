@@ -11,8 +11,8 @@ class TicketStore(Protocol):
     async def add_ticket(self, ticket: Ticket, max_stored_bytes: int | None = None) -> None:
         """Stores a new ticket.
 
-        With `max_stored_bytes`, raises TooManyTickets if the owner's tickets have no room for it (see TicketUsage), even without
-        the expired ones, which it forgets to make room. If they are crowded, it forgets those that expired more than LATE_UPLOADS
+        With `max_stored_bytes`, raises TooManyTickets if the owner's tickets exceed their budget (see TicketUsage), even without
+        the expired ones, which it forgets if that helps. If they are crowded, it forgets those that expired more than LATE_UPLOADS
         ago, except completed direct uploads.
 
         For a direct upload, also raises QuotaExceeded if the owner would have more than `max_stored_bytes` with its file and those

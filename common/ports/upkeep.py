@@ -33,7 +33,7 @@ class Upkeep(Protocol):
         """Returns up to `limit` recorded variants in the order of their ids, also of images that are gone."""
 
     async def pinned(self, image_ids: Collection[UUID]) -> set[UUID]:
-        """Returns which of these images have the owner's work on them."""
+        """Returns which of these images are pinned."""
 
     async def trashed_before(self, before: datetime, limit: int) -> Sequence[UUID]:
         """Returns up to `limit` images that have been in the trash since before that time, the earliest first."""

@@ -1,4 +1,4 @@
-"""The port to the accounting of sources' storage: variants, copies by query, and the sizes of earlier releases."""
+"""The port to the accounting of sources' storage: variants, copies by query, and legacy variants."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -44,14 +44,14 @@ class VariantStore(Protocol):
 
     Only purges and evictions of rows wait for the disk. common/domain/variant.py explains the use score.
 
-    gateway/images/legacy_variants.py explains *earlier sizes*."""
+    gateway/images/legacy_variants.py explains *legacy variants*."""
 
     async def record(self, source: str, uses: Mapping[VariantId, VariantUse], today: int, max_per_image: int) -> Recorded:
         """Charges new variants to the source, and raises the use score of known ones. An image that then has more than
         `max_per_image` loses its `least_used`."""
 
     async def mark_used(self, source: str, job_ids: Collection[UUID], today: int) -> None:
-        """Increases the use score of these copies and earlier sizes, and charges them to the source unless another pays.
+        """Increases the use score of these copies and legacy variants, and charges them to the source unless another pays.
 
         May skip jobs that are being changed, and skips those that aren't a source's."""
 
@@ -61,8 +61,8 @@ class VariantStore(Protocol):
     async def free_bytes(self, source: str, wanted_bytes: int, limit: int) -> Freed:
         """Evicts up to `limit` of the source's entries, until `wanted_bytes` are freed.
 
-        Earlier sizes go first, then the entries with the lowest use score, and among those the largest. A copy with the owner's
-        work on it stays, and is no longer charged."""
+        Legacy variants go first, then the entries with the lowest use score, and among those the largest. A pinned copy
+        stays, and is no longer charged."""
 
     async def of_image(self, image_id: UUID) -> list[VariantId]:
         """Returns the recorded variants of an image, also of a deleted one."""
@@ -71,10 +71,10 @@ class VariantStore(Protocol):
         """Forgets these variants."""
 
     async def evict_legacy_variant(self, job_id: UUID) -> None:
-        """Detaches an earlier size from its image, and marks it as deleted. Does nothing for any other job."""
+        """Detaches a legacy variant from its image, and marks it as deleted. Does nothing for any other job."""
 
     async def evict_legacy_variants_of(self, image_id: UUID) -> None:
-        """Evicts all earlier sizes of an image, like `evict_legacy_variant`."""
+        """Evicts all legacy variants of an image, like `evict_legacy_variant`."""
 
     async def note_purge(self, key_digest: str) -> None:
         """Records that the path with this `key_digest` is purged now, and forgets purges that are older than PURGES_KEPT."""

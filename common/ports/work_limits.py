@@ -1,8 +1,6 @@
-"""How much work a process does at once, and how often a caller may ask. docs/operations/limits.md lists the limits.
+"""The ports that bound a gateway's request: slots for its work, a spool for its file, its caller's rate, and its waiting client.
 
-Where a file waits while it is received and checked.
-
-The client of a request that may have to wait for its picture.
+docs/operations/limits.md lists the limits.
 """
 
 from collections.abc import Callable
@@ -10,6 +8,8 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol, Self, TypeVar
+
+T = TypeVar("T")
 
 
 class Spool(Protocol):
@@ -47,9 +47,6 @@ class ReceivedFile:
     def content(self) -> bytes | Path:
         """Read from the spool, so that a request that waits after its upload doesn't keep the bytes."""
         return self.spool.content
-
-
-T = TypeVar("T")
 
 
 class Slots(Protocol):

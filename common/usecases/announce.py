@@ -28,12 +28,17 @@ async def announce_images(ports: Ports, images: Iterable[Image]) -> None:
 
     Gateways remember which image a key means, and its focus."""
     for image in images:
-        try:
-            await ports.cache.put(image)
-        except Unavailable as error:
-            CACHE_LOST_INVALIDATIONS.inc()
-            log.debug("cache not updated", reason=error.reason)
+        await cache_image(ports, image)
         await notify(ports, image.id)
+
+
+async def cache_image(ports: Ports, image: Image) -> None:
+    """Only updates the cache."""
+    try:
+        await ports.cache.put(image)
+    except Unavailable as error:
+        CACHE_LOST_INVALIDATIONS.inc()
+        log.debug("cache not updated", reason=error.reason)
 
 
 async def notify(ports: Ports, image_id: UUID) -> None:

@@ -67,8 +67,6 @@ async def wait_for_database(ports: Ports, stop: asyncio.Event) -> None:
 
 async def sleep_or_stop(stop: asyncio.Event, seconds: float) -> None:
     """Waits for `seconds`, or until `stop` is set."""
-    try:
+    with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             await stop.wait()
-    except TimeoutError:
-        pass

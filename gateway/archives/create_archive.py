@@ -16,7 +16,7 @@ from common.errors import ImageNotFound, RateLimited, Unavailable
 from common.ports import Ports
 
 ARCHIVE_SECONDS = 300
-# One account's share of this process's room in the handover, and the least that the handover charges for an entry.
+# One account's share of this process's budget in the selection store, and the least that the store charges for an entry.
 ACCOUNT_BYTES = 4 * 1024 * 1024
 MIN_BYTES = 16 * 1024
 # How often a download checks that its API key still works.
@@ -41,7 +41,7 @@ class Selection:
 
 
 class Selections:
-    """The selections are in the handover, so every gateway finds them."""
+    """The selections are in the selection store, so every gateway finds them."""
 
     def __init__(self, ports: Ports) -> None:
         self._ports = ports

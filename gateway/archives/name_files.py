@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from common.domain.filenames import fitting_name, safe_name
 
-# Disks allow 255 bytes a name, and macOS 1,024 a path. This leaves room for a number, and for the folder that is unpacked into.
+# Disks allow 255 bytes a name, and macOS 1,024 a path. This leaves space for a number, and for the folder that is unpacked into.
 NAME_BYTES = 240
 FOLDERS_BYTES = 512
 MAX_DEPTH = 10
@@ -26,7 +26,7 @@ def common_folder(folders: Sequence[str]) -> str:
 
 
 def portable_name(name: str, extension: str = "") -> str:
-    """Returns a name that every disk takes, and that isn't a path. It leaves room for `extension`, which it doesn't add."""
+    """Returns a name that every disk takes, and that isn't a path. It leaves space for `extension`, which it doesn't add."""
     name = _FORBIDDEN.sub("_", name).strip().rstrip(". ")
     # With the underscore, `safe_name` removes invisible characters, and never makes up a name.
     name = unicodedata.normalize("NFC", safe_name(f"_{name}", "")[1:])

@@ -2,7 +2,7 @@
 
 import hashlib
 from collections.abc import AsyncGenerator
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, aclosing
 from uuid import UUID
 
 from common.domain.principal import Principal
@@ -10,7 +10,7 @@ from common.errors import FileLost, ImageNotFound
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.archives.find_images import trashed_time
-from gateway.images.fetch_content import PART_BYTES, opened_in_parts, original_of
+from gateway.images.fetch_content import PART_BYTES, opened_in_parts, original_of, read_in_slots
 from gateway.images.get_image import get_image
 
 
@@ -32,11 +32,7 @@ async def read_original(
         async with AsyncExitStack() as opening:
             async with limits.transfers.slot(account):
                 blob = await opening.enter_async_context(opened_in_parts(ports, content, None, PART_BYTES))
-            while True:
-                async with limits.transfers.slot(account):
-                    chunk = await anext(blob.chunks, b"")
-                if not chunk:
-                    break
+            async for chunk in await opening.enter_async_context(aclosing(read_in_slots(blob.chunks, limits.transfers, account))):
                 digest.update(chunk)
                 yield chunk
     except ImageNotFound:

@@ -28,7 +28,7 @@ from gateway.http.streaming import Streamed
 from gateway.http.zip_stream import ZipEntry, zip_chunks, zip_size
 from gateway.problems import DOCUMENTED
 from gateway.requests.parameters import PRINTABLE
-from gateway.responses.reading import add_read
+from gateway.responses.reading import add_read, json_response
 from gateway.state import Gateway, InGateway
 
 ARCHIVES = "/api/v1/archives"
@@ -89,7 +89,7 @@ async def issue_archive(caller: CallerOrReader, gateway: InGateway, request: Req
         secret, expires_at = await gateway.selections.issue(selection)
     url = f"{gateway.settings.base_url}{ARCHIVES}/{secret}"
     issued = IssuedArchive(url=url, expires_at=expires_at, count=len(archive.files), size_bytes=size_bytes)
-    return Response(issued.model_dump_json(), 201, {"Cache-Control": "no-store"}, "application/json")
+    return json_response(issued, status=201)
 
 
 async def read_archive(secret: str, gateway: InGateway, request: Request) -> Response:

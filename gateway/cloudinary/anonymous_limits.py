@@ -1,4 +1,4 @@
-"""Keeps strangers within bounds: a sender whose signature hasn't arrived yet, and one who uploads with a preset alone.
+"""Limits anonymous clients: a sender whose signature hasn't arrived yet, and one who uploads with a preset alone.
 
 They are treated as a ticket's holders are. They take none of the owner's slots, and learn nothing about the owner.
 """

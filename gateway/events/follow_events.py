@@ -5,11 +5,11 @@ Notifications make that fast, and it works without them.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager, suppress
 from contextvars import Context
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 from uuid import UUID
 from weakref import WeakValueDictionary
 
@@ -20,7 +20,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.work_limits import Slots
 from common.runtime.waiters import Waiters
-from gateway.events.read_events import PAGE_EVENTS, DescribedEvent, visible_owner
+from gateway.events.read_events import PAGE_EVENTS, Describe, DescribedEvent, read_events, visible_owner
 
 # An event may become visible shortly after its notification. So this polls again soon, and then less and less often.
 SHORTEST_PAUSE_SECONDS = 0.05
@@ -28,11 +28,10 @@ LONGEST_PAUSE_SECONDS = 2.0
 # Pages that streams at the same position share.
 SHARED_PAGES = 30
 
-ReadEvents = Callable[[Principal, UUID, frozenset[EventType]], Awaitable[list[DescribedEvent]]]
-EncodeEvent = Callable[[str, str, str], str]
-"""Writes an event's id, type and data as a stream sends them."""
 # Whose events, after which position, and of which types.
 _PageKey = tuple[str | None, UUID, frozenset[EventType]]
+# A verifier accepts a revoked key for up to 3 seconds. With a pause and a timeout, that makes the 5 that are promised.
+PAUSE_SECONDS = TIMEOUT_SECONDS = 1.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,12 +46,10 @@ class EncodedPage:
 class EventFeed:
     """The new events of all streams in this process."""
 
-    def __init__(
-        self, ports: Ports, read: ReadEvents, encode: EncodeEvent, keep_for: timedelta, reads: Slots, stopping: asyncio.Event
-    ) -> None:
+    def __init__(self, ports: Ports, describe: Describe, keep_for: timedelta, reads: Slots, stopping: asyncio.Event) -> None:
         self.stopping = stopping
         self._ports = ports
-        self._read, self._encode = read, encode
+        self._read = partial(read_events, ports, keep_for=keep_for, describe=describe)
         self._keep_for = keep_for
         # By the owner whose events they get.
         self._streams: Waiters[str | None] = Waiters()
@@ -60,6 +57,16 @@ class EventFeed:
         self._shared: dict[_PageKey, EncodedPage | None] = {}
         self._reads = reads
         self._reading: WeakValueDictionary[_PageKey, asyncio.Lock] = WeakValueDictionary()
+
+    async def first_page(
+        self, caller: Principal, after: UUID | None, types: frozenset[EventType]
+    ) -> tuple[UUID, list[DescribedEvent]]:
+        """Returns where the caller starts, by default after the latest event, and the events since. Raises EventsExpired.
+
+        Call this before a stream starts, too: afterwards, the response can't report that the position has expired."""
+        if after is None:
+            return await self._ports.events.latest_event(visible_owner(caller), types), []
+        return after, await self._read(caller, after, types)
 
     def following(self, caller: Principal) -> AbstractContextManager[asyncio.Event]:
         """Yields an event that is set when the caller may have new events."""
@@ -80,7 +87,7 @@ class EventFeed:
                     events = await self._read(caller, position, types)
                 if len(shared) >= SHARED_PAGES:
                     shared.clear()
-                shared[key] = _page(events, self._encode) if events else None
+                shared[key] = _page(events) if events else None
             return shared[key]
 
     async def _watch(self) -> None:
@@ -125,13 +132,10 @@ async def is_set_within(event: asyncio.Event, seconds: float) -> bool:
         return False
 
 
-def _page(events: list[DescribedEvent], encode: EncodeEvent) -> EncodedPage:
-    text = "".join(encode(str(event.id), event.type, event.text) for event in events)
+def _page(events: list[DescribedEvent]) -> EncodedPage:
+    """Writes server-sent events. Their data must be one line."""
+    text = "".join(f"id: {event.id}\nevent: {event.type}\ndata: {event.text}\n\n" for event in events)
     return EncodedPage(text=text.encode(), count=len(events), last=events[-1].id)
-
-
-# A verifier accepts a revoked key for up to 3 seconds. With a pause and a timeout, that makes the 5 that are promised.
-PAUSE_SECONDS = TIMEOUT_SECONDS = 1.0
 
 
 async def watch_api_key(ports: Ports, secret: str) -> None:

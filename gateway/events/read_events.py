@@ -1,19 +1,19 @@
 """Read what became final or was deleted, in order."""
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
 
-from common.domain.event import EventType
-from common.domain.image import Retention
+from common.domain.event import Event, EventType
 from common.domain.principal import Principal
-from common.domain.rendition import Rendition
 from common.ports import Ports
-from common.usecases.describe_event import describe_event
 
 PAGE_EVENTS = 100
 PAGE_CHARACTERS = 256 * 1024
+
+Describe = Callable[[Event], Awaitable[str]]
+"""Does what `describe_event` does."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,22 +31,15 @@ def visible_owner(principal: Principal) -> str | None:
 
 
 async def read_events(
-    ports: Ports,
-    principal: Principal,
-    position: UUID,
-    types: Collection[EventType],
-    keep_for: timedelta,
-    link_of: Callable[[Rendition], str],
-    retention: Retention,
-    link_keys: Sequence[bytes],
+    ports: Ports, caller: Principal, position: UUID, types: Collection[EventType], keep_for: timedelta, describe: Describe
 ) -> list[DescribedEvent]:
     """Returns the caller's next events of these types after a position, as many as fit into a page, or none.
 
-    Raises EventsExpired if events after this position may be gone. `link_of`, `link_keys`: see `describe_event`."""
+    Raises EventsExpired if events after this position may be gone."""
     page: list[DescribedEvent] = []
     size = 0
-    for event in await ports.events.events_after(position, visible_owner(principal), PAGE_EVENTS, keep_for, types):
-        text = await describe_event(ports, event, link_of, retention, link_keys)
+    for event in await ports.events.events_after(position, visible_owner(caller), PAGE_EVENTS, keep_for, types):
+        text = await describe(event)
         page.append(DescribedEvent(id=event.id, type=event.type, text=text))
         size += len(page[-1].text)
         if size > PAGE_CHARACTERS:

@@ -1,6 +1,6 @@
-"""The route that says what became final or was deleted: as a stream, or as pages for those who poll.
+"""The route that says what became final or was deleted: as pages for those who poll, or as a stream.
 
-Event streams (https://html.spec.whatwg.org/multipage/server-sent-events.html).
+https://html.spec.whatwg.org/multipage/server-sent-events.html describes streams.
 """
 
 import asyncio
@@ -22,7 +22,6 @@ from common.observability.telemetry import EVENT_STREAMS, EVENTS_SENT
 from common.usecases.describe_event import EventResource
 from gateway.auth import CallerOrReader, bearer_of
 from gateway.events.follow_events import LONGEST_PAUSE_SECONDS, EventFeed, is_set_within, watch_api_key
-from gateway.events.read_events import visible_owner
 from gateway.http.negotiation import EVENT_STREAM, wants_stream
 from gateway.http.streaming import disconnected
 from gateway.problems import DOCUMENTED
@@ -42,6 +41,10 @@ Types = Annotated[
     list[str] | None,
     Query(description=f"which events, separated by commas: {', '.join(ALL_TYPES)}; default: all but image.invalidated"),
 ]
+# Keeps proxies from closing a quiet stream.
+HEARTBEAT_SECONDS = 15.0
+# What a stream holds of a page of its own while its client doesn't read.
+PIECE_BYTES = 64 * 1024
 
 
 class EventPage(BaseModel):
@@ -69,10 +72,7 @@ async def read_events(
         if as_stream:
             await opening.enter_async_context(gateway.limits.streams.slot(caller.subject))
         async with gateway.limits.reads.slot(caller.subject):
-            given = _position(request.headers.get(LAST_SEEN) or after)
-            position = given or await gateway.ports.events.latest_event(visible_owner(caller), wanted)
-            # Read before a stream starts, too: afterwards, the response can't report that the position has expired.
-            events = await gateway.read_events(caller, position, wanted) if given else []
+            position, events = await gateway.events.first_page(caller, _position(request.headers.get(LAST_SEEN) or after), wanted)
         if as_stream and request.method == "GET":
             headers = NOT_CACHED | {"X-Accel-Buffering": "no"}
             revoked = partial(watch_api_key, gateway.ports, bearer_of(request)) if caller.key_name else None
@@ -102,12 +102,6 @@ def _types(lists: list[str] | None) -> frozenset[EventType]:
     if not names <= set(ALL_TYPES):
         raise InvalidParameter("types", f"must be one or more of {', '.join(ALL_TYPES)}, separated by commas")
     return frozenset(map(EventType, names))
-
-
-# Keeps proxies from closing a quiet stream.
-HEARTBEAT_SECONDS = 15.0
-# What a stream holds of a page of its own while its client doesn't read.
-PIECE_BYTES = 64 * 1024
 
 
 class EventStream(Response):

@@ -42,7 +42,7 @@ def tags_to_match(headers: Headers) -> list[str] | None:
 
 def part_asked(request: Request, tag: str, size: int) -> range | None:
     """Returns the bytes to send, or None for all: if there is no range, several, an unknown form, or one of other content
-    (If-Range). Raises range_not_satisfiable."""
+    (If-Range). Raises HTTPException (416, RFC 9110, section 15.5.17)."""
     given = _ONE_RANGE.fullmatch(",".join(request.headers.getlist("Range")))
     if request.method != "GET" or given is None or (request.headers.getlist("If-Range") or [tag]) != [tag]:
         return None
@@ -56,14 +56,6 @@ def part_asked(request: Request, tag: str, size: int) -> range | None:
         if last and int(last) < start:
             return None
     if start >= size:
-        raise range_not_satisfiable(size)
+        detail = f"The content has {size} bytes; ask for a part that begins before its end."
+        raise HTTPException(416, detail, {"Content-Range": f"bytes */{size}"})
     return range(start, stop)
-
-
-def range_not_satisfiable(size_bytes: int) -> HTTPException:
-    """RFC 9110, section 15.5.17."""
-    return HTTPException(
-        416,
-        f"The content has {size_bytes} bytes; ask for a part that begins before its end.",
-        {"Content-Range": f"bytes */{size_bytes}"},
-    )

@@ -1,11 +1,4 @@
-"""Serves one part of the gateway at the root of a host name: alone, or beside the other parts.
-
-Makes the embedded mode serve only programs and pages on this machine.
-
-Everybody knows its users' passwords. It listens on loopback, but a web site could point its own host name at 127.0.0.1 (DNS
-rebinding), and its page in a browser on this machine could then read every picture. The browser still sends that name in `Host`.
-A proxy on this machine could publish it too, so the issuer also reads the headers that proxies add.
-"""
+"""Serves one part of the gateway at the root of a host name: alone, or beside the other parts."""
 
 from collections.abc import Mapping
 from re import Pattern

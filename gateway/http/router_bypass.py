@@ -15,7 +15,7 @@ class RouterBypass:
     def __init__(self, app: ASGIApp, routes: Sequence[APIRoute], except_prefix: str | tuple[str, ...] = ()) -> None:
         for route in routes:
             if route.dependant.dependencies:
-                raise TypeError(f"{route.path} has dependencies, which a shortcut would skip")
+                raise TypeError(f"{route.path} has dependencies, which the bypass would skip")
         self._app, self._routes, self._except_prefix = app, routes, except_prefix
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

@@ -28,9 +28,9 @@ class MemoryBudget:
 
 
 class BudgetedSpool:
-    """Collects and hashes a file. Call `write` and `drain` for each chunk, then `finish`. Leaving the `with` block discards it.
+    """Implements the port `Spool`.
 
-    The file stays in memory, and needs no thread, while it has at most IN_MEMORY_BYTES and the budget has room for it. Only bytes
+    The file stays in memory, and needs no thread, while it has at most IN_MEMORY_BYTES and it fits into the budget. Only bytes
     that have arrived count against the budget. `expected_bytes`: the announced size, so that a large file takes none of it."""
 
     def __init__(self, budget: MemoryBudget, in_thread: InThread = asyncio.to_thread, expected_bytes: int | None = None) -> None:
@@ -85,7 +85,6 @@ class BudgetedSpool:
             await self._flush()
 
     async def finish(self) -> str:
-        """Returns the file's hexadecimal SHA-256. Raises Unavailable if the disk is full."""
         await self.drain()
         if self._in_memory:
             # Joining a single chunk makes no copy, so neither does `content`.

@@ -43,8 +43,3 @@ async def disconnected(receive: Receive) -> None:
     """Returns when the client has gone. Drops what it still sends."""
     while (await receive())["type"] != "http.disconnect":
         pass
-
-
-def server_sent_event(event_id: str, event_type: str, data: str) -> str:
-    """`data` must be one line."""
-    return f"id: {event_id}\nevent: {event_type}\ndata: {data}\n\n"

@@ -104,10 +104,10 @@ def zip_size(entries: Sequence[ZipEntry]) -> int:
 def _in_blocks(chunk: memoryview, start: int, size_bytes: int) -> list[bytes | memoryview]:
     """Returns the pieces of a file's chunk, with the next block's head wherever a block is full."""
     pieces: list[bytes | memoryview] = []
-    while len(chunk) >= (room := _BLOCK_BYTES - start % _BLOCK_BYTES):
-        start += room
-        pieces += [chunk[:room], _block_head(size_bytes - start)]
-        chunk = chunk[room:]
+    while len(chunk) >= (free := _BLOCK_BYTES - start % _BLOCK_BYTES):
+        start += free
+        pieces += [chunk[:free], _block_head(size_bytes - start)]
+        chunk = chunk[free:]
     return [*pieces, chunk]
 
 

@@ -68,19 +68,21 @@ def expected_bytes(
     return min(result_bytes(steps, kind, size, frames), policy.limits.result_bytes)
 
 
+def expected_bytes_of(upload: Upload, steps: Processing, policy: RenditionPolicy, marks: MarkSizes | None = None) -> int:
+    """Does what `expected_bytes` does, for an image."""
+    size = upload.width, upload.height
+    return expected_bytes(steps, Format(upload.content_type), size, upload.frames, policy, marks, pages=upload.pages)
+
+
 async def check_with_marks(ports: Ports, upload: Upload, steps: Processing, policy: RenditionPolicy) -> None:
     """Raises InvalidProcessing if the upload's owner lacks one of the marks, or if the processing takes too long with them."""
-    marks = sizes_of(await check_marks(ports, upload.owner, [steps]))
-    expected_bytes(
-        steps, Format(upload.content_type), (upload.width, upload.height), upload.frames, policy, marks, pages=upload.pages
-    )
+    expected_bytes_of(upload, steps, policy, sizes_of(await check_marks(ports, upload.owner, [steps])))
 
 
 def further_rendition(upload: Upload, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy) -> Job:
     """Returns the new job of a further rendition. Raises InvalidProcessing."""
     check_models(steps, policy)
     now = datetime.now(UTC)
-    size = upload.width, upload.height
     rendition = Rendition(
         id=uuid7(),
         image_id=upload.id,
@@ -89,7 +91,7 @@ def further_rendition(upload: Upload, steps: Processing, policy: RenditionPolicy
         asked_by=asked_by,
         processing=steps.canonical,
         updated_at=now,
-        expected_bytes=expected_bytes(steps, Format(upload.content_type), size, upload.frames, policy, pages=upload.pages),
+        expected_bytes=expected_bytes_of(upload, steps, policy),
     )
     return new_job(upload, rendition, priority, now)
 

@@ -14,14 +14,13 @@ from common.domain.processing import Processing, parse
 from common.domain.rendition import Failure
 from common.domain.variant import VariantId
 from common.errors import FileLost, Unavailable
-from common.formats import Format
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.render_calls import MeasureReply, MeasureRequest, RenderReply, RenderRequest
 from common.ports.renderer import FACE_MODELS
 from common.ports.work_limits import WorkLimits
 from common.usecases.fetch_file import mark_is_gone
-from gateway.images.add_rendition import RenditionPolicy, expected_bytes
+from gateway.images.add_rendition import RenditionPolicy, expected_bytes_of
 from gateway.images.check_watermarks import check_marks, sizes_of
 from gateway.images.copy_files import keep_original, located_original
 
@@ -76,8 +75,7 @@ async def render_on_worker(
         async with limits.reads.slot(call.sender):
             marks = await check_marks(ports, image.owner, [steps], operators_marks)
     if policy:
-        kind, size = Format(image.content_type), (image.width, image.height)
-        size_bytes = expected_bytes(steps, kind, size, image.frames, policy, sizes_of(marks), pages=image.pages)
+        size_bytes = expected_bytes_of(image, steps, policy, sizes_of(marks))
         if ports.check_free_space:
             ports.check_free_space()  # the rest of the disk is for the results of accepted uploads
         if admit:

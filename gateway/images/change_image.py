@@ -6,11 +6,10 @@ from common.domain.change import Change
 from common.domain.image import Image
 from common.domain.job import Account
 from common.domain.principal import Principal
-from common.errors import ImageNotFound, PreconditionFailed, Unavailable
-from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, log
+from common.errors import ImageNotFound, PreconditionFailed
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
-from common.usecases.announce import announce_images
+from common.usecases.announce import announce_images, cache_image
 from gateway.images.call_worker import WorkerCall, read_on_worker
 from gateway.images.copy_files import keep_original, needs_decode_check
 
@@ -38,7 +37,7 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
     except PreconditionFailed:
         # The caller reads the image again, and the cache may not have its newest version.
         if current := await ports.images.get(found.id):
-            await _update_cache(ports, current)
+            await cache_image(ports, current)
         raise
     if changed is None:
         raise ImageNotFound
@@ -47,13 +46,5 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
         # Gateways remember the pictures of links, and the image of a path with its focus.
         await announce_images(ports, [image, *changed.affected])
     else:
-        await _update_cache(ports, image)
+        await cache_image(ports, image)
     return image
-
-
-async def _update_cache(ports: Ports, image: Image) -> None:
-    try:
-        await ports.cache.put(image)
-    except Unavailable as error:
-        CACHE_LOST_INVALIDATIONS.inc()
-        log.debug("cache not updated", reason=error.reason)

@@ -47,7 +47,7 @@ async def keep_marks(ports: Ports, owner: str, processings: Iterable[Processing]
 
 
 async def keep_mark(ports: Ports, mark: Upload) -> None:
-    """Makes a copy durable, and the owner's work, so that no 404 or eviction deletes it. Raises what `keep_original` does."""
+    """Makes a copy durable and pins it, so that no 404 or eviction deletes it. Raises what `keep_original` does."""
     if mark.copy:
         await keep_original(ports, mark)
         if not await ports.keys.mark_linked(mark.id):

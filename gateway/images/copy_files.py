@@ -1,7 +1,7 @@
-"""Find, keep and withdraw the file of a source's copy.
+"""Find, keep and discard the file of a source's copy.
 
 That file is a cache entry. A folder's file is read in place. Any other is stored without waiting for the disk, so a power loss
-may have removed it or cut it short. It is made durable before the owner's work lands on the copy.
+may have removed it or cut it short. It is made durable before the copy is pinned.
 """
 
 import asyncio
@@ -33,7 +33,7 @@ NO_SOURCE = f"This copy's file isn't stored, and no source in this program's set
 
 
 async def discard_copy(ports: Ports, image_id: UUID) -> None:
-    """Deletes a copy, or hides it if it has the owner's work on it. The next request for its path fetches the file again."""
+    """Deletes a copy, or hides it if it is pinned. The next request for its path fetches the file again."""
     if image := await ports.keys.discard_copy(image_id):
         log.info("image deleted" if image.deleted else "copy hidden", image_id=str(image.id), status=image.status)
         await announce_images(ports, [image])
@@ -128,7 +128,7 @@ async def opened_in_folder(ports: Ports, copy: Upload, part: range) -> AsyncIter
 
 @asynccontextmanager
 async def _in_folder(ports: Ports, copy: Upload) -> AsyncIterator[Path]:
-    """Yields the file of a copy that isn't whole in the store. Withdraws the copy after FileLost, also from the block."""
+    """Yields the file of a copy that isn't whole in the store. Discards the copy after FileLost, also from the block."""
     try:
         async with located_original(ports, copy) as file:
             if not isinstance(file, Path):
@@ -142,7 +142,7 @@ async def _in_folder(ports: Ports, copy: Upload) -> AsyncIterator[Path]:
 async def keep_original(ports: Ports, upload: Upload) -> None:
     """Makes a copy's original durable. Fetches it if the store lacks it. Makes no call for an upload.
 
-    Raises Unavailable, OriginFailed and FileLost. A lost copy is withdrawn, so that its path fetches the file again."""
+    Raises Unavailable, OriginFailed and FileLost. A lost copy is discarded, so that its path fetches the file again."""
     if upload.is_copy:
         if not await _is_whole(ports, upload):
             await _fetch_again(ports, upload)
@@ -161,7 +161,7 @@ async def is_stored(ports: Ports, upload: Upload) -> bool:
 
 
 async def _is_whole(ports: Ports, copy: Upload) -> bool:
-    """Reads the file only until the owner's work has made it durable. Before, a power loss may have left zeros anywhere."""
+    """Reads the file only until pinning has made it durable. Before, a power loss may have left zeros anywhere."""
     if not await is_stored(ports, copy):
         return False
     if await ports.keys.is_pinned(copy.id):

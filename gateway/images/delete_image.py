@@ -1,14 +1,12 @@
-"""Delete an image, whatever its status.
+"""Delete an image, whatever its status, or one of its renditions.
 
-The row is marked as deleted first. From then on, readers and workers don't find the image. The row stays due until all else is
+An image's row is marked as deleted first. From then on, readers and workers don't find it. The row stays due until all else is
 gone, so `finish_due_deletions`, which every worker calls in a loop, removes what couldn't be removed at once. A worker that is
 rendering the image stores a result, finds no row for it, and removes it.
 
 Two things may remain for a moment:
 - The cache may show the image for a few seconds if it is unavailable, or if this process ends before it tells the cache.
 - A worker that is killed right after it stored the result of a deleted image leaves that object behind. The sweep removes it.
-
-Delete a rendition's name, and its picture if nothing else needs that. A worker removes the object a few seconds later.
 """
 
 from datetime import UTC, datetime
@@ -52,7 +50,8 @@ async def delete_trashed_image(ports: Ports, principal: Principal, image_id: UUI
 
 
 async def delete_rendition(ports: Ports, image_id: UUID, name: str) -> None:
-    """Removes the name. The caller has checked who may see the image.
+    """Deletes a rendition's name, and its picture if nothing else needs that. A worker removes the object a few seconds later.
+    The caller has checked who may see the image.
 
     A picture whose watermark is gone stays, because its links couldn't have it made again.
     Raises ImageNotFound, also if no rendition has the name, RenditionOfUpload and Unavailable."""

@@ -13,6 +13,7 @@ from common.errors import BlobNotFound, FileLost, ImageNotFound, ProcessingFaile
 from common.formats import Format
 from common.ports import Ports
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
+from common.ports.work_limits import Slots, WorkLimits
 from gateway.images.copy_files import opened_in_folder, prepare_download
 from gateway.images.get_image import get_image
 
@@ -63,6 +64,15 @@ async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, nam
     if rendition is None:
         raise ImageNotFound("The image has no rendition with this name. Choose one of its `renditions`, or make it with PUT.")
     return rendition
+
+
+async def reread_rendition(ports: Ports, limits: WorkLimits, caller: Principal, rendition: Rendition) -> Rendition:
+    """Returns a rendition that the caller may see, as it is now. Raises ImageNotFound."""
+    async with limits.reads.slot(caller.subject):
+        found = await ports.images.job(rendition.id)
+    if found is None:
+        raise ImageNotFound
+    return found.rendition
 
 
 def first_of(image: Image) -> Rendition:
@@ -165,3 +175,13 @@ async def opened_in_parts(ports: Ports, content: Content, part: range | None, re
 
         async with aclosing(chunks()) as all_chunks:
             yield first if is_small else Blob(size_bytes=len(whole), chunks=all_chunks)
+
+
+async def read_in_slots(chunks: AsyncIterator[bytes], limit: Slots, account: str) -> AsyncGenerator[bytes, None]:
+    """Holds a slot while a chunk is read, and not while it is sent."""
+    while True:
+        async with limit.slot(account):
+            chunk = await anext(chunks, b"")
+        if not chunk:
+            return
+        yield chunk

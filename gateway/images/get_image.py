@@ -1,7 +1,4 @@
-"""Read an image's state: from the cache, else from the rows.
-
-Read an image's state, and wait for a while until it is final.
-"""
+"""Read an image's state, from the cache or else from the rows, and wait for a while until it is final."""
 
 import asyncio
 import re
@@ -20,13 +17,14 @@ from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS
 
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
+# A notification may get lost, so a waiting reader also polls at this interval.
+POLL_SECONDS = 2.0
+Awaited = TypeVar("Awaited", Image, Rendition)
 
 
-def _always(image: Image) -> bool:
-    return True
-
-
-async def get_image(ports: Ports, principal: Principal, image_id: UUID, is_enough: Callable[[Image], bool] = _always) -> Image:
+async def get_image(
+    ports: Ports, principal: Principal, image_id: UUID, is_enough: Callable[[Image], bool] = lambda _: True
+) -> Image:
     """Returns the image. Raises ImageNotFound if there is none, or if the caller may not see it.
 
     The cache may be a few seconds old. `is_enough` says whether what it knows is enough for the caller.
@@ -68,11 +66,6 @@ def image_id_of(image_id: str) -> UUID:
     if not _UUID.fullmatch(image_id):
         raise ImageNotFound
     return UUID(image_id)
-
-
-# A notification may get lost, so a waiting reader also polls at this interval.
-POLL_SECONDS = 2.0
-Awaited = TypeVar("Awaited", Image, Rendition)
 
 
 async def wait_until_final(ports: Ports, read: Callable[[], Awaitable[Awaited]], image_id: UUID, seconds: float) -> Awaited:

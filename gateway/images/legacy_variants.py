@@ -1,4 +1,4 @@
-"""Releases up to 0.20 stored a source's pictures as renditions, without waiting for the disk. These *earlier sizes* still serve.
+"""Serve *legacy variants*: a source's pictures that releases up to 0.20 stored as renditions, without waiting for the disk.
 
 They aren't the owner's until a link or a name takes one over. common/adapters/sql/eviction.py counts and evicts them.
 """
@@ -17,7 +17,7 @@ from common.ports.blob_store import Bucket
 async def owners_rendition(ports: Ports, image_id: UUID, processing: str) -> Rendition | None:
     """Returns the owner's rendition with this processing.
 
-    For an earlier size, it makes that durable and returns None. `RenditionStore.add_rendition` then takes it over."""
+    For a legacy variant, it makes that durable and returns None. `RenditionStore.add_rendition` then takes it over."""
     rendition = await ports.renditions.rendition(image_id, processing)
     if rendition is None or not rendition.by_source:
         return rendition
@@ -30,7 +30,7 @@ async def owners_rendition(ports: Ports, image_id: UUID, processing: str) -> Ren
 
 
 async def as_variant(ports: Ports, rendition: Rendition) -> Variant | None:
-    """Returns a rendition's picture, or None if it has none. Evicts an earlier size whose object is lost or damaged."""
+    """Returns a rendition's picture, or None if it has none. Evicts a legacy variant whose object is lost or damaged."""
     if (result := rendition.result) is None:
         return None
     variant = Variant.of(result.key, result, rendition.completed_at or rendition.updated_at)

@@ -1,7 +1,4 @@
-"""Decide whether a link may be made, and keep the copies that it shows.
-
-Check a link's signature and expiry.
-"""
+"""Check a link: whether it may be made, and later its signature and expiry. Making one pins the copies that it shows."""
 
 import time
 from datetime import datetime
@@ -11,10 +8,9 @@ from common.domain.image import Image
 from common.domain.link import PREFIX, Link, is_signed, parse_linked, without_end
 from common.domain.principal import Principal
 from common.errors import ImageNotFound, ImageTrashed, InvalidLink, LinkExpired
-from common.formats import Format
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
-from gateway.images.add_rendition import RenditionPolicy, check_models, check_with_marks, expected_bytes
+from gateway.images.add_rendition import RenditionPolicy, check_models, check_with_marks, expected_bytes_of
 from gateway.images.check_watermarks import keep_marks
 from gateway.images.copy_files import keep_original
 from gateway.images.get_image import image_id_of
@@ -30,7 +26,7 @@ async def check_link(
         raise ImageTrashed
     steps, _ = parse_linked(processing)
     check_models(steps, policy)
-    expected_bytes(steps, Format(image.content_type), (image.width, image.height), image.frames, policy, pages=image.pages)
+    expected_bytes_of(image, steps, policy)
     if steps.marks:
         async with limits.reads.slot(caller.subject):
             made = await ports.renditions.rendition(image.id, steps.canonical)

@@ -38,13 +38,8 @@ class LinkResource(BaseModel):
 
 def links_router() -> APIRouter:
     router = APIRouter(tags=["Links"], responses=DOCUMENTED)
-    router.add_api_route(
-        f"{IMAGE}/links",
-        make_link,
-        methods=["POST"],
-        status_code=201,
-        response_model=LinkResource,
-        openapi_extra=describes_json(LinkRequest),
+    router.post(f"{IMAGE}/links", status_code=201, response_model=LinkResource, openapi_extra=describes_json(LinkRequest))(
+        make_link
     )
     return router
 
@@ -76,10 +71,7 @@ async def make_link(caller: Caller, gateway: InGateway, image_id: ImageId, reque
     text = linked(body.processing, settings)
     await check_link(gateway.ports, gateway.limits, gateway.renditions, caller, image, text)
     ends = None if body.expires_in is None else datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=body.expires_in)
-    resource = LinkResource(url=settings.link(image.id, text, ends), expires_at=ends)
-    response = json_response(resource, {"Cache-Control": "no-store"})
-    response.status_code = 201
-    return response
+    return json_response(LinkResource(url=settings.link(image.id, text, ends), expires_at=ends), status=201)
 
 
 async def show_picture(request: Request) -> Response:

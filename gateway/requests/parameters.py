@@ -1,7 +1,4 @@
-"""Reads the id in a path. Refuses unknown query parameters, because a misspelt one would otherwise be ignored.
-
-Reads and describes the processing that a client asks for.
-"""
+"""The parameters that routes share: ids, limits, cursors and processings."""
 
 from collections import Counter
 from typing import Annotated, Any, get_origin
@@ -18,9 +15,19 @@ from common.errors import InvalidParameter
 from gateway.http.filenames import readable
 from gateway.images.get_image import image_id_of
 
+ImageId = Annotated[UUID, Path(alias="id"), BeforeValidator(image_id_of)]
+Limit = Annotated[int, Query(ge=1, le=100, description="items per page")]
+# Without control characters, which no subject and no file name has, and PostgreSQL refuses NUL.
+PRINTABLE = StringConstraints(min_length=1, max_length=255, pattern=r"^[^\x00-\x1f\x7f]+$")
+Cursor = Annotated[str | None, Query(max_length=600, description="`next_cursor` of the previous page")]
+# For the API's description. common.domain.processing has the exact rules.
+DESCRIBED: dict[str, Any] = {"maxLength": processing.MAX_WITH_TEXTS}
+
 
 def only_known_parameters(request: Request) -> None:
-    """Allows only the operation's parameters, each once unless it is a list. Raises InvalidParameter."""
+    """Allows only the operation's parameters, each once unless it is a list. Raises InvalidParameter.
+
+    A misspelt one would otherwise be ignored."""
     if not request.scope["query_string"]:
         return
     known = {field.alias: field.field_info.annotation for field in request.scope["route"].dependant.query_params}
@@ -30,19 +37,6 @@ def only_known_parameters(request: Request) -> None:
             raise InvalidParameter(readable(name), f"there is no such parameter; {there_are}")
         if count > 1 and get_origin(known[name]) is not list:
             raise InvalidParameter(name, "may be given once")
-
-
-ImageId = Annotated[UUID, Path(alias="id"), BeforeValidator(image_id_of)]
-
-
-Limit = Annotated[int, Query(ge=1, le=100, description="items per page")]
-# Without control characters, which no subject and no file name has, and PostgreSQL refuses NUL.
-PRINTABLE = StringConstraints(min_length=1, max_length=255, pattern=r"^[^\x00-\x1f\x7f]+$")
-Cursor = Annotated[str | None, Query(max_length=600, description="`next_cursor` of the previous page")]
-
-
-# For the API's description. common.domain.processing has the exact rules.
-DESCRIBED: dict[str, Any] = {"maxLength": processing.MAX_WITH_TEXTS}
 
 
 def resolved(text: str | None, settings: Settings) -> Processing:

@@ -1,9 +1,6 @@
-"""The response with a picture that anybody may see and cache, by a link or by its path.
+"""Responses with a picture's bytes, for its owner or for anybody: their headers, and streaming from the object store."""
 
-Streams a file from the object store to a client.
-"""
-
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing
 from datetime import datetime
 
@@ -16,11 +13,16 @@ from common.ports.blob_store import CHUNK_BYTES
 from gateway.http.conditions import is_known, last_modified, part_asked
 from gateway.http.filenames import content_disposition
 from gateway.http.streaming import Streamed
-from gateway.images.fetch_content import Content, opened_in_parts
-from gateway.limits import Limit
+from gateway.images.fetch_content import Content, opened_in_parts, read_in_slots
 from gateway.links.check_link import seconds_left
 from gateway.problems import ANY_ORIGIN, drop_traceback, problem_of
 from gateway.state import Gateway
+
+# An SVG that is opened directly is a document of this origin. The middleware adds `nosniff`.
+_SVG_POLICY = {"Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox"}
+# Large reads are faster, but stay in memory while the client is slow. So only the first few downloads read this much at a time.
+AHEAD_BYTES = 1024 * 1024
+AHEAD_AT_ONCE = 32
 
 
 async def picture_response(
@@ -34,14 +36,15 @@ async def picture_response(
     account: str | None = None,
     made_at: datetime | None = None,
 ) -> Response:
-    """`body`: the picture, if it is in memory. `as_missing`: send all of it with the status 404, whatever the conditions.
+    """Responds with a picture that anybody may see and cache, by a link or by its path.
 
+    `body`: the picture, if it is in memory. `as_missing`: send all of it with the status 404, whatever the conditions.
     `made_at`: the time for Last-Modified. `account`: who the limits charge, if not the visitors of the owner's links."""
     if as_missing:
         status, part = 404, None
         headers = {**headers, **policy_of(content), "Content-Type": content.content_type, "Content-Length": str(content.size_bytes)}
     else:
-        status, headers, part = head_of(request, content, headers, made_at)
+        status, headers, part = _head_of(request, content, headers, made_at)
     if status == 304 or request.method == "HEAD":
         return Response(status_code=status, headers=headers)
     if body is not None:
@@ -77,18 +80,14 @@ def public_headers(
     }
 
 
-# An SVG that is opened directly is a document of this origin. The middleware adds `nosniff`.
-_SVG_POLICY = {"Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox"}
-
-
 async def content_response(
     request: Request, gateway: Gateway, caller: Principal, content: Content, headers: Mapping[str, str]
 ) -> Response:
     """Responds with the bytes of a file, or the part that the client asked for. Asks the object store only if bytes will be sent.
 
-    Raises range_not_satisfiable, ImageNotFound and Unavailable."""
+    Raises HTTPException (416), ImageNotFound and Unavailable."""
     name = content_disposition(content.filename, content.content_type, is_attachment=content.may_have_scripts)
-    status, headers, part = head_of(request, content, {**headers, "Content-Disposition": name})
+    status, headers, part = _head_of(request, content, {**headers, "Content-Disposition": name})
     if status == 304 or request.method == "HEAD":
         return Response(status_code=status, headers=headers)
     return await download(gateway, caller.subject, content, part, headers)
@@ -99,10 +98,10 @@ def policy_of(content: Content) -> Mapping[str, str]:
     return _SVG_POLICY if content.content_type == Format.SVG else {}
 
 
-def head_of(
+def _head_of(
     request: Request, content: Content, headers: Mapping[str, str], made_at: datetime | None = None
 ) -> tuple[int, dict[str, str], range | None]:
-    """Returns the status and headers with which to respond, and the bytes to send; None for all. Raises range_not_satisfiable.
+    """Returns the status and headers with which to respond, and the bytes to send; None for all. Raises HTTPException (416).
 
     `made_at`: the time for Last-Modified, if the response has that header."""
     tag, size = f'"{content.sha256}"', content.size_bytes
@@ -119,11 +118,6 @@ def head_of(
         headers["Content-Range"] = f"bytes {part.start}-{part.stop - 1}/{size}"
     headers["Content-Length"] = str(len(part) if part else size)
     return 206 if part else 200, headers, part
-
-
-# Large reads are faster, but stay in memory while the client is slow. So only the first few downloads read this much at a time.
-AHEAD_BYTES = 1024 * 1024
-AHEAD_AT_ONCE = 32
 
 
 async def download(
@@ -146,15 +140,5 @@ async def download(
         read_bytes = AHEAD_BYTES if limits.downloads.running <= AHEAD_AT_ONCE else CHUNK_BYTES
         async with limits.transfers.slot(account):
             blob = await opening.enter_async_context(opened_in_parts(gateway.ports, content, part, read_bytes))
-        chunks = await opening.enter_async_context(aclosing(_limited(blob.chunks, limits.transfers, account)))
+        chunks = await opening.enter_async_context(aclosing(read_in_slots(blob.chunks, limits.transfers, account)))
         return Streamed(chunks, opening.pop_all(), 206 if part else 200, headers)
-
-
-async def _limited(chunks: AsyncIterator[bytes], limit: Limit, account: str) -> AsyncGenerator[bytes, None]:
-    """Holds a slot while a chunk is read, and not while it is sent."""
-    while True:
-        async with limit.slot(account):
-            chunk = await anext(chunks, b"")
-        if not chunk:
-            return
-        yield chunk

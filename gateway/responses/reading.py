@@ -1,4 +1,4 @@
-"""What all routes that read share: HEAD beside GET, caching headers, and streaming from the object store.
+"""Responses in JSON, and what all routes that read share: HEAD beside GET, and caching headers.
 
 Clients may keep a response for themselves (`private`), and have to ask each time whether it is still current (`no-cache`).
 """
@@ -29,6 +29,17 @@ NEGOTIATED = CACHED | {"Vary": "Accept, Authorization"}
 LINK_WINDOW_SECONDS = 300
 FEW_RENDITIONS = 4
 _VERSION_TAG = re.compile(r'"([0-9]{1,18})(?:-[0-9]+)?"')
+IMAGE = f"{IMAGES}/{{id}}"
+PICTURE = {kind.value: {"schema": {"type": "string", "format": "binary"}} for kind in Format}
+KNOWN: dict[int | str, dict[str, Any]] = {304: {"description": "The client already has this version (If-None-Match)"}}
+BYTES: dict[int | str, dict[str, Any]] = {
+    **KNOWN,
+    200: {"description": "The bytes, streamed", "content": PICTURE},
+    206: {"description": "The bytes of one range", "content": PICTURE},
+}
+# Pages have no entity tag, so keeping one would be of no use.
+NOT_CACHED = NEGOTIATED | {"Cache-Control": "private, no-store"}
+NO_STORE = {"Cache-Control": "no-store"}
 
 
 def add_read(router: APIRouter, path: str, endpoint: Callable[..., Any], **documentation: Any) -> None:
@@ -37,8 +48,8 @@ def add_read(router: APIRouter, path: str, endpoint: Callable[..., Any], **docum
     router.add_api_route(path, endpoint, methods=["HEAD"], include_in_schema=False)
 
 
-def json_response(content: BaseModel, headers: Mapping[str, str]) -> Response:
-    return Response(content.model_dump_json(by_alias=True), headers=headers, media_type="application/json")
+def json_response(content: BaseModel, headers: Mapping[str, str] = NO_STORE, status: int = 200) -> Response:
+    return Response(content.model_dump_json(by_alias=True), status, headers, "application/json")
 
 
 def addresses(gateway: Gateway, rendition: Rendition) -> Addresses:
@@ -92,19 +103,4 @@ def resource_response(
 
 async def accepted(gateway: Gateway, image: Image) -> Response:
     resource = await image_resource(gateway, image)
-    headers = {"Location": resource.links.self_, "Cache-Control": "no-store"}
-    return Response(resource.model_dump_json(by_alias=True), 202, headers, "application/json")
-
-
-IMAGE = f"{IMAGES}/{{id}}"
-PICTURE = {kind.value: {"schema": {"type": "string", "format": "binary"}} for kind in Format}
-KNOWN: dict[int | str, dict[str, Any]] = {304: {"description": "The client already has this version (If-None-Match)"}}
-BYTES: dict[int | str, dict[str, Any]] = {
-    **KNOWN,
-    200: {"description": "The bytes, streamed", "content": PICTURE},
-    206: {"description": "The bytes of one range", "content": PICTURE},
-}
-
-
-# Pages have no entity tag, so keeping one would be of no use.
-NOT_CACHED = NEGOTIATED | {"Cache-Control": "private, no-store"}
+    return json_response(resource, {"Location": resource.links.self_, **NO_STORE}, 202)

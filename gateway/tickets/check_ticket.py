@@ -1,6 +1,6 @@
 """Finds the ticket whose secret is in a request's path, and keeps its holder within a budget. Secrets are never logged.
 
-A holder is a stranger. They take none of the owner's slots, and only the images that they add count against the owner's rate.
+A holder is anonymous. They take none of the owner's slots, and only the images that they add count against the owner's rate.
 """
 
 from collections.abc import AsyncIterator, Iterator
@@ -53,7 +53,7 @@ async def upload_slot(limits: WorkLimits, ticket: Ticket) -> AsyncIterator[None]
 
 @contextmanager
 def hiding_the_owner() -> Iterator[None]:
-    """Rewords the block's errors that would tell a stranger about the owner or other strangers."""
+    """Rewords the block's errors that would tell an anonymous client about the owner or other clients."""
     try:
         yield
     except QuotaExceeded as error:

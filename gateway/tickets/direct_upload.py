@@ -1,9 +1,7 @@
-"""Completes a direct upload.
+"""Complete a direct upload, and take its file where clients can't reach the object store.
 
 The client can write only to the upload's incoming key, and the image gets a copy. So an address that is used again can't change an
 image, or bring a deleted one back.
-
-Take the file of a direct upload, where clients can't reach the object store.
 """
 
 from collections.abc import AsyncIterable, AsyncIterator, Callable
@@ -40,6 +38,7 @@ from gateway.uploads.accept_upload import StoredFile, UploadPolicy, accept_uploa
 # The checks of a JPEG end where its pixels begin. That is within the first of these, unless it has much metadata.
 HEAD_BYTES, LONG_HEAD_BYTES = 96 * 1024, 1024 * 1024
 READ_BYTES = 256 * 1024
+OpenBody = Callable[[], AbstractAsyncContextManager[AsyncIterable[bytes]]]
 
 
 async def complete_direct_upload(
@@ -135,9 +134,6 @@ async def _remove_incoming(ports: Ports, limits: WorkLimits, ticket: Ticket) -> 
     with suppress(Unavailable):  # then the sweep removes it
         async with limits.transfers.slot(ticket.owner):
             await ports.blobs.delete(Bucket.RAW, ticket.incoming_key)
-
-
-OpenBody = Callable[[], AbstractAsyncContextManager[AsyncIterable[bytes]]]
 
 
 async def store_announced_file(

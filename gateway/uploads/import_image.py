@@ -1,30 +1,12 @@
-"""Fetch a picture from an address, and treat it as an upload."""
+"""Fetch a picture from an address, for an upload. The address isn't logged or stored, because it may hold a secret."""
 
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager
 
-from common.domain.image import Image
-from common.domain.upload_options import UploadOptions
 from common.errors import ImportFailed, too_large
 from common.ports import Ports
 from common.ports.work_limits import ReceivedFile, WorkLimits
-from gateway.uploads.accept_upload import UploadPolicy, accept_upload, receive_file
-
-
-async def import_image(
-    ports: Ports,
-    limits: WorkLimits,
-    policy: UploadPolicy,
-    owner: str,
-    url: str,
-    filename: str | None,
-    options: UploadOptions,
-    key: str | None,
-    request_id: str,
-) -> Image:
-    """Raises ImportFailed, and what `accept_upload` does. The address isn't logged or stored, because it may hold a secret."""
-    async with downloaded(ports, limits, policy, owner, url, filename) as file:
-        return await accept_upload(ports, limits, policy, owner, file, options, key, request_id)
+from gateway.uploads.accept_upload import UploadPolicy, receive_file
 
 
 @asynccontextmanager

@@ -17,7 +17,7 @@ from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, options_of,
 from gateway.responses.reading import accepted
 from gateway.state import gateway_of
 from gateway.uploads.accept_upload import accept_upload
-from gateway.uploads.import_image import import_image
+from gateway.uploads.import_image import downloaded
 
 ADDRESSES = ("/api/v1/upload", IMAGES, "/upload")
 
@@ -28,14 +28,7 @@ def uploads_router() -> APIRouter:
         body = _form_documentation()
         if path == IMAGES:
             body["content"]["application/json"] = {"schema": ImportRequest.model_json_schema()}
-        router.add_api_route(
-            path,
-            upload,
-            methods=["POST"],
-            status_code=202,
-            response_model=ImageResource,
-            openapi_extra={"requestBody": body},
-        )
+        router.post(path, status_code=202, response_model=ImageResource, openapi_extra={"requestBody": body})(upload)
     return router
 
 
@@ -50,7 +43,8 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
         if request.scope["route"].path == IMAGES and is_json(request):
             body = await read_json(request, ImportRequest)
             options = body.checked(caller, settings)
-            image = await import_image(ports, limits, policy, owner, body.url, body.filename, options, key, request_id)
+            async with downloaded(ports, limits, policy, owner, body.url, body.filename) as file:
+                image = await accept_upload(ports, limits, policy, owner, file, options, key, request_id)
         else:
             async with received_form(request, gateway, owner, form_fields(settings), policy.max_form_bytes) as form:
                 image = await accept_upload(ports, limits, policy, owner, form, options_of(form, caller, settings), key, request_id)

@@ -1,7 +1,4 @@
-"""Find, create, change and delete the webhooks that a caller may manage: their own, and for an admin those for everybody.
-
-List a webhook's deliveries, add a test, or repeat one.
-"""
+"""Manage webhooks and their deliveries. Callers manage their own, and an admin also those for everybody."""
 
 import base64
 import secrets
@@ -32,22 +29,10 @@ async def list_webhooks(ports: Ports, limits: WorkLimits, caller: Principal) -> 
 async def find_webhook(ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str) -> Webhook:
     """Raises WebhookNotFound, also if it is somebody else's."""
     async with limits.reads.slot(caller.subject):
-        webhook = await ports.webhooks.webhook(parse_id(webhook_id))
+        webhook = await ports.webhooks.webhook(_parse_id(webhook_id))
     if webhook is None or not (webhook.owner == caller.subject or (webhook.owner == EVERYBODY and caller.is_admin)):
-        raise webhook_not_found()
+        raise _not_found()
     return webhook
-
-
-def parse_id(text: str) -> UUID:
-    """Reads the id of a webhook or an event. Raises WebhookNotFound if it isn't a UUID."""
-    try:
-        return UUID(text)
-    except ValueError:
-        raise webhook_not_found() from None
-
-
-def webhook_not_found() -> WebhookNotFound:
-    return WebhookNotFound(f"There is no such webhook or delivery. GET {WEBHOOKS} lists your webhooks.")
 
 
 async def create_webhook(
@@ -86,7 +71,7 @@ async def change_webhook(
     async with limits.changes.slot(caller.subject):
         changed = await ports.webhooks.change_webhook(webhook.id, url=url, types=types, enabled=enabled)
     if changed is None:
-        raise webhook_not_found()
+        raise _not_found()
     return changed
 
 
@@ -95,7 +80,7 @@ async def delete_webhook(ports: Ports, limits: WorkLimits, caller: Principal, we
     webhook = await find_webhook(ports, limits, caller, webhook_id)
     async with limits.changes.slot(caller.subject):
         if not await ports.webhooks.remove_webhook(webhook.id):
-            raise webhook_not_found()
+            raise _not_found()
 
 
 async def list_deliveries(
@@ -121,9 +106,9 @@ async def retry_delivery(ports: Ports, limits: WorkLimits, caller: Principal, we
     """Raises WebhookNotFound, and InvalidParameter if the webhook is disabled."""
     webhook = await _find_enabled(ports, limits, caller, webhook_id)
     async with limits.changes.slot(caller.subject):
-        delivery = await ports.webhooks.retry_delivery(webhook.id, parse_id(event_id))
+        delivery = await ports.webhooks.retry_delivery(webhook.id, _parse_id(event_id))
     if delivery is None:
-        raise webhook_not_found()
+        raise _not_found()
     return delivery
 
 
@@ -132,3 +117,15 @@ async def _find_enabled(ports: Ports, limits: WorkLimits, caller: Principal, web
     if not webhook.enabled:
         raise InvalidParameter("enabled", "the webhook is disabled, so nothing is sent; first enable it, with PATCH")
     return webhook
+
+
+def _parse_id(text: str) -> UUID:
+    """Reads the id of a webhook or an event. Raises WebhookNotFound if it isn't a UUID."""
+    try:
+        return UUID(text)
+    except ValueError:
+        raise _not_found() from None
+
+
+def _not_found() -> WebhookNotFound:
+    return WebhookNotFound(f"There is no such webhook or delivery. GET {WEBHOOKS} lists your webhooks.")

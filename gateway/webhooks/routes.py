@@ -1,7 +1,7 @@
 """Webhooks: addresses to which the service sends the caller's events."""
 
 from datetime import datetime
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Literal, Self
 from uuid import UUID
 
 from fastapi import APIRouter, Path, Request, Response
@@ -18,16 +18,7 @@ from gateway.requests.cursors import cursor_of, position_in
 from gateway.requests.parameters import Cursor, Limit
 from gateway.responses.reading import NOT_CACHED, add_read, json_response
 from gateway.state import InGateway
-from gateway.webhooks.manage_webhooks import (
-    change_webhook,
-    create_webhook,
-    delete_webhook,
-    find_webhook,
-    list_deliveries,
-    list_webhooks,
-    retry_delivery,
-    send_test_event,
-)
+from gateway.webhooks import manage_webhooks
 
 WEBHOOK = f"{WEBHOOKS}/{{id}}"
 TYPES: list[EventType] = list(ALL_TYPES)
@@ -116,45 +107,42 @@ class DeliveryPage(BaseModel):
 
 def webhooks_router() -> APIRouter:
     router = APIRouter(tags=["Webhooks"], responses=DOCUMENTED)
-    described: dict[str, Any] = {"openapi_extra": describes_json(WebhookRequest)}
-    router.add_api_route(WEBHOOKS, create, methods=["POST"], status_code=201, response_model=NewWebhook, **described)
+    router.post(WEBHOOKS, status_code=201, response_model=NewWebhook, openapi_extra=describes_json(WebhookRequest))(create)
     add_read(router, WEBHOOKS, read_all, response_model=WebhookList)
     add_read(router, WEBHOOK, read_one, response_model=WebhookResource)
-    described = {"openapi_extra": describes_json(WebhookChanges)}
-    router.add_api_route(WEBHOOK, change, methods=["PATCH"], response_model=WebhookResource, **described)
-    router.add_api_route(WEBHOOK, delete, methods=["DELETE"], status_code=204, response_class=Response)
-    router.add_api_route(f"{WEBHOOK}/test", test, methods=["POST"], status_code=202, response_model=DeliveryResource)
+    router.patch(WEBHOOK, response_model=WebhookResource, openapi_extra=describes_json(WebhookChanges))(change)
+    router.delete(WEBHOOK, status_code=204, response_class=Response)(delete)
+    router.post(f"{WEBHOOK}/test", status_code=202, response_model=DeliveryResource)(test)
     add_read(router, f"{WEBHOOK}/deliveries", read_deliveries, response_model=DeliveryPage)
-    retried = f"{WEBHOOK}/deliveries/{{event_id}}/retry"
-    router.add_api_route(retried, retry, methods=["POST"], status_code=202, response_model=DeliveryResource)
+    router.post(f"{WEBHOOK}/deliveries/{{event_id}}/retry", status_code=202, response_model=DeliveryResource)(retry)
     return router
 
 
 async def create(caller: Caller, gateway: InGateway, request: Request) -> Response:
     """Have events sent to an address. The response has the secret that verifies them, and no later one does."""
     body = await json_body(request, WebhookRequest)
-    webhook = await create_webhook(gateway.ports, gateway.limits, caller, body.url, body.types, body.owner)
+    webhook = await manage_webhooks.create_webhook(gateway.ports, gateway.limits, caller, body.url, body.types, body.owner)
     return _response(NewWebhook.of(webhook), 201, Location=f"{WEBHOOKS}/{webhook.id}")
 
 
 async def read_all(caller: Caller, gateway: InGateway, request: Request) -> Response:
     """The caller's webhooks, the oldest first; with the role `admin`, also those that get everybody's events."""
     require_json(request.headers)
-    found = await list_webhooks(gateway.ports, gateway.limits, caller)
+    found = await manage_webhooks.list_webhooks(gateway.ports, gateway.limits, caller)
     return _response(WebhookList(items=[WebhookResource.of(webhook) for webhook in found]))
 
 
 async def read_one(caller: Caller, gateway: InGateway, webhook_id: WebhookId, request: Request) -> Response:
     """One webhook. If the service has disabled it, `disabled_reason` says why."""
     require_json(request.headers)
-    return _response(WebhookResource.of(await find_webhook(gateway.ports, gateway.limits, caller, webhook_id)))
+    return _response(WebhookResource.of(await manage_webhooks.find_webhook(gateway.ports, gateway.limits, caller, webhook_id)))
 
 
 async def change(caller: Caller, gateway: InGateway, webhook_id: WebhookId, request: Request) -> Response:
     """Change the address or the events, disable a webhook, or enable it again. Then it also gets what has waited for it."""
-    webhook = await find_webhook(gateway.ports, gateway.limits, caller, webhook_id)
+    webhook = await manage_webhooks.find_webhook(gateway.ports, gateway.limits, caller, webhook_id)
     body = await json_body(request, WebhookChanges)
-    changed = await change_webhook(
+    changed = await manage_webhooks.change_webhook(
         gateway.ports, gateway.limits, caller, webhook, url=body.url, types=body.types, enabled=body.enabled
     )
     return _response(WebhookResource.of(changed))
@@ -162,13 +150,15 @@ async def change(caller: Caller, gateway: InGateway, webhook_id: WebhookId, requ
 
 async def delete(caller: Caller, gateway: InGateway, webhook_id: WebhookId) -> Response:
     """Delete a webhook. Nothing more is sent to it."""
-    await delete_webhook(gateway.ports, gateway.limits, caller, webhook_id)
+    await manage_webhooks.delete_webhook(gateway.ports, gateway.limits, caller, webhook_id)
     return Response(status_code=204)
 
 
 async def test(caller: Caller, gateway: InGateway, webhook_id: WebhookId) -> Response:
     """Send an event of the type `test`. Its delivery says how that went."""
-    return _response(DeliveryResource.of(await send_test_event(gateway.ports, gateway.limits, caller, webhook_id)), 202)
+    return _response(
+        DeliveryResource.of(await manage_webhooks.send_test_event(gateway.ports, gateway.limits, caller, webhook_id)), 202
+    )
 
 
 async def read_deliveries(
@@ -176,19 +166,19 @@ async def read_deliveries(
 ) -> Response:
     """What was sent to a webhook or will be, the newest event first."""
     require_json(request.headers)
-    webhook = await find_webhook(gateway.ports, gateway.limits, caller, webhook_id)
+    webhook = await manage_webhooks.find_webhook(gateway.ports, gateway.limits, caller, webhook_id)
     before = None if cursor is None else position_in(cursor, str(webhook.id))
-    found = await list_deliveries(gateway.ports, gateway.limits, caller, webhook, before, limit)
+    found = await manage_webhooks.list_deliveries(gateway.ports, gateway.limits, caller, webhook, before, limit)
     following = cursor_of(found[-1].event.id, str(webhook.id)) if len(found) == limit else None
     return _response(DeliveryPage(items=[DeliveryResource.of(each) for each in found], next_cursor=following))
 
 
 async def retry(caller: Caller, gateway: InGateway, webhook_id: WebhookId, event_id: EventId) -> Response:
     """Send an event again, whether the receiver has it or not."""
-    return _response(DeliveryResource.of(await retry_delivery(gateway.ports, gateway.limits, caller, webhook_id, event_id)), 202)
+    return _response(
+        DeliveryResource.of(await manage_webhooks.retry_delivery(gateway.ports, gateway.limits, caller, webhook_id, event_id)), 202
+    )
 
 
 def _response(content: BaseModel, status: int = 200, **headers: str) -> Response:
-    response = json_response(content, NOT_CACHED | headers)
-    response.status_code = status
-    return response
+    return json_response(content, NOT_CACHED | headers, status)

@@ -1,7 +1,4 @@
-"""Routes of one image: its resource, status and bytes, and its deletion.
-
-The route that changes an image's file name, labels and key, and that trashes and restores it.
-"""
+"""Routes of one image: reading its resource, status and bytes, changing it, and deleting it."""
 
 from contextlib import suppress
 from decimal import Decimal
@@ -47,6 +44,8 @@ from gateway.responses.schemas import Deleted
 from gateway.responses.waiting import awaited
 from gateway.state import InGateway, gateway_of
 
+OnlyIfTrashed = Annotated[bool, Query(description="`true` deletes the image only if it is in the trash, and otherwise gets 412")]
+
 
 class ImageChange(BaseModel):
     model_config = ConfigDict(extra="forbid")
@@ -67,36 +66,6 @@ class ImageChange(BaseModel):
             if not (isinstance(value, list) and any(isinstance(each, bool) for each in value)):
                 return validate(value)
         raise InvalidParameter("focus", "must be null, or two numbers from 0 (left, top) to 1 (right, bottom), as in [0.3, 0.7]")
-
-
-async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
-    """Change the file name, tags, metadata, focus or key, or trash or restore the image. What you leave out stays.
-
-    With `If-Match`, only if the image still has that ETag."""
-    found = await gateway.image(caller, image_id)
-    body = await read_json(request, ImageChange)
-    change = Change(
-        filename=safe_name(body.filename, found.content_type) if body.filename else None,
-        tags=checked_tags(body.tags or ()) if "tags" in body.model_fields_set else None,
-        metadata=body.metadata,
-        focus=(_rounded(body.focus[0]), _rounded(body.focus[1])) if body.focus else None,
-        sets_focus="focus" in body.model_fields_set,
-        key=checked_key(body.key),
-        sets_key="key" in body.model_fields_set,
-        trashed=body.trashed if "trashed" in body.model_fields_set else None,
-        versions=versions_matched(request),
-    )
-    image = await change_image(gateway.ports, gateway.limits, caller, found, change)
-    async with gateway.limits.changes.slot(caller.subject):
-        resource = await image_resource(gateway, image)
-    return json_response(resource, {"Cache-Control": "no-store", "ETag": entity_tag(image, has_link=resource.has_presigned_urls)})
-
-
-def _rounded(fraction: float) -> Decimal:
-    return Decimal(plain(round(Decimal(str(fraction)), 3)))
-
-
-OnlyIfTrashed = Annotated[bool, Query(description="`true` deletes the image only if it is in the trash, and otherwise gets 412")]
 
 
 def images_router() -> APIRouter:
@@ -169,11 +138,38 @@ async def read_original(caller: CallerOrReader, gateway: InGateway, image_id: Im
     return await content_response(request, gateway, caller, content, CACHED)
 
 
+async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
+    """Change the file name, tags, metadata, focus or key, or trash or restore the image. What you leave out stays.
+
+    With `If-Match`, only if the image still has that ETag."""
+    found = await gateway.image(caller, image_id)
+    body = await read_json(request, ImageChange)
+    change = Change(
+        filename=safe_name(body.filename, found.content_type) if body.filename else None,
+        tags=checked_tags(body.tags or ()) if "tags" in body.model_fields_set else None,
+        metadata=body.metadata,
+        focus=(_rounded(body.focus[0]), _rounded(body.focus[1])) if body.focus else None,
+        sets_focus="focus" in body.model_fields_set,
+        key=checked_key(body.key),
+        sets_key="key" in body.model_fields_set,
+        trashed=body.trashed if "trashed" in body.model_fields_set else None,
+        versions=versions_matched(request),
+    )
+    image = await change_image(gateway.ports, gateway.limits, caller, found, change)
+    async with gateway.limits.changes.slot(caller.subject):
+        resource = await image_resource(gateway, image)
+    return json_response(resource, {"Cache-Control": "no-store", "ETag": entity_tag(image, has_link=resource.has_presigned_urls)})
+
+
+def _rounded(fraction: float) -> Decimal:
+    return Decimal(plain(round(Decimal(str(fraction)), 3)))
+
+
 async def delete(caller: Caller, gateway: InGateway, image_id: ImageId, trashed: OnlyIfTrashed = False) -> Response:
     """Deletes the image with its original and result, even while it is being processed."""
     async with gateway.limits.changes.slot(caller.subject):
         await (delete_trashed_image if trashed else delete_image)(gateway.ports, caller, image_id)
-    return json_response(Deleted(), {"Cache-Control": "no-store"})
+    return json_response(Deleted())
 
 
 def _content_type(image: Image) -> str:

@@ -10,14 +10,13 @@ from common.domain.image import Priority
 from common.domain.principal import Principal
 from common.domain.rendition import Rendition
 from common.domain.upload_options import NAME, check_name, checked_priority
-from common.errors import ImageNotFound
 from common.resources import RenditionResource
 from gateway.auth import Caller, CallerOrReader
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import prefers_json
 from gateway.images.add_rendition import add_named_rendition
 from gateway.images.delete_image import delete_rendition
-from gateway.images.fetch_content import content_of, find_rendition
+from gateway.images.fetch_content import content_of, find_rendition, reread_rendition
 from gateway.problems import DOCUMENTED
 from gateway.requests.parameters import DESCRIBED, ImageId, resolved
 from gateway.responses.pictures import content_response
@@ -63,7 +62,7 @@ async def make_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, 
     async with gateway.limits.changes.slot(caller.subject):
         rendition = await add_named_rendition(gateway.ports, image, name, steps, priority, gateway.renditions)
     status = 200 if rendition.status.is_final else 202
-    rendition, applied = await awaited(request, gateway, caller, rendition, partial(_read_again, gateway, caller, rendition))
+    rendition, applied = await _awaited(request, gateway, caller, rendition)
     return _as_json(gateway, rendition, name, applied, status)
 
 
@@ -72,7 +71,7 @@ async def read_rendition(caller: CallerOrReader, gateway: InGateway, image_id: I
     async with gateway.limits.reads.slot(caller.subject):
         rendition = await find_rendition(gateway.ports, caller, image_id, name)
     if prefers_json(request.headers, rendition.result.content_type if rendition.result else "image/*"):
-        rendition, applied = await awaited(request, gateway, caller, rendition, partial(_read_again, gateway, caller, rendition))
+        rendition, applied = await _awaited(request, gateway, caller, rendition)
         return _as_json(gateway, rendition, name, applied)
     return await content_response(request, gateway, caller, content_of(rendition), NEGOTIATED)
 
@@ -85,17 +84,12 @@ async def remove_rendition(caller: Caller, gateway: InGateway, image_id: ImageId
     return Response(status_code=204)
 
 
-async def _read_again(gateway: Gateway, caller: Principal, rendition: Rendition) -> Rendition:
-    async with gateway.limits.reads.slot(caller.subject):
-        found = await gateway.ports.images.job(rendition.id)
-    if found is None:
-        raise ImageNotFound
-    return found.rendition
+async def _awaited(request: Request, gateway: Gateway, caller: Principal, rendition: Rendition) -> tuple[Rendition, dict[str, str]]:
+    read = partial(reread_rendition, gateway.ports, gateway.limits, caller, rendition)
+    return await awaited(request, gateway, caller, rendition, read)
 
 
 def _as_json(gateway: Gateway, rendition: Rendition, name: str, headers: dict[str, str], status: int = 200) -> Response:
     if not rendition.status.is_final:
         headers = {**headers, "Retry-After": "1"}
-    response = json_response(RenditionResource.of(rendition, name, partial(addresses, gateway)), {**NEGOTIATED, **headers})
-    response.status_code = status
-    return response
+    return json_response(RenditionResource.of(rendition, name, partial(addresses, gateway)), {**NEGOTIATED, **headers}, status)

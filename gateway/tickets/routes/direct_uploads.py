@@ -18,7 +18,7 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.options import ImageRequest, read_json
 from gateway.requests.parameters import ImageId
 from gateway.requests.uploads import KeyHeader, body_in_time
-from gateway.responses.reading import accepted
+from gateway.responses.reading import accepted, json_response
 from gateway.state import InGateway
 from gateway.tickets.create_ticket import check_announced_size, create_direct_upload
 from gateway.tickets.direct_upload import complete_direct_upload, store_announced_file
@@ -57,12 +57,7 @@ def direct_uploads_router() -> APIRouter:
     router = APIRouter(tags=["Uploads"], responses=DOCUMENTED)
     router.post(UPLOADS, status_code=201, response_model=DirectUpload, openapi_extra=describes_json(AnnouncedFile))(announce_upload)
     router.post(f"{UPLOADS}/{{id}}/complete", status_code=202, response_model=ImageResource)(complete_upload)
-    return router
-
-
-def announced_files_router() -> APIRouter:
-    """This route needs no token."""
-    router = APIRouter(tags=["Uploads"], responses=DOCUMENTED)
+    # This one needs no token.
     body = {"requestBody": {"required": True, "content": {_BYTES: {"schema": {"type": "string", "format": "binary"}}}}}
     router.put(f"{TICKET}/file", response_class=Response, openapi_extra=body)(put_announced_file)
     return router
@@ -89,7 +84,7 @@ async def announce_upload(caller: Caller, gateway: InGateway, request: Request) 
         expires_at=ticket.expires_at,
         links=DirectUploadLinks(complete=f"{UPLOADS}/{ticket.id}/complete"),
     )
-    return Response(resource.model_dump_json(), 201, {"Cache-Control": "no-store"}, "application/json")
+    return json_response(resource, status=201)
 
 
 async def put_announced_file(secret: str, gateway: InGateway, request: Request) -> Response:

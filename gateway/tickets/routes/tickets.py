@@ -23,7 +23,7 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.options import OptionsRequest, read_json
 from gateway.requests.parameters import ImageId
 from gateway.requests.uploads import FIELDS, KeyHeader, received_form
-from gateway.responses.reading import add_read, image_resource
+from gateway.responses.reading import NO_STORE, add_read, image_resource, json_response
 from gateway.responses.waiting import awaited
 from gateway.state import MAX_HELD_RENDITIONS, Gateway, InGateway
 from gateway.tickets.accept_by_ticket import accept_by_ticket
@@ -82,14 +82,9 @@ def tickets_router() -> APIRouter:
     router = APIRouter(tags=["Tickets"], responses=DOCUMENTED)
     body = describes_json(TicketRequest, is_required=False)
     router.post("/api/v1/tickets", status_code=201, response_model=IssuedTicket, openapi_extra=body)(issue_ticket)
-    return router
-
-
-def by_ticket_router() -> APIRouter:
-    """These routes need no token."""
-    router = APIRouter(tags=["Tickets"], responses=DOCUMENTED)
-    body = {"requestBody": {"required": True, "content": {"multipart/form-data": {"schema": _FORM}}}}
-    router.post(TICKET, status_code=202, response_model=_IMAGE, openapi_extra=body)(upload_by_ticket)
+    # These two need no token.
+    form = {"requestBody": {"required": True, "content": {"multipart/form-data": {"schema": _FORM}}}}
+    router.post(TICKET, status_code=202, response_model=_IMAGE, openapi_extra=form)(upload_by_ticket)
     add_read(router, f"{TICKET}/images/{{id}}", read_by_ticket, response_model=_IMAGE)
     return router
 
@@ -110,7 +105,7 @@ async def issue_ticket(caller: Caller, gateway: InGateway, request: Request) -> 
         max_bytes=body.max_bytes,
     )
     issued = IssuedTicket(url=ticket_url(gateway.settings, new.secret), expires_at=new.ticket.expires_at)
-    return Response(issued.model_dump_json(), 201, {"Cache-Control": "no-store"}, "application/json")
+    return json_response(issued, status=201)
 
 
 async def upload_by_ticket(secret: str, gateway: InGateway, request: Request, key: KeyHeader = None) -> Response:
@@ -157,7 +152,7 @@ async def _awaited_response(request: Request, gateway: Gateway, ticket: Ticket, 
 async def _response(gateway: Gateway, ticket: Ticket, image: Image, headers: dict[str, str]) -> Response:
     resource = _IMAGE.model_validate(await image_resource(gateway, as_sent(ticket, image)), from_attributes=True)
     again = {} if image.status.is_final else {"Retry-After": "1"}
-    return Response(resource.model_dump_json(), 200, {"Cache-Control": "no-store", **again, **headers}, "application/json")
+    return json_response(resource, NO_STORE | again | headers)
 
 
 def ticket_url(settings: Settings, secret: str) -> str:
