@@ -186,7 +186,7 @@ class Image(Upload):
         deleted: bool = False,
         kept_placeholder: tuple[str, str] | None = None,
     ) -> Self:
-        """Returns the image in the state that follows from these renditions. They begin with the first, or the original-only one."""
+        """Returns the image in the state that follows from these renditions. They begin with the first or the original-only one."""
         asked = [each for each in renditions if each.asked_by is AskedBy.UPLOAD]
         status = ImageStatus.of_all(each.status for each in asked)
         failures = (each.failure for each in asked if each.failure)

@@ -1,6 +1,6 @@
 """Reads the header of a file of any format, to check an upload before it is accepted, and for a worker to decode it.
 
-To add a format, write a module with a reader, and add it to _READERS.
+To add a format, write a module with a reader, and add it to READERS.
 """
 
 import os
@@ -37,7 +37,7 @@ def _refuse_pdf(data: FileBytes) -> Header:
     raise refusal_of(data.content[:NAMED_BY])
 
 
-_READERS: dict[Format, Callable[[FileBytes], Header]] = {
+READERS: dict[Format, Callable[[FileBytes], Header]] = {
     Format.JPEG: read_jpeg,
     Format.PNG: read_png,
     Format.WEBP: read_webp,
@@ -63,7 +63,7 @@ def read_header(content: Content, limits: Limits) -> Header:
     kind = sniff(head) or sniff(content[:SNIFFED_BYTES])
     if kind is None:
         raise refusal_of(head)
-    return _READERS[kind](FileBytes(kind, content, limits))
+    return READERS[kind](FileBytes(kind, content, limits))
 
 
 class FileWindow:
@@ -114,7 +114,7 @@ def inspect_quickly(content: bytes, limits: Limits) -> Header | None:
     if kind is None:
         return None
     try:
-        return _summary(_READERS[kind](_QuickBytes(kind, content[:QUICK_JPEG_BYTES] if kind is Format.JPEG else content, limits)))
+        return _summary(READERS[kind](_QuickBytes(kind, content[:QUICK_JPEG_BYTES] if kind is Format.JPEG else content, limits)))
     except (_OutOfStepsError, UnsupportedMedia):
         return None
 

@@ -16,45 +16,35 @@ _ALLOWED_LIST = f"; allowed: {ALLOWED}."
 _EXPORT = "Export it as JPEG or TIFF, and send that"
 _SAVE = "Save it as PNG or JPEG, and send that"
 _ONE_PAGE = "Save the page you need as PNG or JPEG, and send that"
+_RECORDING = "a video or sound recording"
 _ONE_FRAME = "Send a still picture"
 _DNG_VERSION, _PHOTOMETRIC, _MAKER = 50706, 262, 271
 # The colour spaces of a sensor's data. Source: DNG 1.7, PhotometricInterpretation.
 _OF_SENSORS = (32803, 34892)
 # How the names of makers begin, and the names of their raw formats.
 _RAW_KINDS = {b"NIKON": "NEF", b"SONY": "ARW", b"PENTAX": "PEF", b"RICOH": "PEF", b"SAMSUNG": "SRW", b"Hasselblad": "3FR"}
-# A position, the bytes there, the format that they show, and what to do.
-_SIGNATURES = (
-    (0, b"%!PS", "a PostScript document", _ONE_PAGE),
-    (0, b"\xc5\xd0\xd3\xc6", "a PostScript document", _ONE_PAGE),
+# A position, the bytes there or their alternatives, the format that they show, and what to do.
+_SIGNATURES: tuple[tuple[int, bytes | tuple[bytes, ...], str, str], ...] = (
+    (0, (b"%!PS", b"\xc5\xd0\xd3\xc6"), "a PostScript document", _ONE_PAGE),
     (0, b"8BPS", "a Photoshop document (PSD)", _SAVE),
     (0, b"gimp xcf", "a GIMP document (XCF)", _SAVE),
     (0, b"\xff\x4f\xff\x51", "a JPEG 2000 picture", _SAVE),
     (4, b"jP  \r\n\x87\n", "a JPEG 2000 picture", _SAVE),
-    (0, b"II+\0", "a BigTIFF picture", "Save it as an ordinary TIFF, and send that"),
-    (0, b"MM\0+", "a BigTIFF picture", "Save it as an ordinary TIFF, and send that"),
+    (0, (b"II+\0", b"MM\0+"), "a BigTIFF picture", "Save it as an ordinary TIFF, and send that"),
     (0, b"\x76\x2f\x31\x01", "an OpenEXR picture", _SAVE),
     (0, b"\x1f\x8b\x08", "compressed with gzip (as SVGZ is)", "Unpack it, and send the picture"),
     (0, b"icns", "an icon (ICNS)", _SAVE),
     (4, b"ftypcrx ", "a camera's raw picture (CR3)", _EXPORT),
     (6, b"HEAPCCDR", "a camera's raw picture (CRW)", _EXPORT),
     (0, b"FUJIFILMCCD-RAW", "a camera's raw picture (RAF)", _EXPORT),
-    (0, b"IIRO", "a camera's raw picture (ORF)", _EXPORT),
-    (0, b"IIRS", "a camera's raw picture (ORF)", _EXPORT),
-    (0, b"MMOR", "a camera's raw picture (ORF)", _EXPORT),
+    (0, (b"IIRO", b"IIRS", b"MMOR"), "a camera's raw picture (ORF)", _EXPORT),
     (0, b"IIU\0", "a camera's raw picture (RW2)", _EXPORT),
     (0, b"\0MRM", "a camera's raw picture (MRW)", _EXPORT),
     (0, b"FOVb", "a camera's raw picture (X3F)", _EXPORT),
-    (4, b"ftypmif1", "a HEIF picture of a rare kind", _SAVE),
-    (4, b"ftypmsf1", "a HEIF picture of a rare kind", _SAVE),
-    (4, b"ftyp", "a video or sound recording", _ONE_FRAME),
-    (4, b"moov", "a video or sound recording", _ONE_FRAME),
-    (4, b"mdat", "a video or sound recording", _ONE_FRAME),
-    (0, b"\x1a\x45\xdf\xa3", "a video or sound recording", _ONE_FRAME),
-    (8, b"AVI LIST", "a video or sound recording", _ONE_FRAME),
-    (0, b"\0\0\1\xba", "a video or sound recording", _ONE_FRAME),
-    (0, b"\0\0\1\xb3", "a video or sound recording", _ONE_FRAME),
-    (0, b"\x30\x26\xb2\x75\x8e\x66\xcf\x11", "a video or sound recording", _ONE_FRAME),
-    (0, b"FLV\1", "a video or sound recording", _ONE_FRAME),
+    (4, (b"ftypmif1", b"ftypmsf1"), "a HEIF picture of a rare kind", _SAVE),
+    (4, (b"ftyp", b"moov", b"mdat"), _RECORDING, _ONE_FRAME),
+    (0, (b"\x1a\x45\xdf\xa3", b"\0\0\1\xba", b"\0\0\1\xb3", b"\x30\x26\xb2\x75\x8e\x66\xcf\x11", b"FLV\1"), _RECORDING, _ONE_FRAME),
+    (8, b"AVI LIST", _RECORDING, _ONE_FRAME),
 )
 
 

@@ -57,8 +57,10 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
         raise UnsupportedOptions([*dict.fromkeys(reading.unsupported)])
     picks_format = (named_format or "").partition(":")[0] == "auto"
     output = merged(reading.output, Processing(quality=_quality(quality), first_frame=bool(page)))
-    if named_format:
-        kind = None if picks_format else _format("f", named_format)
+    if picks_format:
+        kind = None
+    elif named_format:
+        kind = _format("f", named_format)
     else:
         kind = output.format or _format("", url.extension)
     output = replace(output, format=kind, page=round(checked_number("pg", page, 1, MAX_PAGE)) if page else output.page)

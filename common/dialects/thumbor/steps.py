@@ -39,7 +39,7 @@ class Layout:
 
 @dataclass(slots=True)
 class _Plan:
-    """The steps so far, and the `size` after them. While the picture `is_trimmed`, its size is unknown, and this is only an estimate.
+    """The steps so far, and the `size` after them. While the picture `is_trimmed`, its size is unknown, and this is a guess.
 
     `box`: what `fill` and `upscale` aim at; a side may be 0. `background`: the colour of all that is transparent in the end."""
 
