@@ -46,7 +46,7 @@ AS_JSON = Annotated[bool, typer.Option("--json", help="print JSON")]
 
 
 @dataclass(frozen=True, slots=True)
-class Selection:
+class DeadFilter:
     reasons: list[str] | None
     older_than: timedelta | None
     newer_than: timedelta | None
@@ -88,7 +88,7 @@ def list_(
     data: DATA = None,
 ) -> None:
     """List failed images: as a table on a terminal, and otherwise one JSON object a line."""
-    selection = Selection(reason, older_than, newer_than, image)
+    selection = DeadFilter(reason, older_than, newer_than, image)
     for row in run_with_ports(quiet_settings(data), lambda ports: selection.find(ports, newest_first=rows or bool(data)))[:limit]:
         typer.echo(json.dumps(_summary(row)) if as_json or not sys.stdout.isatty() else to_row(row))
 
@@ -98,7 +98,7 @@ def show(image: Annotated[UUID, typer.Argument(metavar="ID")], as_json: AS_JSON 
     """Show an image's row, and why it failed."""
 
     async def read(ports: "Ports") -> tuple[Job | None, list[Job]]:
-        return await ports.images.job(image), await Selection(None, None, None, [image]).find(ports, newest_first=False)
+        return await ports.images.job(image), await DeadFilter(None, None, None, [image]).find(ports, newest_first=False)
 
     row, failed = run_with_ports(quiet_settings(data), read)
     if row is None or row.deleted:
@@ -126,7 +126,7 @@ def redrive(
     """Process failed images again, with all their attempts."""
     from cli.failed.retry_failed import retry_failed
 
-    selection, settings = Selection(reason, older_than, newer_than, image), quiet_settings(data)
+    selection, settings = DeadFilter(reason, older_than, newer_than, image), quiet_settings(data)
     selection.check_for_change(everything=everything)
 
     async def retry(ports: "Ports", is_dry: bool) -> list[str]:
@@ -152,7 +152,7 @@ def purge(
     from common.adapters.rabbitmq.connection import broker_at
     from common.adapters.rabbitmq.queue import purge_dead
 
-    selection, settings = Selection(reason, older_than, newer_than, image), quiet_settings(data)
+    selection, settings = DeadFilter(reason, older_than, newer_than, image), quiet_settings(data)
     selection.check_for_change(everything=everything)
     if data is not None or settings.broker != "rabbitmq":
         raise WrongUsage("Only RabbitMQ keeps dead letters, so there is nothing to purge.")

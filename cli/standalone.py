@@ -19,7 +19,7 @@ from cli.embedded.settings import embedded_settings, on_free_port, only_user_of,
 from cli.embedded.source_options import how_to_see
 from cli.gateway import SWITCH_SECONDS
 from cli.messages import RequestFailed
-from cli.push.report import Report
+from cli.push.report import PushReport
 from cli.push.send_files import PushOptions, push
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
@@ -39,7 +39,7 @@ async def run_standalone(
 ) -> None:
     """Raises RequestFailed if `once` is set and a picture failed."""
     sys.setswitchinterval(SWITCH_SECONDS)
-    report, are_sent = Report(), True
+    report, are_sent = PushReport(), True
     async with _service(settings, stop, once=once) as address:
         if pictures:
             login = Password("user", "password", token_url=token_url_of(f"{address}/realms/{settings.keycloak_realm}"))

@@ -1,4 +1,4 @@
-"""Receives messages while the worker has room, runs their jobs, and acknowledges, requeues or rejects each message."""
+"""Receives messages while the worker has capacity, runs their jobs, and acknowledges, requeues or rejects each message."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -19,7 +19,7 @@ Handle = Callable[[JobMessage], Awaitable[None]]
 PAUSE_SECONDS = 1.0
 
 
-class Outcome(StrEnum):
+class MessageOutcome(StrEnum):
     """ACK: done, or the row says what comes next. REQUEUE: any worker may try again. REJECT: the message can't be read."""
 
     ACK = "ack"
@@ -32,20 +32,20 @@ async def consume(source: JobSource, handle: Handle, capacity: int, stop: asynci
 
     Then receives no more messages, lets the running jobs finish for `shutdown_seconds`, and cancels and requeues the rest."""
     running: set[asyncio.Task[None]] = set()
-    room, neighbours = asyncio.Semaphore(capacity), _Neighbours()
+    slots, neighbours = asyncio.Semaphore(capacity), _Neighbours()
 
     def ended(task: asyncio.Task[None]) -> None:
         running.discard(task)
-        room.release()
+        slots.release()
 
     async def receive() -> None:
         async with aclosing(source.deliveries(capacity)) as deliveries:
-            await room.acquire()
+            await slots.acquire()
             async for delivery in deliveries:
                 task = asyncio.create_task(_process(delivery, handle, neighbours))
                 running.add(task)
                 task.add_done_callback(ended)
-                await room.acquire()
+                await slots.acquire()
 
     receiving = asyncio.create_task(receive())
     stopping = asyncio.create_task(stop.wait())
@@ -103,7 +103,7 @@ async def _process(delivery: Delivery, handle: Handle, neighbours: _Neighbours) 
                 await handle(job)
     except asyncio.CancelledError:
         await asyncio.shield(delivery.requeue())
-        _count(Outcome.REQUEUE)
+        _count(MessageOutcome.REQUEUE)
         raise
     except Exception as caught:  # noqa: BLE001 - every message needs an outcome
         error = caught
@@ -115,27 +115,27 @@ async def _process(delivery: Delivery, handle: Handle, neighbours: _Neighbours) 
         log.error("message not processed", outcome=outcome, exc_info=error)
     _count(outcome)
     match outcome:
-        case Outcome.ACK:
+        case MessageOutcome.ACK:
             await delivery.ack()
-        case Outcome.REQUEUE:
+        case MessageOutcome.REQUEUE:
             await delivery.requeue()
-        case Outcome.REJECT:
+        case MessageOutcome.REJECT:
             await delivery.reject()
 
 
-def _count(outcome: Outcome) -> None:
+def _count(outcome: MessageOutcome) -> None:
     DELIVERIES.labels(outcome).inc()
-    if outcome is Outcome.REQUEUE:
+    if outcome is MessageOutcome.REQUEUE:
         DELIVERIES.labels("hand-back").inc()  # its name in the first release, which alerts may still use
 
 
-def _outcome_of(error: Exception | None) -> Outcome:
+def _outcome_of(error: Exception | None) -> MessageOutcome:
     """Any other error is a bug of ours. Requeueing the message would make a busy loop. Instead, the row's lease ends, and the
     dispatcher sends a new message until the attempts are used up."""
     match error:
         case UnreadableMessage():
-            return Outcome.REJECT
+            return MessageOutcome.REJECT
         case Unavailable():
-            return Outcome.REQUEUE
+            return MessageOutcome.REQUEUE
         case _:
-            return Outcome.ACK
+            return MessageOutcome.ACK

@@ -28,7 +28,7 @@ _STATUSES = "status", "sc-status", "downstreamstatus", "edgeresponsestatus"
 _CLOUDFRONT = "date time x-edge-location sc-bytes c-ip cs-method cs(host) cs-uri-stem sc-status referer agent cs-uri-query"
 
 
-class Request(NamedTuple):
+class LogEntry(NamedTuple):
     """`path` and `query` are as they were sent. `host` may be empty. `has_failed`: the server that wrote the log sent an error."""
 
     host: str
@@ -37,7 +37,7 @@ class Request(NamedTuple):
     has_failed: bool = False
 
 
-def requests_in(file: io.BufferedReader) -> Iterator[Request | None]:
+def requests_in(file: io.BufferedReader) -> Iterator[LogEntry | None]:
     """Yields a request for each line, or None if it isn't a GET or HEAD. Skips empty lines and comments.
 
     Raises OSError, EOFError and zlib.error if the file is damaged."""
@@ -64,7 +64,7 @@ def _lines(file: io.BufferedReader) -> Iterator[str | None]:
             yield line.strip() if is_whole else None
 
 
-def _from_text(line: str, status: str = "") -> Request | None:
+def _from_text(line: str, status: str = "") -> LogEntry | None:
     if found := _REQUEST.search(line):
         # nginx and Apache spell out bytes that aren't ASCII.
         target = re.sub(r"\\x(?=[0-9A-Fa-f]{2})", "%", found["target"])
@@ -72,7 +72,7 @@ def _from_text(line: str, status: str = "") -> Request | None:
     return _request(line.removesuffix(",").strip("\"'"), "", status)
 
 
-def _from_json(line: str) -> Request | None:
+def _from_json(line: str) -> LogEntry | None:
     try:
         record = json.loads(line)
     except (ValueError, RecursionError):
@@ -86,11 +86,11 @@ def _from_json(line: str) -> Request | None:
     )
 
 
-def _from_columns(line: str, columns: list[str]) -> Request | None:
+def _from_columns(line: str, columns: list[str]) -> LogEntry | None:
     return _from_fields(dict(zip(columns, line.split("\t" if "\t" in line else " "), strict=False)))
 
 
-def _from_fields(fields: Mapping[str, str]) -> Request | None:
+def _from_fields(fields: Mapping[str, str]) -> LogEntry | None:
     target, query, host, method, status = (
         next((fields[name] for name in names if fields.get(name, "-") not in ("", "-")), "")
         for names in (_TARGETS, _QUERIES, _HOSTS, _METHODS, _STATUSES)
@@ -104,10 +104,10 @@ def _from_fields(fields: Mapping[str, str]) -> Request | None:
     return request and request._replace(host=request.host or _name_of(host))
 
 
-def _request(target: str, method: str, status: str) -> Request | None:
+def _request(target: str, method: str, status: str) -> LogEntry | None:
     if method not in ("", "GET", "HEAD") or not (url := _URL.match(_encodable(target))):
         return None
-    return Request(_name_of(url["host"] or ""), url["path"], url["query"] or "", has_failed=status.startswith(("4", "5")))
+    return LogEntry(_name_of(url["host"] or ""), url["path"], url["query"] or "", has_failed=status.startswith(("4", "5")))
 
 
 def _name_of(host: str) -> str:

@@ -12,7 +12,7 @@ from typing import cast
 
 import typer
 
-from cli.check_urls.access_log import Request, requests_in
+from cli.check_urls.access_log import LogEntry, requests_in
 from cli.check_urls.recognise import recognised
 from cli.check_urls.verdicts import Judge
 from cli.messages import WrongUsage, counted, printable
@@ -51,7 +51,7 @@ class Tally:
 
 
 @dataclass(slots=True)
-class Report:
+class UrlReport:
     """`urls` and `served` are by dialect. `failed`: picture URLs that got an error in the log. `other`: all other lines."""
 
     urls: Counter[str] = field(default_factory=Counter)
@@ -63,7 +63,7 @@ class Report:
     origins: Tally = field(default_factory=Tally)
     routes: Tally = field(default_factory=Tally)
 
-    def read(self, requests: Iterable[Request | None], settings: Settings, dialect: str | None) -> None:
+    def read(self, requests: Iterable[LogEntry | None], settings: Settings, dialect: str | None) -> None:
         parser, judge = settings.url_parser, Judge(settings).verdict
         cached = lru_cache(_CACHED_VERDICTS)(judge)
         for request in requests:
@@ -116,7 +116,7 @@ class Report:
 
 def run_check_urls(settings: Settings, files: Sequence[Path], dialect: str | None) -> bool:
     """Prints the report. Returns whether the files were whole and had picture URLs. Raises WrongUsage if one can't be opened."""
-    report, is_whole = Report(), True
+    report, is_whole = UrlReport(), True
     for path in files:
         with _opened(path) as file:
             try:

@@ -3,7 +3,7 @@
 import re
 from typing import NamedTuple
 
-from cli.check_urls.access_log import Request
+from cli.check_urls.access_log import LogEntry
 from common.dialects.cloudinary.url import SIGNATURE
 from common.dialects.imgproxy.info import INFO
 from common.dialects.imgproxy.option_names import LONG_NAMES
@@ -32,7 +32,7 @@ UNREAD = re.compile(r"\.(pdf|psd|ai|eps|jp2|mp4|mov|webm)\Z", re.IGNORECASE)
 SIGNATURE_PARAMETER = re.compile(r"(?:^|&)s=[\w-]{20,}(?=&|\Z)", re.ASCII)
 
 
-class Url(NamedTuple):
+class SplitUrl(NamedTuple):
     """A URL, split at its signature.
 
     `prefix`: the path before the signature. `rest`: the path after it, without a leading slash. imgix's URLs have only `rest`.
@@ -52,7 +52,7 @@ class Url(NamedTuple):
         return bool(SIGNATURE_PARAMETER.search(query)) if self.dialect == "imgix" else self.signature not in UNSIGNED
 
 
-def recognised(request: Request, parser: UrlParser, dialect: str | None) -> Url | None:
+def recognised(request: LogEntry, parser: UrlParser, dialect: str | None) -> SplitUrl | None:
     """Returns None if the request isn't for a picture. With a `dialect`, or on a host of this service, no other is considered."""
     if path := routed_path(request, parser):
         dialect = "imgix" if path.startswith(PREFIX) else path.split("/")[1]
@@ -63,24 +63,24 @@ def recognised(request: Request, parser: UrlParser, dialect: str | None) -> Url 
         rest = "/".join(segments[at + 1 :])
         if f"{signature}/" == INFO and (_INFO_PATH.match(rest) if dialect is None else dialect == "imgproxy"):
             signature, _, rest = rest.partition("/")
-            return Url("imgproxy", "".join(f"/{segment}" for segment in segments[:at]), signature, rest, INFO)
+            return SplitUrl("imgproxy", "".join(f"/{segment}" for segment in segments[:at]), signature, rest, INFO)
         if found := _signed_dialect(signature, rest):
-            return Url(dialect or found, "".join(f"/{segment}" for segment in segments[:at]), signature, rest)
+            return SplitUrl(dialect or found, "".join(f"/{segment}" for segment in segments[:at]), signature, rest)
     # Browsers ask every host for this icon, whether it has one or not.
     is_picture = _PICTURE.search(request.path) is not None and request.path != "/favicon.ico"
     if dialect in ("imgproxy", "thumbor"):
         prefix = f"/{dialect}" if segments[0] == dialect else ""
         signature, _, rest = request.path.removeprefix(prefix)[1:].partition("/")
-        return Url(dialect, prefix, signature, rest) if rest and (is_picture or ":" in rest) else None
+        return SplitUrl(dialect, prefix, signature, rest) if rest and (is_picture or ":" in rest) else None
     # Next.js has `w` too, beside the picture's `url`.
     has_parameters = _IMGIX_PARAMETER.search(request.query) and "&url=" not in f"&{request.query}"
     if dialect is None and not has_parameters and _CLOUDINARY_TYPE.search(request.path):
         return _of_cloudinary(request, None, parser)
     is_imgix = is_picture or has_parameters or path == request.path or (dialect and (request.query or UNREAD.search(request.path)))
-    return Url("imgix", "", "", request.path[1:]) if is_imgix else None
+    return SplitUrl("imgix", "", "", request.path[1:]) if is_imgix else None
 
 
-def routed_path(request: Request, parser: UrlParser) -> str | None:
+def routed_path(request: LogEntry, parser: UrlParser) -> str | None:
     """Returns the path that the gateway would parse, or None if neither the host nor the path leads to this service yet."""
     if root := parser.hosts.get(request.host):
         return f"{root}{request.path[1:]}"
@@ -88,13 +88,13 @@ def routed_path(request: Request, parser: UrlParser) -> str | None:
     return request.path if request.path.startswith(tuple(roots)) else None
 
 
-def foreign_prefix(url: Url, request: Request, parser: UrlParser) -> str:
+def foreign_prefix(url: SplitUrl, request: LogEntry, parser: UrlParser) -> str:
     """Returns the path before the signature, unless the gateway expects it there."""
     prefix = url.prefix if request.host in parser.hosts else re.sub(rf"\A/{url.dialect}(?=/|\Z)", "", url.prefix)
     return "" if url.dialect == "imgproxy" and f"{prefix}/" == f"/{parser.imgproxy.path_prefix}" else prefix
 
 
-def unknown_preset(url: Url, parser: UrlParser) -> str | None:
+def unknown_preset(url: SplitUrl, parser: UrlParser) -> str | None:
     """Returns a name that stands alone before imgproxy's address, and is neither an option nor a preset."""
     first, _, address = url.rest.partition("/")
     names = first.split(":")
@@ -103,7 +103,7 @@ def unknown_preset(url: Url, parser: UrlParser) -> str | None:
     return next((name for name in names if name not in parser.imgproxy.named_presets), None)
 
 
-def _of_cloudinary(request: Request, routed: str | None, parser: UrlParser) -> Url | None:
+def _of_cloudinary(request: LogEntry, routed: str | None, parser: UrlParser) -> SplitUrl | None:
     """On a customer's own host, the path may lack the cloud's name."""
     host = _CLOUDINARY_HOST.fullmatch(request.host)
     segments = (routed.removeprefix(CLOUDINARY) if routed else request.path[1:]).split("/", _DEEPEST_PREFIX + 1)
@@ -113,7 +113,7 @@ def _of_cloudinary(request: Request, routed: str | None, parser: UrlParser) -> U
         return None
     cloud = segments[start - 1] if start else (host and host["cloud"]) or next(iter(parser.clouds), "CLOUD")
     signature = next((each for each in rest.split("/", 3)[:3] if SIGNATURE.fullmatch(each)), "")
-    return Url("cloudinary", "".join(f"/{each}" for each in segments[: max(start - 1, 0)]), signature, rest, f"{cloud}/")
+    return SplitUrl("cloudinary", "".join(f"/{each}" for each in segments[: max(start - 1, 0)]), signature, rest, f"{cloud}/")
 
 
 def _signed_dialect(signature: str, rest: str) -> str | None:

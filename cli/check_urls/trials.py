@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Self
 
-from cli.check_urls.recognise import SIGNATURE_PARAMETER, Url
+from cli.check_urls.recognise import SIGNATURE_PARAMETER, SplitUrl
 from common.dialects.cloudinary.url import signature_segment, split
 from common.dialects.url_parser import CLOUDINARY, UrlParser
 from common.domain.cloudinary import Cloud
@@ -19,7 +19,7 @@ from common.domain.source import Source
 from common.errors import ImageProcessorError
 
 ANY_SOURCE = Source(name="any", owner="", key_prefix="", public=True)
-_KEY = b"stand-in"
+_KEY = b"trial"
 _BEGINNING = re.compile(r"([a-z][a-z0-9+.-]*://)?(?:[^/@]*@)?([^/]*/)", re.IGNORECASE)
 
 
@@ -36,7 +36,7 @@ class Trial:
         """It is empty in the other dialects."""
         return self.path.split("/")[2] if self.path.startswith(CLOUDINARY) else ""
 
-    def signed(self, url: Url) -> Self:
+    def signed(self, url: SplitUrl) -> Self:
         """Replaces the URL's signature with a right one."""
         if url.dialect == "cloudinary":
             with suppress(ImageProcessorError):
@@ -61,7 +61,7 @@ class Trial:
         # Unlike `beginning_of`, this keeps a user and password, which an alias must match too.
         alias = "/".join(address.split("/")[:3]) + "/" if "://" in address and not address.startswith(("local:", "file:")) else ""
         owner = (self.parser.clouds.get(self.cloud_name) or next(iter(self.parser.sources.values()))).owner
-        source = replace(ANY_SOURCE, owner=owner, origin=f"{'https' if is_web else 's3'}://stand-in.invalid/", aliases=(alias,))
+        source = replace(ANY_SOURCE, owner=owner, origin=f"{'https' if is_web else 's3'}://trial.invalid/", aliases=(alias,))
         return replace(self, parser=replace(self.parser, sources={**self.parser.sources, f"for {alias}": source}))
 
     def with_cloud(self) -> Self:

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from uuid import UUID
 
-from cli.check_urls.access_log import Request
-from cli.check_urls.recognise import UNREAD, Url, foreign_prefix, routed_path, unknown_preset
+from cli.check_urls.access_log import LogEntry
+from cli.check_urls.recognise import UNREAD, SplitUrl, foreign_prefix, routed_path, unknown_preset
 from cli.check_urls.trials import ANY_SOURCE, Trial, beginning_of
 from common.config.settings import Settings
 from common.dialects import Original
@@ -68,7 +68,7 @@ class Judge:
         self._parser, self._policy = settings.url_parser, rendition_policy(settings)
         self._first = self._parser if self._parser.sources else replace(self._parser, sources={ANY_SOURCE.name: ANY_SOURCE})
 
-    def verdict(self, url: Url, request: Request) -> Verdict:
+    def verdict(self, url: SplitUrl, request: LogEntry) -> Verdict:
         routed, prefix = routed_path(request, self._parser), foreign_prefix(url, request, self._parser)
         if len((routed or request.path).encode()) + len(request.query.encode()) > MAX_ADDRESS_BYTES:
             return Verdict((f"a URL of more than {MAX_ADDRESS_BYTES} bytes",))
@@ -87,7 +87,7 @@ class Judge:
             return replace(verdict, routes=_cloudinary_routes(url, request, hosts, advice))
         return replace(verdict, routes=(*hosts, *[advice] * bool(prefix)))
 
-    def _trials(self, url: Url, routed: str | None, query: str) -> Iterator[Trial]:
+    def _trials(self, url: SplitUrl, routed: str | None, query: str) -> Iterator[Trial]:
         """If neither the path nor the host names the source of imgix's URL, any source will do."""
         if url.dialect == "cloudinary":
             paths = [f"{CLOUDINARY}{url.endpoint}{url.rest}"]
@@ -117,7 +117,7 @@ class Judge:
             return error.with_traceback(None)
         return request
 
-    def _explained(self, url: Url, trial: Trial) -> Verdict:
+    def _explained(self, url: SplitUrl, trial: Trial) -> Verdict:
         """Removes one obstacle after another, so that the verdict names them all."""
         obstacles: list[str] = []
         origins: list[str] = []
@@ -140,7 +140,7 @@ class Judge:
                 obstacles.append(f"{kind} in {unread[1].upper()}")
         return Verdict(tuple(obstacles), _ignored(outcome), tuple(origins))
 
-    def _remedies(self, url: Url, trial: Trial, error: ImageProcessorError) -> Iterator[tuple[list[str], Trial]]:
+    def _remedies(self, url: SplitUrl, trial: Trial, error: ImageProcessorError) -> Iterator[tuple[list[str], Trial]]:
         """Yields what may be in the way, each with a trial in which it isn't."""
         if (address := _unknown_address(error)) is not None:
             yield [_uncovered(address)] * bool(self._parser.sources), trial.covering(address)
@@ -160,14 +160,14 @@ class Judge:
         yield ["no signature, and the source isn't public: set its `public`"], trial.public()
         yield ["no signature and no preset: turn PRESETS_ONLY off"], trial.without_presets_only()
 
-    def _has_key(self, url: Url) -> bool:
+    def _has_key(self, url: SplitUrl) -> bool:
         if url.dialect == "cloudinary":
             return url.endpoint.removesuffix("/") in self._parser.clouds
         tokens = any(source.imgix_token for source in self._parser.sources.values())
         return bool({"imgproxy": self._parser.imgproxy.keys, "thumbor": self._parser.thumbor.key, "imgix": tokens}[url.dialect])
 
 
-def _cloudinary_routes(url: Url, request: Request, hosts: list[str], advice: str) -> tuple[str, ...]:
+def _cloudinary_routes(url: SplitUrl, request: LogEntry, hosts: list[str], advice: str) -> tuple[str, ...]:
     """Cloudinary's own hosts can't be pointed at this service, so those URLs have to be rewritten."""
     has_cloud = request.path.startswith(f"{url.prefix}/{url.endpoint}")
     root = CLOUDINARY if has_cloud else f"{CLOUDINARY}{url.endpoint}"

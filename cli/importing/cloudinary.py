@@ -13,7 +13,7 @@ from urllib.parse import unquote
 
 from cli.importing.cells import URL, composed, tags_in
 from cli.importing.entry import Entry
-from cli.importing.image_keys import Picture
+from cli.importing.image_keys import ListItem
 from cli.importing.rows import fitted
 
 # Without these, nobody can tell whether an asset is a public picture.
@@ -31,7 +31,7 @@ def is_json_export(head: str) -> bool:
     return bool(re.match(r'[\s\ufeff]*(\[\s*)?\{\s*"', head) and re.search(r'"(resources|public_id)"\s*:', head))
 
 
-def json_pictures(file: TextIO, max_tags: int) -> Iterator[Picture]:
+def json_pictures(file: TextIO, max_tags: int) -> Iterator[ListItem]:
     """Yields a picture for each asset, and an error if the last page isn't the account's last. Raises csv.Error."""
     text = file.read(LONGEST_JSON + 1)
     if len(text) > LONGEST_JSON:
@@ -46,19 +46,19 @@ def json_pictures(file: TextIO, max_tags: int) -> Iterator[Picture]:
                 raise csv.Error(f"asset {number} is an error or something else that Cloudinary doesn't list; export again")
             yield _picture(number, asset, max_tags)
     if has_more:
-        yield Picture(number, Entry("next_cursor", "", error=_MORE_PAGES))
+        yield ListItem(number, Entry("next_cursor", "", error=_MORE_PAGES))
 
 
-def row_pictures(line: int, cells: dict[str, str], error: str, *, max_tags: int) -> Iterator[Picture]:
+def row_pictures(line: int, cells: dict[str, str], error: str, *, max_tags: int) -> Iterator[ListItem]:
     """Yields the picture of a table's row. `error`: what is already known to be wrong with the row."""
     if error:
-        yield Picture(line, Entry(cells.get("public_id", ""), "", error=error))
+        yield ListItem(line, Entry(cells.get("public_id", ""), "", error=error))
         return
     parsed = {name: _parsed(cells[name]) for name in ("context", "access_control", "moderation", "placeholder") if name in cells}
     yield _picture(line, cells | parsed, max_tags)
 
 
-def with_advice(pictures: Iterator[Picture]) -> Iterator[Picture]:
+def with_advice(pictures: Iterator[ListItem]) -> Iterator[ListItem]:
     """Adds a warning to the first picture of an export that is read as an ordinary list."""
     for first in islice(pictures, 1):
         yield replace(first, entry=replace(first.entry, warning=". ".join(filter(None, (_ADVICE, first.entry.warning)))))
@@ -85,18 +85,18 @@ def _parsed(cell: str) -> object:
         return cell
 
 
-def _picture(line: int, asset: Mapping[str, Any], max_tags: int) -> Picture:
+def _picture(line: int, asset: Mapping[str, Any], max_tags: int) -> ListItem:
     key = _text(asset.get("public_id") or f"asset {line}")
     if missing := [name for name in FIELDS if not asset.get(name)]:
-        return Picture(line, Entry(key, "", error=f"the export has no {missing[0]} for it; export again with all fields"))
+        return ListItem(line, Entry(key, "", error=f"the export has no {missing[0]} for it; export again with all fields"))
     if reason := _reason_to_skip(asset):
-        return Picture(line, Entry(key, "", error=f"skipped: {reason}", is_skipped=True))
+        return ListItem(line, Entry(key, "", error=f"skipped: {reason}", is_skipped=True))
     address = _text(asset["secure_url"])
     if not (url := URL.match(address)):
-        return Picture(line, Entry(key, "", error=f"secure_url must begin with http:// or https://, and is {address[:80]!r}"))
+        return ListItem(line, Entry(key, "", error=f"secure_url must begin with http:// or https://, and is {address[:80]!r}"))
     tags, metadata = _tags(asset.get("tags")), _metadata(asset.get("context"))
     entry = Entry(key, address, unquote(url[3].rpartition("/")[2]) or "picture", tags, metadata)
-    return Picture(line, fitted(entry, max_tags, "context"), [key], may_repeat=True)
+    return ListItem(line, fitted(entry, max_tags, "context"), [key], may_repeat=True)
 
 
 def _reason_to_skip(asset: Mapping[str, Any]) -> str:

@@ -8,7 +8,7 @@ from tempfile import TemporaryDirectory
 import typer
 
 from cli.api_client import Login
-from cli.importing.entry import Source
+from cli.importing.entry import ImportSource
 from cli.importing.report import open_report
 from cli.importing.store_files import ImportOptions, Storing
 from cli.messages import RequestFailed, WrongUsage
@@ -25,7 +25,7 @@ async def run_import(
     settings: Settings,
     url: str | None,
     login: Login,
-    opening: AbstractAsyncContextManager[Source],
+    opening: AbstractAsyncContextManager[ImportSource],
     options: ImportOptions,
     out: Path,
     stop: asyncio.Event,
@@ -45,7 +45,7 @@ async def run_import(
     exit_unless_well(is_done=is_done, failed=report.counts["failed"])
 
 
-async def _count(source: Source, stop: asyncio.Event) -> int:
+async def _count(source: ImportSource, stop: asyncio.Event) -> int:
     """Reads the source to its end, so a list that can't be read is refused before anything is stored."""
     total = 0
     async with aclosing(source.entries()) as entries:

@@ -35,7 +35,7 @@ class NoPicture(Exception):
         self.is_pdf = is_pdf
 
 
-class Source(Protocol):
+class ImportSource(Protocol):
     """The methods that take an entry raise BadFile, NoPicture and OSError."""
 
     def entries(self) -> AsyncGenerator[Entry]:

@@ -13,14 +13,14 @@ from cli.importing.cells import composed
 from cli.importing.entry import Entry
 from cli.messages import escaped
 
-# Leaves room for a prefix in the 512 characters of a key.
+# Leaves space for a prefix in the 512 characters of a key.
 LONGEST_MADE_KEY = 400
 # WordPress keeps a folder for each month below this one, and a file's name is unique only there.
 WORDPRESS_FILES = "/wp-content/uploads/"
 
 
 @dataclass(frozen=True, slots=True)
-class Picture:
+class ListItem:
     """`keys`: it gets the first one that no other URL wants, or else the last. `may_repeat`: it counts once if rows share it.
 
     `is_reference`: it counts only if no other cell has this picture, because that cell's row describes it."""
@@ -45,7 +45,7 @@ def keys_within(product: str, url: re.Match[str]) -> list[str]:
     return [shortened(key + suffix) for suffix in ("", f"#{_digest(path)[:12]}", f"#{_digest(url[2])[:12]}")]
 
 
-def with_keys(pictures: Callable[[], Iterator[Picture]]) -> Iterator[Entry]:
+def with_keys(pictures: Callable[[], Iterator[ListItem]]) -> Iterator[Entry]:
     """Goes through the pictures twice, and keeps their keys on disk.
 
     Fails a row whose key belongs to a different row, which would otherwise pass as imported."""
@@ -68,7 +68,7 @@ def with_keys(pictures: Callable[[], Iterator[Picture]]) -> Iterator[Entry]:
                 yield entry
 
 
-def _with_key(picture: Picture, notes: sqlite3.Connection) -> Entry | None:
+def _with_key(picture: ListItem, notes: sqlite3.Connection) -> Entry | None:
     url = picture.entry.address
     others = "SELECT 1 FROM wanted WHERE key = ? AND url != ? LIMIT 1"
     key = next((key for key in picture.keys[:-1] if not notes.execute(others, (key, url)).fetchone()), picture.keys[-1])

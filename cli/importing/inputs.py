@@ -13,7 +13,7 @@ from pathlib import Path, PurePosixPath
 import httpx
 
 from cli.importing.columns import ListOptions
-from cli.importing.entry import BadFile, Entry, NoPicture, Source
+from cli.importing.entry import BadFile, Entry, ImportSource, NoPicture
 from cli.importing.responses import check_size, content, get
 from cli.importing.url_lists import read_list
 from cli.messages import RequestFailed, WrongUsage
@@ -35,7 +35,7 @@ BUSY = (408, 429, 500, 502, 503, 504)
 @asynccontextmanager
 async def open_source(
     settings: Settings, given: str, exclude: Sequence[str], options: ListOptions, *, pdf: bool = False
-) -> AsyncIterator[Source]:
+) -> AsyncIterator[ImportSource]:
     """Opens the folder, bucket or list to import from. Raises WrongUsage.
 
     `pdf`: include the PDFs of a folder or a bucket."""
@@ -49,7 +49,7 @@ async def open_source(
         async with _open_bucket(given, exclude, max_bytes, pdf=pdf) as bucket:
             yield bucket
     elif _is_folder(given):
-        yield Folder(Path(given), exclude, pdf)
+        yield LocalFolder(Path(given), exclude, pdf)
     else:
         async with httpx.AsyncClient(
             timeout=SILENCE_SECONDS,
@@ -74,7 +74,7 @@ def _is_folder(given: str) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Folder:
+class LocalFolder:
     path: Path
     exclude: Sequence[str]
     pdf: bool = False

@@ -22,7 +22,7 @@ PROGRESS_SECONDS = 10
 FORMULA = re.compile(r"""(?:^|(?<=;))(?=[\s"]*[=+\-@'\uff1d\uff0b\uff0d\uff20])""")
 
 
-class Outcome(NamedTuple):
+class FileOutcome(NamedTuple):
     status: Literal["imported", "replaced", "there already", "failed", "skipped", "without a picture"]
     key: str
     image_id: str = ""
@@ -32,7 +32,7 @@ class Outcome(NamedTuple):
     is_pdf: bool = False
 
 
-class Report:
+class ImportReport:
     def __init__(self, file: TextIO, total: int, bar: Progress | None = None) -> None:
         self._rows = csv.writer(file)
         self._rows.writerow(HEADER.split(","))
@@ -41,7 +41,7 @@ class Report:
         self.counts = Counter[str](imported=0)
         self._skipped_pdfs = 0
 
-    def note(self, outcome: Outcome) -> None:
+    def note(self, outcome: FileOutcome) -> None:
         self.counts[outcome.status] += 1
         self._skipped_pdfs += outcome.is_pdf
         if outcome.status != "without a picture":
@@ -64,7 +64,7 @@ class Report:
 
 
 @contextmanager
-def open_report(path: Path, total: int) -> Iterator[Report]:
+def open_report(path: Path, total: int) -> Iterator[ImportReport]:
     """Replaces nothing but an earlier report. Raises WrongUsage."""
     with ExitStack() as stack:
         try:
@@ -77,7 +77,7 @@ def open_report(path: Path, total: int) -> Iterator[Report]:
         except OSError as error:
             raise WrongUsage(f"--out: cannot write to {path}: {error.strerror}") from None
         bar = Progress(BarColumn(None), MofNCompleteColumn(), TimeRemainingColumn()) if sys.stdout.isatty() else None
-        report = Report(file, total, bar)
+        report = ImportReport(file, total, bar)
         stack.callback(lambda: typer.echo(f"{report.summary()} Ids and links are in {printable(path)}."))
         if bar:
             stack.enter_context(bar).add_task("", total=total)

@@ -9,7 +9,7 @@ from urllib.parse import unquote
 from cli.importing.cells import NEXT_URL, PICTURE_NAME, URL, composed, hides_a_picture, tags_in, urls_in
 from cli.importing.columns import SHOPIFY_METADATA, SHOPIFY_VARIANT, WOOCOMMERCE_METADATA, Columns
 from cli.importing.entry import Entry
-from cli.importing.image_keys import Picture, key_of_url, keys_within, shortened
+from cli.importing.image_keys import ListItem, key_of_url, keys_within, shortened
 from common.domain.labels import LONGEST_TAG, MAX_METADATA_BYTES, checked_tags, compact
 from common.errors import InvalidParameter
 
@@ -22,13 +22,13 @@ class Rows:
     max_tags: int
     _product: dict[str, str] | None = None
 
-    def pictures(self, line: int, cells: dict[str, str], error: str = "") -> Iterator[Picture]:
+    def pictures(self, line: int, cells: dict[str, str], error: str = "") -> Iterator[ListItem]:
         """Yields at least one, so that every row is counted."""
         cells = self._completed(cells)
         key = self._key(cells)
         urls = [(name, url) for name, cell in cells.items() if name in self.columns.urls for url in urls_in(cell)]
         if not urls:
-            yield Picture(line, Entry(key, "", error=error or self._misplaced(line, cells)))
+            yield ListItem(line, Entry(key, "", error=error or self._misplaced(line, cells)))
             return
         is_strict = self.columns.is_strict and len(urls) == 1
         key = key if is_strict else shortened(key)
@@ -37,7 +37,7 @@ class Rows:
         for column, url in urls:
             if not (parts := URL.match(url)):
                 wrong = f"line {line}: the url must begin with http:// or https://, and is {url[:80]!r}"
-                yield Picture(line, Entry(key or url, url, error=labels.error or wrong))
+                yield ListItem(line, Entry(key or url, url, error=labels.error or wrong))
                 continue
             if not key or is_strict:
                 keys = [key or key_of_url(parts)]
@@ -48,7 +48,7 @@ class Rows:
             if is_variant := column in SHOPIFY_VARIANT and self.columns.metadata is SHOPIFY_METADATA:
                 # These describe the row's other picture.
                 entry = replace(entry, metadata={n: v for n, v in entry.metadata.items() if n not in ("alt", "position")})
-            yield Picture(line, entry, keys, may_repeat=not is_strict, is_reference=is_variant)
+            yield ListItem(line, entry, keys, may_repeat=not is_strict, is_reference=is_variant)
 
     def _key(self, cells: dict[str, str]) -> str:
         name = next((name for name in self.columns.keys if name in cells), None)
@@ -121,11 +121,11 @@ def fitted(entry: Entry, max_tags: int, part: str = "column") -> Entry:
                 tags.setdefault(checked, tag)
                 continue
         left_out.append(f"the tag {tag[:40]!r}")
-    metadata, room = dict(entry.metadata), MAX_METADATA_BYTES - 1
+    metadata, free_bytes = dict(entry.metadata), MAX_METADATA_BYTES - 1
     sizes = {name: len(compact({name: text}).encode()) - 1 for name, text in metadata.items()}
     for name in sorted(sizes, key=sizes.__getitem__):
-        room -= sizes[name]
-        if room < 0:
+        free_bytes -= sizes[name]
+        if free_bytes < 0:
             del metadata[name]
             left_out.append(f"the {part} {name[:40]!r}")
     more = f" and {len(left_out) - 3} more" if len(left_out) > 3 else ""

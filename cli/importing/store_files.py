@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Literal
 from uuid import uuid4
 
-from cli.importing.entry import BadFile, Entry, NoPicture, Source
-from cli.importing.report import Outcome, Report
+from cli.importing.entry import BadFile, Entry, ImportSource, NoPicture
+from cli.importing.report import FileOutcome, ImportReport
 from cli.push.find_files import NO_PDF, format_of
 from cli.push.send_files import HOPELESS_STATUSES, UPLOADS_AT_ONCE, WAIT_SECONDS
 from common.domain.labels import checked_key, checked_metadata, checked_tags
@@ -42,13 +42,13 @@ class ImportOptions:
 class Storing:
     """`owner`: the caller, if their lists would otherwise show everybody's images. `scratch`: a folder for downloads."""
 
-    def __init__(self, client: AsyncClient, owner: str | None, source: Source, options: ImportOptions, scratch: Path) -> None:
+    def __init__(self, client: AsyncClient, owner: str | None, source: ImportSource, options: ImportOptions, scratch: Path) -> None:
         self._client, self._owner, self._source, self._options, self._scratch = client, owner, source, options, scratch
         self._free = asyncio.Semaphore(UPLOADS_AT_ONCE)
 
-    async def run(self, report: Report) -> None:
+    async def run(self, report: ImportReport) -> None:
         """Raises the errors that don't concern a single file, in a group."""
-        begun: deque[asyncio.Task[Outcome]] = deque()
+        begun: deque[asyncio.Task[FileOutcome]] = deque()
         try:
             async with asyncio.TaskGroup() as tasks, aclosing(self._source.entries()) as entries:
                 async for entry in entries:
@@ -62,12 +62,12 @@ class Storing:
                 if not task.cancelled() and not task.exception():
                     report.note(task.result())
 
-    async def _import(self, entry: Entry) -> Outcome:
+    async def _import(self, entry: Entry) -> FileOutcome:
         key, image_id = self._options.key_prefix + entry.key, ""
         if entry.error:
-            return Outcome("skipped" if entry.is_skipped else "failed", key, error=entry.error)
+            return FileOutcome("skipped" if entry.is_skipped else "failed", key, error=entry.error)
         if not entry.address:
-            return Outcome("without a picture", key)
+            return FileOutcome("without a picture", key)
         old: Image | None = None
         try:
             async with self._free:
@@ -78,18 +78,18 @@ class Storing:
                     await self._client.wait(image_id, WAIT_SECONDS)
                 link = await self._client.link(image_id, self._options.link)
         except NoPicture as skipped:
-            return Outcome("without a picture", key, is_pdf=skipped.is_pdf)
+            return FileOutcome("without a picture", key, is_pdf=skipped.is_pdf)
         except (OSError, BadFile, InvalidParameter, Refused, ProcessingFailed, NotFinished) as error:
             if isinstance(error, Refused) and (error.status in HOPELESS_STATUSES or error.slug == "quota-exceeded"):
                 raise
             reason = (error.strerror if isinstance(error, OSError) else None) or str(error)
             if old and self._options.replace and not image_id:
                 state = "Not replaced yet." if isinstance(error, NotFinished) else "Not replaced; the old picture is kept."
-                return Outcome("failed", key, old["id"], error=f"{state} {reason}")
-            return Outcome("failed", key, image_id, error=reason)
+                return FileOutcome("failed", key, old["id"], error=f"{state} {reason}")
+            return FileOutcome("failed", key, image_id, error=reason)
         if old and done == "replaced":
-            return Outcome(done, key, image_id, link, warning=f"replaced; the old image {old['id']} stays, without a key")
-        return Outcome(done, key, image_id, link, warning=entry.warning if done == "imported" else "")
+            return FileOutcome(done, key, image_id, link, warning=f"replaced; the old image {old['id']} stays, without a key")
+        return FileOutcome(done, key, image_id, link, warning=entry.warning if done == "imported" else "")
 
     async def _holder(self, key: str) -> Image | None:
         # A source's copy goes when its origin's file does, so it doesn't count.

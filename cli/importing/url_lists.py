@@ -15,7 +15,7 @@ from cli.importing import cloudinary
 from cli.importing.cells import ENDING, URL, column_name, trimmed
 from cli.importing.columns import USUAL_PRODUCTS, Columns, ListOptions, columns_of, shop_metadata
 from cli.importing.entry import Entry
-from cli.importing.image_keys import Picture, with_keys
+from cli.importing.image_keys import ListItem, with_keys
 from cli.importing.rows import Rows
 from cli.messages import WrongUsage
 
@@ -28,7 +28,7 @@ LONGEST_CELL = 4_000_000
 MORE_CELLS = re.compile(rf'\t|"[,;]|^[^?]*{ENDING}\s*[,;|](?!jsessionid=)', re.IGNORECASE)
 
 
-class Header(NamedTuple):
+class TableHeader(NamedTuple):
     """`line`: the number of its last line, or 0 if there is no header."""
 
     line: int = 0
@@ -41,7 +41,7 @@ def read_list(path: Path, options: ListOptions) -> Iterator[Entry]:
     encoding = options.encoding
     csv.field_size_limit(LONGEST_CELL)
 
-    def pictures() -> Iterator[Picture]:
+    def pictures() -> Iterator[ListItem]:
         is_idle = None
         with path.open(encoding=encoding or _encoding_of(path)) as file:
             for picture in _pictures(file, options):
@@ -78,7 +78,7 @@ def _encoding_of(path: Path) -> str:
     return "utf-8"
 
 
-def _pictures(file: TextIO, options: ListOptions) -> Iterator[Picture]:
+def _pictures(file: TextIO, options: ListOptions) -> Iterator[ListItem]:
     is_json = cloudinary.is_json_export(file.read(HEAD_CHARACTERS))
     file.seek(0)
     if (is_json or options.cloudinary) and (options.url_columns or options.key_column):
@@ -122,7 +122,7 @@ def _has_only_urls(lines: list[str]) -> bool:
     return texts[0] == urls[0] or not any(all(mark in text for text in (texts[0], *urls)) for mark in ",;|")
 
 
-def _header(lines: list[str], options: ListOptions) -> Header:
+def _header(lines: list[str], options: ListOptions) -> TableHeader:
     """A column named url goes before other usual names, unless it is only a title above them, or a cell of a shop's export."""
     if options.url_columns:
         return _best_header(lines, options)
@@ -133,9 +133,9 @@ def _header(lines: list[str], options: ListOptions) -> Header:
     return usual if not plain.names or is_below_title or is_export else plain
 
 
-def _best_header(lines: list[str], options: ListOptions | None) -> Header:
+def _best_header(lines: list[str], options: ListOptions | None) -> TableHeader:
     """Looks for a column named url, or for those of `options`. The best line has the most known names: a title may be "URLs"."""
-    best, found = (0, 0), Header()
+    best, found = (0, 0), TableHeader()
     for number, line in enumerate(lines, 1):
         if (found.line or options) and URL.search(line):
             if found.line or URL.match(line):
@@ -152,15 +152,15 @@ def _best_header(lines: list[str], options: ListOptions | None) -> Header:
                 rank = len({"url", "key", "tags"} & set(names)), 0
                 is_better = "url" in names and rank >= best
             if is_better:
-                best, found = rank, Header(number - 1 + reader.line_num, delimiter, names)
+                best, found = rank, TableHeader(number - 1 + reader.line_num, delimiter, names)
         if not found.line and URL.match(line):
             break
     return found
 
 
 def _table(
-    lines: Iterator[str], header: Header, pictures: Callable[[int, dict[str, str], str], Iterator[Picture]]
-) -> Iterator[Picture]:
+    lines: Iterator[str], header: TableHeader, pictures: Callable[[int, dict[str, str], str], Iterator[ListItem]]
+) -> Iterator[ListItem]:
     # Strict, because a quote that is never closed would swallow the rows after it.
     reader = csv.reader((line.rstrip() + "\n" for line in lines), delimiter=header.delimiter, skipinitialspace=True, strict=True)
     number = header.line + 1

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from cli.api_client import Login
 from cli.messages import WrongUsage
-from cli.push.report import Report
+from cli.push.report import PushReport
 from cli.push.send_files import PushOptions, push
 from cli.session import check_steps, exit_unless_well, logged_in
 from common.config.settings import Settings
@@ -45,7 +45,7 @@ async def run_push(
     settings: Settings, url: str | None, login: Login, options: PushOptions, stop: asyncio.Event, *, as_json: bool
 ) -> None:
     """Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
-    report = Report(as_json=as_json)
+    report = PushReport(as_json=as_json)
     async with logged_in(settings, url, login, stop) as client:
         await check_steps(client, options.renditions.values())
         try:

@@ -17,7 +17,7 @@ _CONVERTED = "|".join(["hif", *(extension for extension, kind in EXTENSIONS.item
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class FoundFile:
     """A file to send. `relative_path`: its name in the results folder. `is_named`: the user gave the file, not only its folder.
     `error`: why it can't be read, if that is known."""
 
@@ -46,7 +46,7 @@ def is_picture(path: Path) -> bool:
     return is_taken(format_of(path), pdf=False)
 
 
-def find(given: Sequence[Path], out: Path | None, exclude: Sequence[str] = ()) -> Iterator[Source]:
+def find(given: Sequence[Path], out: Path | None, exclude: Sequence[str] = ()) -> Iterator[FoundFile]:
     """Yields the given files, and all files in the given folders, in the order of `_rank`. Follows links to folders.
 
     Leaves out `out`, and what `is_left_out` says. With several folders, each keeps its own name."""
@@ -63,7 +63,7 @@ def find(given: Sequence[Path], out: Path | None, exclude: Sequence[str] = ()) -
             relative_path = Path(path.resolve().name) if len(folders) > 1 else Path()
             yield from _below(path, relative_path, {_identity(path), _identity(out) if out else None}, exclude)
         else:
-            yield Source(path, Path(path.name), is_named=True)
+            yield FoundFile(path, Path(path.name), is_named=True)
 
 
 def is_left_out(relative_path: PurePath, exclude: Sequence[str], *, also_hidden: bool = True) -> bool:
@@ -86,19 +86,19 @@ def _rank(name: str) -> str:
     return re.sub(rf"\.(?=(?:{_CONVERTED})$)", ".~", folded(name)) + "\0" + name
 
 
-def _below(folder: Path, relative_path: Path, passed: set[tuple[int, int] | None], exclude: Sequence[str]) -> Iterator[Source]:
+def _below(folder: Path, relative_path: Path, passed: set[tuple[int, int] | None], exclude: Sequence[str]) -> Iterator[FoundFile]:
     """`passed`: folders that aren't entered, because a link may lead back to them."""
     try:
         names = sorted((path.name for path in folder.iterdir()), key=_rank)
     except OSError as error:
-        yield Source(folder, relative_path, error=error)
+        yield FoundFile(folder, relative_path, error=error)
         return
     for name in names:
         path = folder / name
         if is_left_out(Path(name), ()) or _is_named_by(path, exclude):
             continue
         if not path.is_dir():
-            yield Source(path, relative_path / name)
+            yield FoundFile(path, relative_path / name)
         elif (identity := _identity(path)) not in passed:
             yield from _below(path, relative_path / name, passed | {identity}, exclude)
 

@@ -37,7 +37,7 @@ CREATE TABLE IF NOT EXISTS locations (folder TEXT PRIMARY KEY) WITHOUT ROWID;
 """
 
 
-class Upload(NamedTuple):
+class BegunUpload(NamedTuple):
     key: str
     image_id: str | None
 
@@ -95,12 +95,12 @@ class Notes:
         query = "SELECT 1 FROM results WHERE source = :source UNION SELECT 1 FROM uploads WHERE source = :source"
         return self._database.execute(query, {"source": _text(source)}).fetchone() is not None
 
-    def upload(self, source: Path, version: str) -> Upload:
+    def upload(self, source: Path, version: str) -> BegunUpload:
         """Returns the upload that was begun, or notes a new one."""
         row = self._database.execute("SELECT key, image_id FROM uploads WHERE source = ? AND version = ?", (_text(source), version))
         if found := row.fetchone():
-            return Upload(*found)
-        begun = Upload(str(uuid4()), None)
+            return BegunUpload(*found)
+        begun = BegunUpload(str(uuid4()), None)
         self._database.execute("REPLACE INTO uploads VALUES (?, ?, ?, NULL)", (_text(source), version, begun.key))
         return begun
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 REPEATED = 20
 
 
-class Report:
+class PushReport:
     def __init__(self, *, as_json: bool = False) -> None:
         self._as_json = as_json
         self.may_have_bar = sys.stdout.isatty() and not as_json

@@ -13,9 +13,9 @@ from typing import cast
 from uuid import uuid4
 
 from cli.messages import RequestFailed, WrongUsage
-from cli.push.find_files import NO_PDF, Source, find, format_of, is_taken
+from cli.push.find_files import NO_PDF, FoundFile, find, format_of, is_taken
 from cli.push.notes import Made, Notes, Owner, open_notes
-from cli.push.report import Report
+from cli.push.report import PushReport
 from cli.running import finishes
 from common.domain.image import DEFAULT_NAME
 from common.domain.labels import folded
@@ -47,7 +47,7 @@ class PushOptions:
     pdf: bool = False
 
 
-async def push(client: AsyncClient, options: PushOptions, report: Report, stop: asyncio.Event) -> bool:
+async def push(client: AsyncClient, options: PushOptions, report: PushReport, stop: asyncio.Event) -> bool:
     """Sends the files, writes the results, and reports on each file. Returns False if `stop` ended it early.
 
     Raises RequestFailed if the service doesn't let this go on, and WrongUsage if `out` or a rendition's name can't be used."""
@@ -68,12 +68,12 @@ async def push(client: AsyncClient, options: PushOptions, report: Report, stop: 
 
 
 class _Pushing:
-    def __init__(self, client: AsyncClient, options: PushOptions, notes: Notes, report: Report) -> None:
+    def __init__(self, client: AsyncClient, options: PushOptions, notes: Notes, report: PushReport) -> None:
         self._client, self._options, self._notes, self._report = client, options, notes, report
         self._uploads = asyncio.Semaphore(UPLOADS_AT_ONCE)
         self._latest: dict[str, asyncio.Event] = {}
 
-    async def run(self, sources: Iterator[Source]) -> None:
+    async def run(self, sources: Iterator[FoundFile]) -> None:
         """Raises the client's errors that don't concern a single picture, in a group. What was done until then is noted."""
 
         async def take_next() -> None:
@@ -86,7 +86,7 @@ class _Pushing:
             for _ in range(PICTURES_AT_ONCE):
                 tasks.create_task(take_next())
 
-    async def _push_in_order(self, source: Source) -> None:
+    async def _push_in_order(self, source: FoundFile) -> None:
         """Files whose results could get the same name are sent at once, but take their names in the order of finding."""
         stem = re.sub(r"(-\d+)+$", "", folded(str(source.relative_path.parent / source.relative_path.stem)))
         earlier = self._latest.get(stem)
@@ -98,7 +98,7 @@ class _Pushing:
         if self._latest[stem] is done:
             del self._latest[stem]
 
-    async def _push(self, source: Source, earlier: asyncio.Event | None) -> None:
+    async def _push(self, source: FoundFile, earlier: asyncio.Event | None) -> None:
         """Sends a picture if it is one, and tells what became of it."""
         started = time.monotonic()
         try:
@@ -133,7 +133,7 @@ class _Pushing:
         except NotFinished as error:
             self._report.note_failed(source.path, f"{error} Run the same command again to fetch it.")
 
-    async def _there(self, source: Source, versions: Mapping[str, str]) -> dict[str, Made]:
+    async def _there(self, source: FoundFile, versions: Mapping[str, str]) -> dict[str, Made]:
         """Returns the results of earlier runs. With tags, only those whose image could be given them."""
         there = {name: made for name, version in versions.items() if (made := self._notes.result(source.path, name, version))}
         if not self._options.tags:
@@ -153,7 +153,7 @@ class _Pushing:
             await self._client.update(image_id, tags=tags + missing)
         return True
 
-    async def _make(self, source: Source, versions: Mapping[str, str], earlier: asyncio.Event | None) -> dict[str, Made]:
+    async def _make(self, source: FoundFile, versions: Mapping[str, str], earlier: asyncio.Event | None) -> dict[str, Made]:
         """Asks the service for these renditions, and writes them after `earlier` is set."""
         image = await self._image(source, versions)
         parts = {name: await self._client.save(image["id"], self._notes.parts / uuid4().hex, name) for name in versions}
@@ -173,7 +173,7 @@ class _Pushing:
         self._notes.forget_upload(source.path)
         return targets
 
-    async def _image(self, source: Source, versions: Mapping[str, str]) -> Image:
+    async def _image(self, source: FoundFile, versions: Mapping[str, str]) -> Image:
         """Uploads the picture, if that wasn't done before, and waits until it is processed."""
         version = "\n\n".join([*(f"{name}\n{version}" for name, version in versions.items()), *self._options.tags])
         if self._options.again:
@@ -192,7 +192,7 @@ class _Pushing:
         self._notes.note_image(source.path, image["id"])
         return await self._client.wait(image["id"], WAIT_SECONDS)
 
-    def _target(self, source: Source, name: str, content_type: str) -> Path:
+    def _target(self, source: FoundFile, name: str, content_type: str) -> Path:
         """Returns the file for a result. Adds a number to its name if that would replace any file but its own unedited result."""
         folder = self._options.out if list(self._options.renditions) == [DEFAULT_NAME] else self._options.out / name
         preferred = folder / source.relative_path
@@ -207,14 +207,14 @@ class _Pushing:
             target = preferred.with_stem(f"{preferred.stem}-{number}")
         return target
 
-    def _may_write(self, target: Path, source: Source, name: str) -> bool:
+    def _may_write(self, target: Path, source: FoundFile, name: str) -> bool:
         owner = self._notes.owner_of(target)
         if owner is None:
             return not target.exists()
         return owner == Owner.of(source.path, name) and (self._options.again or not self._notes.is_edited(target))
 
 
-def _fingerprint(source: Source) -> str:
+def _fingerprint(source: FoundFile) -> str:
     """Returns a text that changes with the file and its relative path. With the steps after it, it is a version in the notes."""
     file = source.path.stat()
     return f"{file.st_size}\n{file.st_mtime_ns}\n{str(source.relative_path)!a}\n"

@@ -22,7 +22,7 @@ OUT_OF_REACH = "This copy's file is only at its origin. Run the command again wh
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Progress:
+class Totals:
     """`reached`: when the latest image was uploaded. `refused`: images that can't have the rendition; the log says why."""
 
     reached: datetime
@@ -33,7 +33,7 @@ class Progress:
 
 async def add_to_all(
     ports: Ports, name: str, steps: Processing, policy: RenditionPolicy, *, owner: str | None, since: datetime | None
-) -> AsyncGenerator[Progress, None]:
+) -> AsyncGenerator[Totals, None]:
     """Adds the rendition to each image, the oldest first, at low priority. Yields the progress after each page of images.
 
     Safe to repeat: an image that has the rendition already is left alone, and so is the trash. `owner` and `since` choose
@@ -67,4 +67,4 @@ async def add_to_all(
         for outcome in await asyncio.gather(*(add(job) for job in uploads)):
             counts[outcome] += 1
         after = rows[-1].id
-        yield Progress(reached=rows[-1].created_at, added=counts["added"], had_it=counts["had it"], refused=counts["refused"])
+        yield Totals(reached=rows[-1].created_at, added=counts["added"], had_it=counts["had it"], refused=counts["refused"])

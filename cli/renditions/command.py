@@ -30,7 +30,7 @@ def add(
 
     Stop it at any time, and run it again to go on: images that have the rendition are left alone."""
     # Here, because every other command would import the gateway, too.
-    from cli.renditions.add_to_all import Progress, add_to_all
+    from cli.renditions.add_to_all import Totals, add_to_all
     from common.domain.upload_options import check_name
     from gateway.requests.parameters import resolved
     from gateway.state import rendition_policy
@@ -42,7 +42,7 @@ def add(
     except (InvalidParameter, InvalidProcessing) as error:
         raise typer.BadParameter(error.detail) from None
     began = since.replace(tzinfo=UTC) if since else None
-    done: Progress | None = None
+    done: Totals | None = None
 
     async def run(ports: "Ports") -> None:
         nonlocal done

@@ -11,7 +11,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from common.domain.image import Priority
 from common.domain.rendition import FailureCode, ImageStatus
 from common.ports.blob_store import Bucket
-from worker.consume import Outcome
+from worker.consume import MessageOutcome
 
 EXPORTED = "import common.observability.telemetry, prometheus_client as p; print(p.generate_latest().decode())"
 
@@ -33,7 +33,7 @@ def series_at_the_start() -> dict[str, dict[str, float]]:
     [
         ("processed_total", {"completed", "retried", "fenced", "not-claimed", *FailureCode}),
         ("dead_letters_total", set(FailureCode)),
-        ("deliveries_total", {*Outcome, "hand-back", "defer"}),
+        ("deliveries_total", {*MessageOutcome, "hand-back", "defer"}),
         ("process_seconds_count", {"fetch", "render", "put", "complete"}),
         ("attempts_count", {status for status in ImageStatus if status.is_final}),
         ("cache_reads_total", {"hit", "miss", "unavailable"}),

@@ -1,4 +1,4 @@
-"""Decodes the marks of `watermark` steps, once for all steps and frames of a picture.
+"""Decodes the pictures of `watermark` steps, once for all steps and frames of a picture.
 
 Small ones also stay for the next pictures. A render process works for one owner only, so nobody else's render can find them.
 """

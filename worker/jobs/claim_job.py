@@ -1,4 +1,4 @@
-"""Claim a job for a message, as soon as the worker has room for it.
+"""Claim a job for a message, as soon as the worker has capacity for it.
 
 The store decides which job is next, whichever job the message names. docs/architecture.md explains how.
 
@@ -56,7 +56,7 @@ class JobSlots:
 
     @asynccontextmanager
     async def claimed(self, store: JobStore, message: JobMessage, lease: timedelta) -> AsyncIterator[Job | None]:
-        """Waits for room, claims a job, and yields it. Yields None if no job waits, or if the message is surplus."""
+        """Waits for capacity, claims a job, and yields it. Yields None if no job waits, or if the message is surplus."""
         async with self._claiming:
             job = await self._claim(store, message, lease)
         if job is None:
@@ -75,14 +75,14 @@ class JobSlots:
         # Claim the named job itself if it may crash workers, or if its message didn't come from a priority's queue.
         if message.is_quarantined or message.queue is None:
             return await store.claim(message.image_id, lease)
-        while not self._has_room():
+        while not self._has_capacity():
             if self.surplus_messages > ALLOWED_SURPLUS:
                 self.surplus_messages -= 1
                 return None
             account = await self._account_for_spare(store)
             if account and (job := await store.claim_next(lease, account, newest_link=_is_newest_link_next())):
                 return job
-            if not self._has_room():
+            if not self._has_capacity():
                 with suppress(TimeoutError):
                     async with asyncio.timeout(POLL_SECONDS):
                         await self._freed.wait()
@@ -90,7 +90,7 @@ class JobSlots:
             # The named job may be locked by its sender, or have no turn yet.
             return await store.claim_next(lease, newest_link=_is_newest_link_next(), otherwise=message.image_id)
 
-    def _has_room(self) -> bool:
+    def _has_capacity(self) -> bool:
         """One job is claimed ahead, but not behind a slow one: another worker may be free sooner."""
         ahead = 0 if self._has_slow_job() else 1
         return len(self._running) < self._processes + ahead

@@ -54,7 +54,7 @@ class IdleProcesses:
         self._until_halving = HALF_LIFE_RENDERS
 
     def take(self, owner: str | None) -> RenderProcess | None:
-        """Returns the owner's most recently used process. If there is none, or no owner, makes room for a new process."""
+        """Returns the owner's most recently used process. If there is none, or no owner, ends others for a new one if needed."""
         self._free_slots -= 1
         found = next((each for each in self._idle if each.process.owner == owner), None)
         if found:
@@ -95,16 +95,16 @@ class IdleProcesses:
         return sorted(self._idle[self._free_slots :], key=worth.__getitem__, reverse=True)
 
     def _keep_within_bound(self) -> None:
-        room = self._max_bytes
+        free_bytes = self._max_bytes
         for number, each in enumerate(self._outside_slots()):
             if each.size_bytes is None and each.process.memory:
                 each.size_bytes = each.process.memory.measure()
             # A process that is too large doesn't push out the smaller ones after it.
-            if each.size_bytes is None or each.size_bytes > room or number >= MAX_PROCESSES:
+            if each.size_bytes is None or each.size_bytes > free_bytes or number >= MAX_PROCESSES:
                 self._end(each)
             else:
-                room -= each.size_bytes
-                each.rest_seconds = BUSY_REST_SECONDS if room > self._max_bytes // 2 else REST_SECONDS
+                free_bytes -= each.size_bytes
+                each.rest_seconds = BUSY_REST_SECONDS if free_bytes > self._max_bytes // 2 else REST_SECONDS
 
     def _check_later(self) -> None:
         if self._idle and not self._timer:

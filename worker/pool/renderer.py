@@ -6,7 +6,7 @@
   others' pictures either.
 - If a child hangs, crashes or is killed, only the picture that it rendered loses an attempt. If the fork server ends, none does.
 - No child outlives the worker. A signal to the worker's process group doesn't end what is being rendered.
-- A child that keeps too much memory after a picture gives it back.
+- A child that keeps too much memory after a picture releases it.
 
 Only open files and small values travel between the processes. The caller limits how many renders wait.
 """

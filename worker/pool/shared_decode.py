@@ -13,7 +13,7 @@ _SMALLEST = 1_000_000
 # most so many, as they take four bytes each in the folder for temporary files, which may be small.
 _MAX_PIXELS = 8_000_000
 # By how much the shared picture is larger than one that is cut from it: the cut may begin within a pixel.
-_ROOM_TO_CUT = 1.25
+_CUT_FACTOR = 1.25
 
 
 def shared_processing(size: Size, requested: Sequence[Processing]) -> Processing | None:
@@ -38,5 +38,5 @@ def needed_size(size: Size, requested: Processing) -> Size | None:
     target = resize.size_after(size)
     if resize.fit is Fit.FIT:
         return target
-    scale = max(side / given for side, given in zip(target, size, strict=True)) * (_ROOM_TO_CUT if resize.fit is Fit.FILL else 1)
+    scale = max(side / given for side, given in zip(target, size, strict=True)) * (_CUT_FACTOR if resize.fit is Fit.FILL else 1)
     return ceil(size[0] * scale), ceil(size[1] * scale)

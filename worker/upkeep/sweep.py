@@ -256,7 +256,7 @@ def _lacks_object(row: Job, stored: set[tuple[Bucket, str]]) -> bool:
 
 
 async def _without_caches(ports: Ports, rows: list[Job]) -> list[UUID]:
-    """Returns the images' ids, but leaves out copies without the owner's work. All of a folder's copies may lack an object."""
+    """Returns the images' ids, but leaves out copies that aren't pinned. All of a folder's copies may lack an object."""
     copies = [row.id for row in rows if row.is_first and row.upload.is_copy]
     caches = set(copies) - await ports.upkeep.pinned(copies) if copies else set()
     return [row.id for row in rows if row.id not in caches]

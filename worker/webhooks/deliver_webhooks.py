@@ -62,7 +62,7 @@ class Deliveries:
         self._senders: Counter[UUID] = Counter()
         self._of_owners: Counter[str] = Counter()
         self._reading = asyncio.Semaphore(READING_AT_ONCE)
-        self._turns: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
+        self._owner_slots: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     async def run(self, stop: asyncio.Event) -> None:
         """Sends until `stop` is set. Then what is being sent comes to its end."""
@@ -84,11 +84,11 @@ class Deliveries:
 
     async def _send_all(self, webhook: Webhook, stop: asyncio.Event) -> None:
         """Sends what is due until nothing is left, or until other owners need the slot."""
-        turn = self._turns.setdefault(webhook.owner, asyncio.Semaphore(READING_OF_ONE_OWNER))
+        slots = self._owner_slots.setdefault(webhook.owner, asyncio.Semaphore(READING_OF_ONE_OWNER))
         try:
             while (
                 not stop.is_set()
-                and await self._send_next(webhook.id, turn, stop)
+                and await self._send_next(webhook.id, slots, stop)
                 and self._of_owners[webhook.owner] <= self._free + 1
             ):
                 pass
@@ -101,9 +101,9 @@ class Deliveries:
             self._senders -= Counter([webhook.id])
             self._of_owners -= Counter([webhook.owner])
 
-    async def _send_next(self, webhook_id: UUID, turn: asyncio.Semaphore, stop: asyncio.Event) -> bool:
-        """Returns whether there was anything to send. `turn`: the owner's, to use the database."""
-        async with turn:
+    async def _send_next(self, webhook_id: UUID, slots: asyncio.Semaphore, stop: asyncio.Event) -> bool:
+        """Returns whether there was anything to send. `slots`: the owner's, to use the database."""
+        async with slots:
             async with self._reading:
                 # As it is now: the address may have changed.
                 webhook = await self._ports.webhooks.webhook(webhook_id)
@@ -121,11 +121,11 @@ class Deliveries:
         try:
             status, headers = await self._ports.web.post(webhook.url, _headers(webhook, delivery, body), body, webhook.owner)
         except (AddressRefused, NoResponse) as error:
-            async with turn, self._reading:
+            async with slots, self._reading:
                 await self._note_failed(delivery, None, error.detail)
             await sleep_or_stop(stop, NO_RESPONSE_PAUSE_SECONDS)
             return True
-        async with turn, self._reading:
+        async with slots, self._reading:
             if 200 <= status < 300:
                 await self._ports.webhooks.note_delivered(delivery, status)
                 WEBHOOK_DELIVERIES.labels("delivered").inc()

@@ -10,7 +10,7 @@ import pytest
 
 from cli.main import main
 from cli.renditions import add_to_all as module
-from cli.renditions.add_to_all import Progress, add_to_all
+from cli.renditions.add_to_all import Totals, add_to_all
 from common.adapters.sql.migrate import upgrade
 from common.domain.image import Priority
 from common.domain.processing import parse
@@ -25,7 +25,7 @@ from tests.support.world import ALICE, BOB, STALE, World
 POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=3, max_stored_bytes=None, stale_after=STALE)
 
 
-async def added(world: World, steps: str = "resize:7", **chosen: object) -> Progress | None:
+async def added(world: World, steps: str = "resize:7", **chosen: object) -> Totals | None:
     choice: dict[str, Any] = {"owner": None, "since": None, **chosen}
     found = [progress async for progress in add_to_all(world.ports, "thumb", parse(steps), POLICY, **choice)]
     return found[-1] if found else None

@@ -8,7 +8,7 @@ import tracemalloc
 import pytest
 
 from cli.check_urls import command
-from cli.check_urls.access_log import LONGEST_LINE, Request, requests_in
+from cli.check_urls.access_log import LONGEST_LINE, LogEntry, requests_in
 from cli.check_urls.recognise import recognised
 from common.config.settings import Settings
 from tests.support.commands import run_command
@@ -19,7 +19,7 @@ THUMBOR = "/IKtORdWsPQey4ZBj6FOhXqO6LpU=/100x100/smart/filters:quality(70)/127.0
 IMGIX = "/users/1.png?w=400&h=300&s=c7b86f666a832434dd38577e38cf86d1"
 KEYS = {"IMGPROXY_KEY": "6b6579", "IMGPROXY_SALT": "73616c74", "THUMBOR_SECURITY_KEY": "key"}
 SOURCES = {"SOURCES": json.dumps({"shop": {"origin": "http://127.0.0.1:41200/", "imgix_token": "FOO123bar"}})}
-CAT = Request("", "/a%20b.jpg", "w=1")
+CAT = LogEntry("", "/a%20b.jpg", "w=1")
 HOSTED = CAT._replace(host="img.example.com")
 CLOUDFRONT = "2026-01-02\t03:04:05\tFRA6\t9\t192.0.2.1\tGET\timg.example.com\t/a%2520b.jpg\t200\t-\tcurl\tw=1"
 

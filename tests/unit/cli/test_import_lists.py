@@ -11,7 +11,7 @@ import pytest
 from cli.importing.cells import column_name
 from cli.importing.columns import ListOptions
 from cli.importing.entry import Entry
-from cli.importing.report import Outcome, Report
+from cli.importing.report import FileOutcome, ImportReport
 from cli.importing.url_lists import read_list
 from cli.messages import WrongUsage
 
@@ -160,10 +160,10 @@ def test_another_encoding_can_be_named(read):
 @pytest.mark.parametrize("delimiter", ",;\t")
 def test_no_cell_of_the_report_becomes_a_formula(delimiter):
     file, chance = io.StringIO(newline=""), random.Random(1)
-    report = Report(file, 0)
+    report = ImportReport(file, 0)
     for _ in range(2000):
         key, error = ("".join(chance.choices('=+-@a ,;"\t\r\n', k=6)) for _ in range(2))
-        report.note(Outcome("failed", key, error=error))
+        report.note(FileOutcome("failed", key, error=error))
 
     file.seek(0)
     assert {cell.strip()[:1] for row in csv.reader(file, delimiter=delimiter) for cell in row} & set("=+-@'") == {"'"}
@@ -172,7 +172,7 @@ def test_no_cell_of_the_report_becomes_a_formula(delimiter):
 def test_the_report_has_no_control_characters(capsys):
     file = io.StringIO(newline="")
 
-    Report(file, 0).note(Outcome("failed", "a\x1b[2J\x9b\n\x00\xa0\u200d.jpg", error="b\x07\r"))
+    ImportReport(file, 0).note(FileOutcome("failed", "a\x1b[2J\x9b\n\x00\xa0\u200d.jpg", error="b\x07\r"))
 
     assert file.getvalue().split("\r\n")[1] == "a\\x1b[2J\\x9b\\x0a\\x00\xa0\u200d.jpg,,,b\\x07\\x0d"
     assert capsys.readouterr().err.removesuffix("\n").isprintable()
@@ -182,8 +182,8 @@ def test_the_report_has_no_control_characters(capsys):
 def test_blanks_in_the_report_are_not_searched_from_each_one(blank):
     file = io.StringIO(newline="")
 
-    Report(file, 0).note(Outcome("imported", ";" + blank * 20_000 + ";=1"))
-    Report(file, 0).note(Outcome("imported", blank * 20_000 + "=1"))
+    ImportReport(file, 0).note(FileOutcome("imported", ";" + blank * 20_000 + ";=1"))
+    ImportReport(file, 0).note(FileOutcome("imported", blank * 20_000 + "=1"))
 
     # Each search that reaches a formula leaves a mark.
     assert file.getvalue().count("'") == 1

@@ -6,7 +6,7 @@ from pathlib import Path
 from unittest.mock import AsyncMock
 
 from cli.push.find_files import find, is_picture
-from cli.push.report import Report
+from cli.push.report import PushReport
 from cli.push.send_files import PushOptions, push
 
 JPEG = b"\xff\xd8\xff\xe0"
@@ -77,7 +77,7 @@ async def test_pdfs_are_sent_only_on_request(tmp_path, capsys):
         file.write_bytes(b"%PDF-1.7")
 
     async def sent(pdf):
-        client, report = AsyncMock(**{"upload.side_effect": OSError("unreadable")}), Report()
+        client, report = AsyncMock(**{"upload.side_effect": OSError("unreadable")}), PushReport()
         await push(client, PushOptions([found.parent, named], tmp_path / "out", {"default": ""}, pdf=pdf), report, asyncio.Event())
         report.summarize()
         return {call.args[0] for call in client.upload.call_args_list}

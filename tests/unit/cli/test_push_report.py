@@ -5,17 +5,17 @@ from pathlib import Path
 import pytest
 
 from cli.push.notes import Made
-from cli.push.report import Report
+from cli.push.report import PushReport
 
 
 def test_it_says_when_there_was_no_picture(capsys: pytest.CaptureFixture[str]) -> None:
-    Report().summarize()
+    PushReport().summarize()
 
     assert capsys.readouterr().out.startswith("0 pictures done")
 
 
 def test_small_sizes_are_not_rounded_to_zero(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    report, picture = Report(), tmp_path / "cat.jpg"
+    report, picture = PushReport(), tmp_path / "cat.jpg"
     picture.write_bytes(bytes(1024))
 
     for _ in range(2):
@@ -26,7 +26,7 @@ def test_small_sizes_are_not_rounded_to_zero(tmp_path: Path, capsys: pytest.Capt
 
 
 def test_files_done_earlier_do_not_count_for_the_rate(capsys: pytest.CaptureFixture[str]) -> None:
-    report = Report()
+    report = PushReport()
 
     with report.bar(10):
         for _ in range(4):

@@ -104,7 +104,7 @@ def _timed(frames: Iterator[Frame], count: int) -> Iterator[Frame]:
 
 
 def _head(size: Size, palette: Palette, loops: int) -> bytes:
-    bits = min(max(3, len(palette)), 255).bit_length()  # with room for the hole
+    bits = min(max(3, len(palette)), 255).bit_length()  # with an index for the hole
     screen = struct.pack("<6sHHB2x", b"GIF89a", *size, _HAS_TABLE | _EIGHT_BITS | bits - 1)
     again = b"" if loops == 1 else b"\x21\xff\x0bNETSCAPE2.0\x03\x01" + struct.pack("<HB", min(max(0, loops - 1), _MAX_FIELD), 0)
     return screen + _table(palette, bits) + again
@@ -136,7 +136,7 @@ def _visible(image: Image.Image) -> Image.Image:
 class _Screen:
     """Remembers what the frames so far were meant to show, and what they show with their palettes.
 
-    `common`: the file's own palette. Frames add their colours to it while there is room, which saves them a palette each."""
+    `common`: the file's own palette. Frames add their colours to it while they fit, which saves them a palette each."""
 
     def __init__(self, effort: Effort, *, moves: bool) -> None:
         self._effort, self._moves = effort, moves

@@ -56,7 +56,7 @@ def _jpeg_tables(quality: int) -> list[list[int]]:
 
 
 def _optimized_jpeg(image: Image.Image, **options: Any) -> bytes:
-    """libjpeg needs room for the whole file here, and Pillow's guess is too small for a grainy picture."""
+    """libjpeg needs a buffer for the whole file here, and Pillow's guess is too small for a grainy picture."""
     output, usual = io.BytesIO(), ImageFile.MAXBLOCK
     ImageFile.MAXBLOCK = usual + _JPEG_BYTES_PER_PIXEL * (image.width + 16) * (image.height + 16)
     try:
@@ -78,7 +78,7 @@ def write_avif(
 ) -> None:
     pixels = image.width * image.height
     speed = _QUICK_AVIF_SPEED if is_quick else level_of(Format.AVIF, effort, image.size).setting
-    subsampling = "4:0:0" if image.mode in ("L", "LA") else "4:4:4" if _has_room_for_full_colour(pixels) else "4:2:0"
+    subsampling = "4:0:0" if image.mode in ("L", "LA") else "4:4:4" if _fits_in_full_colour(pixels) else "4:2:0"
     check_memory(_AVIF_BYTES_PER_PIXEL * pixels)
     advanced = {"color:deltaq-strength": str(_smooth_area_boost(quality))}
     # One thread, as the other cores have pictures of their own, and each thread's stack counts against the memory limit.
@@ -94,7 +94,7 @@ def _smooth_area_boost(quality: int) -> int:
     return round(50 + 50 * min(max(share, 0), 1))
 
 
-def _has_room_for_full_colour(pixels: int) -> bool:
+def _fits_in_full_colour(pixels: int) -> bool:
     try:
         check_memory(_AVIF_FULL_COLOUR_BYTES * pixels)
     except MemoryError:

@@ -24,7 +24,7 @@ from worker.imaging.encoding.preparation import has_alpha
 
 _COLOUR_TYPES = {"L": png.GRAY, "LA": png.GRAY_ALPHA, "RGB": png.COLOUR, "RGBA": png.COLOUR_ALPHA}
 _LEVELS, _ZLIB_LEVELS = {Effort.NORMAL: 4, Effort.HIGH: 10}, {Effort.NORMAL: 3, Effort.HIGH: 7}
-# libdeflate needs all rows and room for its result at once. Larger pictures go through zlib, strip by strip.
+# libdeflate needs all rows and its result in memory at once. Larger pictures go through zlib, strip by strip.
 _MAX_PIXELS_AT_ONCE = 16_000_000
 # Filters are tried on a band of so many rows out of every so many.
 _TRIED_ROWS, _TRIED_EVERY = 12, 160

@@ -1,7 +1,7 @@
 """Finds faces, for `fill:face` and `fill:faces`. Importing this package costs nothing: `load` imports the detector."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple
 
 from PIL import Image
 

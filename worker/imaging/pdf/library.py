@@ -98,14 +98,14 @@ def _map_font(_callbacks: Any, weight: int, is_italic: int, charset: int, _pitch
     return _offered.index(file) + 1
 
 
-def _font_data(_callbacks: Any, handle: int, table: int, buffer: Any, room: int) -> int:
+def _font_data(_callbacks: Any, handle: int, table: int, buffer: Any, capacity: int) -> int:
     """Gives PDFium a font's file. Offers no single table, so PDFium takes the first font of a collection."""
-    return _copy(_content(_offered[handle - 1]), buffer, room) if table == _WHOLE_FILE else 0
+    return _copy(_content(_offered[handle - 1]), buffer, capacity) if table == _WHOLE_FILE else 0
 
 
-def _face_name(_callbacks: Any, handle: int, buffer: Any, room: int) -> int:
+def _face_name(_callbacks: Any, handle: int, buffer: Any, capacity: int) -> int:
     """Gives PDFium a font's name. PDFium keeps one copy of a font for each name."""
-    return _copy(b"font %d\0" % handle, buffer, room)
+    return _copy(b"font %d\0" % handle, buffer, capacity)
 
 
 @lru_cache(maxsize=1)
@@ -127,7 +127,7 @@ def _without_mac_letters(font: bytes) -> bytes:
     return font[: maps[_MAC_ROMAN]] + _MAC_UNINTERPRETED + font[maps[_MAC_ROMAN] + 4 :]
 
 
-def _copy(content: bytes, buffer: Any, room: int) -> int:
-    if buffer and room >= len(content):
+def _copy(content: bytes, buffer: Any, capacity: int) -> int:
+    if buffer and capacity >= len(content):
         ctypes.memmove(buffer, content, len(content))
     return len(content)

@@ -1,4 +1,4 @@
-"""Chooses the file that stands in for a font which a PDF doesn't embed. PDFium takes one file for all letters of a font."""
+"""Chooses the substitute for a font which a PDF doesn't embed. PDFium takes one file for all letters of a font."""
 
 import re
 from collections.abc import Iterator

@@ -17,9 +17,9 @@ from common.formats import Size
 from worker.imaging.steps.lanczos import Box, lanczos, pic_scale_size, roughly_shrunk
 
 _LANES = 4
-# The modes in which Pillow multiplies colours by their alpha. The filter overshoots beside an edge, so there has to be room above
+# The modes in which Pillow multiplies colours by their alpha. The filter overshoots beside an edge, so there has to be space above
 # the brightest colour: all are made darker by this factor.
-_WEIGHED, _ROOM = {"LA": "La", "RGBA": "RGBa"}, 0.8
+_WEIGHED, _DARKER = {"LA": "La", "RGBA": "RGBa"}, 0.8
 
 
 def covered(given: Size, target: Size, focus: Point = CENTER, closer: float = 1) -> Box:
@@ -64,7 +64,7 @@ def quickly_resampled(image: Image.Image, size: Size, part: Box) -> Image.Image:
 def _resampled_with_alpha(image: Image.Image, size: Size, part: Box) -> Image.Image:
     """Beside an edge, the filter adds to colours and alpha. Pillow's own resize clips only the alpha, which gives opaque parts a
     bright rim."""
-    darker = [round(_ROOM * level) for level in range(256)] * len(image.getbands())
+    darker = [round(_DARKER * level) for level in range(256)] * len(image.getbands())
     weighed = image.convert(_WEIGHED[image.mode]).point(darker)
     resized = lanczos(weighed, size, part).convert(image.mode)
     resized.putalpha(lanczos(image.getchannel("A"), size, part))

@@ -1,4 +1,4 @@
-"""Lays a mark over a picture."""
+"""Lays a watermark over a picture."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -49,6 +49,6 @@ def _layer(mark: Image.Image, size: Size, lefts: range, tops: range) -> tuple[Im
 
 def _start(length: int, part: int, at: Decimal, margin: int) -> int:
     """Returns where the mark begins along one side: with its middle as near to `at` as the margin allows. A mark that needs the
-    margin's room gets it."""
+    margin's space gets it."""
     margin = min(margin, (length - part) // 2)
     return min(max(int(float(at) * length - part / 2), margin), length - part - margin)

@@ -23,7 +23,7 @@ _CONTRAST_WORTH = 0.3
 _LEAST_WORTH = 0.0005
 # A cell whose pixels differ from their neighbours by less than the first is smooth. From the second on, it counts fully.
 _SMOOTH, _DETAILED = 0.002, 0.008
-# So much less counts at the crop's edge than in its middle, which leaves room around the subject.
+# So much less counts at the crop's edge than in its middle, which leaves space around the subject.
 _EDGE_LOSS = 0.9
 # A crop loses this share of its worth, times its distance from the middle as a fraction of the side.
 _PULL_TO_MIDDLE = 0.4

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 Array: TypeAlias = "NDArray[Any]"
 
 
-class Layer(NamedTuple):
+class Convolution(NamedTuple):
     """A convolution of 3 × 3. It is followed by ReLU, unless it is the last one."""
 
     inputs: int
@@ -31,15 +31,15 @@ class Layer(NamedTuple):
 
 
 LAYERS = (
-    Layer(3, 16, stride=2),
-    Layer(16, 16, stride=2),
-    Layer(16, 32, stride=2),
-    Layer(32, 32),
-    Layer(32, 48, stride=2),
-    Layer(48, 48),
-    Layer(48, 48, dilation=2),
-    Layer(48, 48),
-    Layer(48, 3),
+    Convolution(3, 16, stride=2),
+    Convolution(16, 16, stride=2),
+    Convolution(16, 32, stride=2),
+    Convolution(32, 32),
+    Convolution(32, 48, stride=2),
+    Convolution(48, 48),
+    Convolution(48, 48, dilation=2),
+    Convolution(48, 48),
+    Convolution(48, 3),
 )
 # The network gives one output for each square with so many pixels a side.
 CELL = 16
@@ -66,14 +66,14 @@ def likelihoods(pixels: Array) -> Array:
 
 
 @cache
-def _fitted_layers() -> list[tuple[Layer, Array]]:
+def _fitted_layers() -> list[tuple[Convolution, Array]]:
     """Returns each layer with its weights: a column for each output, with the bias in the last row."""
     ends = np.cumsum([(9 * layer.inputs + 1) * layer.outputs for layer in LAYERS])
     parts = np.split(np.frombuffer(load_weights(), "<f2").astype(np.float32), ends[:-1])
     return [(layer, part.reshape(-1, layer.outputs)) for layer, part in zip(LAYERS, parts, strict=True)]
 
 
-def _convolved(values: Array, layer: Layer, weights: Array) -> Array:
+def _convolved(values: Array, layer: Convolution, weights: Array) -> Array:
     reach, stride = layer.dilation, layer.stride
     padded = np.zeros((values.shape[0] + 2 * reach, values.shape[1] + 2 * reach, layer.inputs), np.float32)
     padded[reach:-reach, reach:-reach] = values

@@ -15,7 +15,7 @@ from common.formats import Limits, Size
 from common.formats.header import Box
 from worker.imaging.decoding.damage import check_memory
 from worker.imaging.svg.document import read_document, written
-from worker.imaging.svg.filter_cost import Filters, limit_octaves, numbers
+from worker.imaging.svg.filter_cost import FilterCost, limit_octaves, numbers
 from worker.imaging.svg.libraries import refused_if_it_fails, resvg, resvg_options
 from worker.imaging.svg.nested_layers import canvas_for_layers, has_deep_layers
 from worker.imaging.svg.preparation import prepare
@@ -51,7 +51,7 @@ class Drawing:
         self._size = size
         scale = _set_size(root, size)
         text = _for_resvg(root, limits, lettering)
-        self._filters = Filters(root, scale) if root.find(".//filter") is not None else None
+        self._filters = FilterCost(root, scale) if root.find(".//filter") is not None else None
         self._has_deep_layers = has_deep_layers(root)
         options = resvg_options(files_for_svg(lettering.families, lettering.characters) if lettering.characters else ())
         with refused_if_it_fails():

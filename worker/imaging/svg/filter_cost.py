@@ -39,7 +39,7 @@ class _Use:
         return pixels * (self.nanoseconds + _MORPHOLOGY_READ * min(pixels, self.window * zoom)) / 1e9
 
 
-class Filters:
+class FilterCost:
     """The filters of a document without cycles. `scale`: how many pixels a unit of the drawing has."""
 
     def __init__(self, root: Element, scale: float) -> None:

@@ -184,7 +184,7 @@ class _Layout:
         font: Font,
         parent: Element,
         after: tuple[float, float],
-        room: tuple[float, float | None],
+        outer: tuple[float, float | None],
         *,
         shrinks: bool,
     ) -> tuple[float, float]:
@@ -192,14 +192,14 @@ class _Layout:
         style = self._style(element)
         font, display, background = _inherited(font, style), style.get("display", ""), _background(style)
         margin, padding = (
-            [length(style.get(f"{kind}-{side}", ""), font.size, room[0]) or 0 for side in _SIDES] for kind in ("margin", "padding")
+            [length(style.get(f"{kind}-{side}", ""), font.size, outer[0]) or 0 for side in _SIDES] for kind in ("margin", "padding")
         )
         across, down = padding[1] + padding[3], padding[0] + padding[2]
-        width, height = length(style.get("width", ""), font.size, room[0]), length(style.get("height", ""), font.size, room[1])
+        width, height = length(style.get("width", ""), font.size, outer[0]), length(style.get("height", ""), font.size, outer[1])
         if style.get("box-sizing") == "border-box":
             width, height = width and max(width - across, 0), height and max(height - down, 0)
         if width is None:
-            width = room[0] - margin[1] - margin[3] - across
+            width = outer[0] - margin[1] - margin[3] - across
             if shrinks or display == "inline-block":
                 font, background = replace(font, background=background or font.background), ""
         flex, share = display.endswith("flex"), 0.0
@@ -207,7 +207,7 @@ class _Layout:
             sides = ("justify-content", "align-items")[:: -1 if style.get("flex-direction") == "column" else 1]
             font, share = replace(font, align=_share(style.get(sides[0], ""))), _share(style.get(sides[1], ""))
         elif display == "table-cell":
-            height, share = room[1] if height is None else height, _share(style.get("vertical-align", ""))
+            height, share = outer[1] if height is None else height, _share(style.get("vertical-align", ""))
         top = after[0] + max(after[1], margin[0]) + min(margin[0], 0)
         box = SubElement(parent, "g", transform=f"translate({margin[3]} {top})", opacity=style.get("opacity", "1"))
         if "visibility" in style:

@@ -54,11 +54,11 @@ def length(value: str, em: float, whole: float | None, unitless: float = 1) -> f
 
 def set_lines(runs: list[Run], block: Font, parent: Element, box: tuple[float, float, float]) -> float:
     """Adds the text to `parent`, and returns its height. `box`: its left, top and width."""
-    left, top, room = box
+    left, top, max_width = box
     y = top
-    for line in _wrapped(runs, room if block.white_space not in ("nowrap", "pre") else float("inf")):
+    for line in _wrapped(runs, max_width if block.white_space not in ("nowrap", "pre") else float("inf")):
         tallest = max((font for _, font in line), key=lambda font: font.height, default=block)
-        height, x = max(tallest.height, block.height), left + room * block.align
+        height, x = max(tallest.height, block.height), left + max_width * block.align
         parts = [("".join(word for word, _ in words), font) for font, words in groupby(line, key=lambda word: word[1])]
         at = x - sum(_width(*part) for part in parts) * block.align
         text = Element("text", {"x": str(x), "y": str(y + height / 2 + tallest.size * _BASELINE), "xml:space": "preserve"})
@@ -82,7 +82,7 @@ def _width(text: str, font: Font) -> float:
     )
 
 
-def _wrapped(runs: list[Run], room: float) -> list[list[Run]]:
+def _wrapped(runs: list[Run], max_width: float) -> list[list[Run]]:
     lines: list[list[Run]] = [[]]
     used = 0.0
     for text, font in runs:
@@ -94,7 +94,7 @@ def _wrapped(runs: list[Run], room: float) -> list[list[Run]]:
                 continue
             width = _width(word, font)
             may_break = word != " " and font.white_space != "nowrap" and (last[-1:] in (" ", "-") or last[-1:] >= "\u2e80")
-            if word == "\n" or (may_break and used + width > room):
+            if word == "\n" or (may_break and used + width > max_width):
                 lines.append([])
                 used = 0
             if word != "\n":

@@ -38,7 +38,7 @@ def without_references(css: str, embed: Embed) -> str:
     """
     if not _SUSPECT.search(css):
         return css
-    # tinycss2 would take seconds for a photo, so a number stands in for it.
+    # tinycss2 would take seconds for a photo, so a number takes its place.
     payloads: dict[str, str] = {}
 
     def set_aside(payload: re.Match[str]) -> str:

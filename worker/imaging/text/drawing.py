@@ -94,7 +94,7 @@ def _strips(step: Text, size: Size) -> Iterator[_Strip]:
 def _placed(step: Text, size: Size) -> tuple[Block, int, int]:
     """Returns the text, and its left and top edge. Its middle is as near to `at` as `pad` allows."""
     font_size = step.size.pixels(size[0])
-    # `pad` shrinks where it would leave no room for a line.
+    # `pad` shrinks where it would leave no space for a line.
     pads = [min(step.pad.pixels(size[0]), (side - min(font_size * _LINE_HEIGHT, side / 2)) / 2) for side in size]
     width, height = (side - 2 * pad for side, pad in zip(size, pads, strict=True))
     block = laid_out(step, font_size, (min(width, step.width.pixels(size[0])) if step.width else width, height))

@@ -35,7 +35,7 @@ _SYSTEM_FOLDERS = (
 # Linux allows a process 65,530 mappings.
 _MAX_FILES = 20_000
 _MAX_FACES_A_FILE = 64
-# Words in the names of files that make a poor stand-in for another font.
+# Words in the names of files that make a poor substitute for another font.
 _UNUSUAL = ("italic", "oblique", "mono", "condensed", "light", "thin", "black", "medium", "semi", "extra", "display", "math")
 _EAST_ASIAN = ("cjk", "wqy", "sourcehan", "pingfang", "hiragino")
 _EMOJI = ("emoji",)

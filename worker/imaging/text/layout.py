@@ -15,7 +15,7 @@ from common.errors import PictureRefused
 from worker.imaging.text.direction import from_the_left, levels_of
 from worker.imaging.text.fonts import EM, Font, font_for, of_family, script_of
 
-# A line's room above and below its baseline: the least, and the most that tall letters get.
+# A line's space above and below its baseline: the least, and the most that tall letters get.
 _ASCENT, _DESCENT = (950, 1300), (300, 600)
 # Between the lines and the edge of their background: at the sides, and above and below.
 _INSET = 350, 150
@@ -54,31 +54,31 @@ class _Letter:
     width: float = 0
 
 
-def laid_out(step: Text, size: float, room: tuple[float, float]) -> Block:
-    """Lays out the text in a font of `size` pixels. Shrinks the font if the text wouldn't fit into `room` pixels.
+def laid_out(step: Text, size: float, box: tuple[float, float]) -> Block:
+    """Lays out the text in a font of `size` pixels. Shrinks the font if the text wouldn't fit into `box` pixels.
 
     Raises PictureRefused if no font has one of its characters."""
     bold = step.weight == "bold"
     preferred = of_family(step.font, bold=bold)
     paragraphs = [_letters(text, preferred, bold) for text in step.text.splitlines()]
-    ascent, descent = _room_for([glyph for letters in paragraphs for glyph in _shaped(letters)[0]])
+    ascent, descent = _ascent_and_descent([glyph for letters in paragraphs for glyph in _shaped(letters)[0]])
     across, down = _INSET if step.background else (0, 0)
 
     def lines_at(scale: float) -> list[Sequence[_Letter]]:
-        return [line for letters in paragraphs for line in _wrapped(letters, room[0] / scale - 2 * across)]
+        return [line for letters in paragraphs for line in _wrapped(letters, box[0] / scale - 2 * across)]
 
     def size_of(widths: list[float]) -> tuple[float, float]:
         return max(1, *widths) + 2 * across, len(widths) * (ascent + descent) + 2 * down
 
     def fits(scale: float) -> bool:
         width, height = size_of([_width(line) for line in lines_at(scale)])
-        return width * scale <= room[0] + 0.001 and height * scale <= room[1]
+        return width * scale <= box[0] + 0.001 and height * scale <= box[1]
 
     scale = size / EM
     if not fits(scale):
         # Unwrapped, it fits at this scale.
         width, height = size_of([_width(letters) for letters in paragraphs])
-        scale, too_large = min(scale, room[0] / width, room[1] / height), scale
+        scale, too_large = min(scale, box[0] / width, box[1] / height), scale
         for _ in range(_HALVINGS):
             middle = (scale * too_large) ** 0.5
             scale, too_large = (middle, too_large) if fits(middle) else (scale, middle)
@@ -93,7 +93,7 @@ def laid_out(step: Text, size: float, room: tuple[float, float]) -> Block:
         for glyph in line
     ]
     # Letters at the end of a line may have taken a wider form.
-    return Block(glyphs, width, height, min(scale, room[0] / width, room[1] / height))
+    return Block(glyphs, width, height, min(scale, box[0] / width, box[1] / height))
 
 
 def _letters(paragraph: str, preferred: list[Font], bold: bool) -> list[_Letter]:
@@ -144,7 +144,7 @@ def _shaped(letters: Sequence[_Letter]) -> tuple[list[Glyph], float]:
     return glyphs, x
 
 
-def _room_for(glyphs: list[Glyph]) -> tuple[float, float]:
+def _ascent_and_descent(glyphs: list[Glyph]) -> tuple[float, float]:
     """Returns what the lines need above and below their baseline."""
     inks = [(ink.y_bearing - glyph.y, ink.height) for glyph in glyphs if (ink := glyph.font.get_glyph_extents(glyph.id))]
     above, below = max([_ASCENT[0], *(top for top, _ in inks)]), max([_DESCENT[0], *(-top - height for top, height in inks)])
