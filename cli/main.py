@@ -16,7 +16,7 @@ from uuid import UUID
 import typer
 from typer.core import TyperGroup
 
-from cli import client_commands, copying, legacy_commands, models, webhooks
+from cli import client_commands, copying, face_models, legacy_commands, webhooks
 from cli.client_commands import OUT, PROCESSING
 from cli.failed import command
 from cli.installation import DATA, configure_logging, quiet_settings, settings_for, signing_settings
@@ -57,7 +57,7 @@ app.add_typer(client_commands.app)
 app.add_typer(copying.app)
 app.add_typer(command.app, name="failed")
 app.add_typer(keys.app, name="keys")
-app.add_typer(models.app, name="models")
+app.add_typer(face_models.app, name="models")
 app.add_typer(renditions.app, name="renditions")
 app.add_typer(webhooks.app, name="webhooks")
 app.add_typer(legacy_commands.app)

@@ -10,7 +10,7 @@ from worker.imaging.rendering import render_file
 from worker.imaging.shared_decode import share
 from worker.pool.files import open_files, shared_beside
 from worker.pool.render_process import keep_freed_memory
-from worker.pool.shared_decode import shared_processing
+from worker.pool.shared_size import shared_processing
 
 LIMITS = Limits(pixels=50_000_000, frames=300, total_pixels=200_000_000)
 SIZE = 4000, 3000

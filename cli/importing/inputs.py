@@ -13,8 +13,8 @@ from pathlib import Path, PurePosixPath
 import httpx
 
 from cli.importing.columns import ListOptions
+from cli.importing.downloads import check_size, content, get
 from cli.importing.entry import BadFile, Entry, ImportSource, NoPicture
-from cli.importing.responses import check_size, content, get
 from cli.importing.url_lists import read_list
 from cli.messages import RequestFailed, WrongUsage
 from cli.push.find_files import find, format_of, is_left_out, is_taken

@@ -8,7 +8,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from cli import models
+from cli import face_models
 from cli.messages import RequestFailed
 from common.runtime.face_models import are_installed
 from tests.support.face_models import CONTENTS, use_small_models, wheel_with
@@ -20,7 +20,7 @@ def wheel(tmp_path, monkeypatch):
     (project := tmp_path / "index" / "mediapipe").mkdir(parents=True)
     wheel = wheel_with(project, CONTENTS)
     use_small_models(monkeypatch)
-    monkeypatch.setattr(models, "WHEEL_SHA256", hashlib.sha256(wheel.read_bytes()).hexdigest())
+    monkeypatch.setattr(face_models, "WHEEL_SHA256", hashlib.sha256(wheel.read_bytes()).hexdigest())
     for name in [name for name in os.environ if name.startswith(("PIP_", "UV_")) or name.lower().endswith("_proxy")]:
         monkeypatch.delenv(name)
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=project.parent)) as server:
@@ -37,13 +37,13 @@ def wheel(tmp_path, monkeypatch):
 @pytest.mark.parametrize("tool", ["pip", "uv"])
 def test_downloads_from_the_users_index(wheel, tmp_path, monkeypatch, tool):
     if tool == "uv":
-        monkeypatch.setattr(models, "_pips", lambda: iter(()))
-    models.install()
+        monkeypatch.setattr(face_models, "_pips", lambda: iter(()))
+    face_models.install()
     assert are_installed(tmp_path / "models")
 
 
 def test_another_wheel_is_refused_with_advice(wheel, tmp_path):
     wheel_with(wheel.parent, CONTENTS | {"mediapipe/more.py": b""})
     with pytest.raises(RequestFailed, match=r"(?s)couldn't be downloaded.*pip download.*models install mediapipe"):
-        models.install()
+        face_models.install()
     assert not list((tmp_path / "models").iterdir())

@@ -21,7 +21,7 @@ from worker.imaging.decoding.picture import Frame, mapped
 from worker.imaging.opening import open_picture
 from worker.imaging.steps import drawing as steps
 from worker.pool.files import Files, size_of
-from worker.pool.shared_decode import needed_size
+from worker.pool.shared_size import needed_size
 
 # So many rows stay in the processor's cache while they are copied. All at once would take twice as long.
 _ROWS_AT_ONCE = 16

@@ -40,7 +40,7 @@ def serve_forks(module: str, fonts_folder: str | None = None, models_folder: str
     keep_freed_memory()
     gc.disable()  # nearly all objects that the imports create stay alive
     _load_decoders()
-    import_module("worker.imaging.svg.libraries").load(fonts_folder)
+    import_module("worker.imaging.svg.resvg_library").load(fonts_folder)
     if models_folder:
         import_module("worker.imaging.faces").load(Path(models_folder))
     import_module("worker.imaging.steps.plugins").prepare_plugins()

@@ -34,8 +34,8 @@ from worker.pool.idle_processes import IdleProcesses, default_idle_bytes
 from worker.pool.process_handles import ForkServer, RenderProcess
 from worker.pool.render_process import DiskFull, Outcome, PluginFault, RenderFunction
 from worker.pool.responses import crashed, take_result
-from worker.pool.shared_decode import shared_processing
-from worker.pool.spooling import open_source, open_target, read_only, unnamed_file
+from worker.pool.shared_size import shared_processing
+from worker.pool.unnamed_files import open_source, open_target, read_only, unnamed_file
 
 # What the children run. The worker only names these functions, because importing them would load the decoders.
 RENDER = "worker.imaging.rendering:render"

@@ -14,7 +14,7 @@ from tests.support.pictures import exif_block, jpeg, photo, png, with_exif
 from worker.imaging.rendering import render_file
 from worker.imaging.shared_decode import share
 from worker.pool.files import open_files, shared_beside
-from worker.pool.shared_decode import shared_processing
+from worker.pool.shared_size import shared_processing
 
 SIZE = (1605, 1067)
 RENDITIONS = ["resize:800", "resize:300x500:fill:0.2x0.9", "resize:700x90:stretch", "resize:x200:down|flip", "grayscale|resize:401"]

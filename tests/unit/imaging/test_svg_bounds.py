@@ -20,7 +20,7 @@ from tests.support.svg_files import (
 )
 from tests.support.svg_files import drawn as drawn
 from tests.support.svg_files import rendered as rendered
-from worker.imaging.svg.libraries import resvg
+from worker.imaging.svg.resvg_library import resvg
 
 A4 = (29_700, 21_000)
 RECT = '<rect width="20" height="10" {}/>'

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from xml.etree.ElementTree import Element  # nosec B405  # only expat parses
 
 from common.formats import Limits
-from worker.imaging.svg.allowed import ANIMATIONS, ATTRIBUTES, ELEMENTS, EMPTY_HTML, HTML_WITHOUT_TEXT
+from worker.imaging.svg.allowlist import ANIMATIONS, ATTRIBUTES, ELEMENTS, EMPTY_HTML, HTML_WITHOUT_TEXT
 from worker.imaging.svg.document import HTML, NAMESPACES, keep_children, read_document
 from worker.imaging.svg.embedded_metadata import without_metadata
 from worker.imaging.svg.references import NOWHERE

@@ -16,10 +16,10 @@ from common.formats.header import Box
 from worker.imaging.decoding.damage import check_memory
 from worker.imaging.svg.document import read_document, written
 from worker.imaging.svg.filter_cost import FilterCost, limit_octaves, numbers
-from worker.imaging.svg.libraries import refused_if_it_fails, resvg, resvg_options
 from worker.imaging.svg.nested_layers import canvas_for_layers, has_deep_layers
 from worker.imaging.svg.preparation import prepare
 from worker.imaging.svg.reference_cycles import break_cycles
+from worker.imaging.svg.resvg_library import refused_if_it_fails, resvg, resvg_options
 from worker.imaging.text.fonts import files_for_svg
 from worker.imaging.vector_steps import View, draw_vector
 
