@@ -6,7 +6,7 @@ from contextlib import ExitStack, asynccontextmanager
 import pytest
 from redis.asyncio import Redis
 
-from common.adapters.redis import RedisClient, RedisStatusNotifier, status_cache
+from common.adapters.redis import RedisClient, RedisStatusNotifier, notifier
 from common.domain.ids import uuid7
 from tests.support.caches import until_heard
 from tests.support.polling import eventually
@@ -18,7 +18,7 @@ from tests.support.sockets import Server, free_port
 def channel(monkeypatch: pytest.MonkeyPatch) -> str:
     """Of this test alone."""
     name = f"test:{uuid7()}"
-    monkeypatch.setattr(status_cache, "CHANNEL", name)
+    monkeypatch.setattr(notifier, "CHANNEL", name)
     return name
 
 
@@ -72,7 +72,7 @@ async def test_it_works_again_soon_after_redis_does(redis_url: str, there: Redis
 async def test_a_silent_connection_is_written_to(
     redis_url: str, there: RedisStatusNotifier, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(status_cache, "PING_SECONDS", 0.05)
+    monkeypatch.setattr(notifier, "PING_SECONDS", 0.05)
     tap = Tap(proxy_to_redis(redis_url))
     async with Server(tap) as server, opened_notifier(f"redis://{server.address}/0") as here:
         with here.subscribe(uuid7()):

@@ -32,8 +32,8 @@ class RedisClient(Redis):
     closes all connections. New ones look up the address again."""
 
     def __init__(self, url: str, timeout_seconds: float, ca_file: Path | None = None, *, service: str = SERVICE) -> None:
-        """Connects with the first command. Raises WrongConfiguration. `ca_file`: see common/runtime/connections.py. `service`: the role
-        that errors name."""
+        """Connects with the first command. Raises WrongConfiguration. `ca_file`: see common/runtime/connections.py. `service`:
+        the role that errors name."""
         super().__init__(connection_pool=_pool(url, ca_file))
         self._service = service
         self._timeout_seconds = timeout_seconds
