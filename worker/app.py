@@ -40,7 +40,7 @@ LONGEST_TICK_SECONDS = 30.0
 
 @asynccontextmanager
 async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
-    """Starts the pool, with a slot for the spare process of `JobSlots`. Raises WrongConfiguration if it renders pictures wrongly."""
+    """Starts the pool, with the spare process of `JobSlots`. Raises WrongConfiguration if it renders pictures wrongly."""
     async with RenderPool(settings, RENDER_WITH_CREDIT if settings.keep_copyright else RENDER, spare_processes=1) as renderer:
         await check_rendering(renderer)
         renderer.end_idle_processes()

@@ -15,7 +15,7 @@ import httpx
 import typer
 
 from cli.api_client import is_service
-from cli.doctor.examine import Examination, Finding, Level, advice_on, examine
+from cli.doctor.examine import Examination, Finding, Grade, advice_on, examine
 from cli.doctor.examine_origin import examine_origin
 from cli.embedded.served_folder import LINK_KEY
 from cli.embedded.server_settings import IN_CONTAINER
@@ -35,7 +35,7 @@ from common.wiring import open_ports
 SECONDS = 10.0
 # How far Keycloak's clock may differ before tokens are refused (docs/operations/security.md).
 LEEWAY_SECONDS = 10.0
-COLOURS = {Level.OK: typer.colors.GREEN, Level.WARNING: typer.colors.YELLOW, Level.FAILED: typer.colors.RED}
+COLOURS = {Grade.OK: typer.colors.GREEN, Grade.WARNING: typer.colors.YELLOW, Grade.FAILED: typer.colors.RED}
 # In place of the advice for the full stack's services.
 OF_SERVER = {"database": "Can this user write to the data folder and its images.db, and has the disk room?"}
 OF_FOLDER = {"object store": "Can this user write to blobs/ in the data folder, and has the disk room?"}
@@ -70,7 +70,7 @@ async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
         found = await examine(ports, SECONDS, *more, without=without, other_advice=advice)
     for finding in found:
         _say(finding, as_json=as_json)
-    failed = {finding.what for finding in found if finding.level is Level.FAILED}
+    failed = {finding.what for finding in found if finding.level is Grade.FAILED}
     if "database" in failed and settings.mode == "distributed" and settings.environment != "production" and not as_json:
         typer.echo(
             "\n`standalone` needs none of these services. To check it, run: image-processor doctor --data ITS_FOLDER", err=True
@@ -99,7 +99,7 @@ async def examine_source(settings: Settings, name: str, origin: Origin) -> Findi
     folder = settings.sources[name].folder
     # It ends before the common time limit, so that it can give its own advice.
     found = await examine_origin(settings.named_sources[name], origin, SECONDS - 1)
-    if folder and found.level is Level.FAILED and await asyncio.to_thread(_is_worker, settings):
+    if folder and found.level is Grade.FAILED and await asyncio.to_thread(_is_worker, settings):
         return Finding(detail=f"{folder} isn't checked, because a worker doesn't need it; run `doctor` in a gateway too")
     return found
 
@@ -117,7 +117,7 @@ async def examine_face_models(settings: Settings) -> Finding:
     if not settings.is_one_process and await asyncio.to_thread(_is_gateway, settings):
         return Finding(detail="they aren't checked, because a gateway doesn't need them; run `doctor` in a worker too")
     detail = f"they are missing or damaged in {settings.models_dir}, so `fill:face` doesn't work"
-    return Finding(level=Level.WARNING, detail=detail, advice=f"Run: {INSTALL_MODELS}")
+    return Finding(level=Grade.WARNING, detail=detail, advice=f"Run: {INSTALL_MODELS}")
 
 
 def _is_gateway(settings: Settings) -> bool:
@@ -136,9 +136,9 @@ async def examine_link_keys(settings: Settings, ports: Ports) -> Finding:
         return Finding(detail="LINK_KEYS doesn't have the development key")
     detail = "LINK_KEYS has the development key, so anybody can sign links"
     if await ports.upkeep.was_transferred():
-        return Finding(level=Level.FAILED, detail=f"{detail}; gateways refuse it after `transfer`", advice=CARRY_KEY_OVER)
+        return Finding(level=Grade.FAILED, detail=f"{detail}; gateways refuse it after `transfer`", advice=CARRY_KEY_OVER)
     if not is_loopback(settings.base_url):
-        return Finding(level=Level.WARNING, detail=f"{detail} at {settings.base_url}", advice=MAKE_KEY)
+        return Finding(level=Grade.WARNING, detail=f"{detail} at {settings.base_url}", advice=MAKE_KEY)
     return Finding(detail=f"the development key signs links, which is enough for {settings.base_url}")
 
 
@@ -156,13 +156,13 @@ async def examine_issuer(settings: Settings) -> Finding:
         usual = (
             "Is OIDC_ISSUER right?" if settings.oidc_issuer else "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right?"
         )
-        return Finding(level=Level.FAILED, detail=detail, advice=advice_on(detail) or usual)
+        return Finding(level=Grade.FAILED, detail=detail, advice=advice_on(detail) or usual)
     if settings.oidc_issuer and str(issuer).rstrip("/") != settings.oidc_issuer:
         advice = "Set OIDC_ISSUER to the `iss` of your tokens. For Entra ID, it has your tenant's id in it."
-        return Finding(level=Level.FAILED, detail=f"{base} calls itself {issuer}", advice=advice)
+        return Finding(level=Grade.FAILED, detail=f"{base} calls itself {issuer}", advice=advice)
     if not settings.oidc_issuer and issuer != settings.issuer:
         return Finding(
-            level=Level.WARNING,
+            level=Grade.WARNING,
             detail=f"Keycloak calls itself {issuer} here, but the gateway only accepts tokens from {settings.issuer}",
             advice="Is KEYCLOAK_PUBLIC_URL the address at which clients reach Keycloak?",
         )
@@ -171,7 +171,7 @@ async def examine_issuer(settings: Settings) -> Finding:
     )
     if abs(ahead) > LEEWAY_SECONDS:
         return Finding(
-            level=Level.WARNING,
+            level=Grade.WARNING,
             detail=f"the issuer's clock is {abs(ahead):.0f} s {'ahead of' if ahead > 0 else 'behind'} this machine's",
             advice="Set both clocks by NTP. Otherwise tokens are refused as expired or not yet valid.",
         )
@@ -196,7 +196,7 @@ async def examine_encryption(settings: Settings) -> Finding:
     if not plain:
         return Finding(detail="every service is on this machine, or uses TLS")
     return Finding(
-        level=Level.WARNING if settings.environment == "production" else Level.OK,
+        level=Grade.WARNING if settings.environment == "production" else Grade.OK,
         detail=f"others on the network may read or change what is sent to {', '.join(plain)}",
         advice="On a network that others use, set postgresql://…?sslmode=verify-full, rediss://, amqps://, KAFKA_TLS and https://, "
         "and TLS_CA_FILE for a CA of your own; see docs/operations/security.md.",
@@ -224,12 +224,12 @@ async def examine_public_store(settings: Settings) -> Finding:
             response = await http.put(url, params={"X-Amz-Credential": credential}, headers=headers, content=body)
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         detail = f"{address} can't be reached from here, so anybody may be able to write there: {error!r}"
-        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+        return Finding(level=Grade.WARNING, detail=detail, advice=advice)
     if response.is_server_error:
         detail = f"{address} responds with {response.status_code}, so it is unknown whether anybody can write there"
-        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+        return Finding(level=Grade.WARNING, detail=detail, advice=advice)
     if response.is_success or "ChecksumMismatch" in response.text:
-        return Finding(level=Level.FAILED, detail=f"anybody who can reach {address} can overwrite pictures", advice=advice)
+        return Finding(level=Grade.FAILED, detail=f"anybody who can reach {address} can overwrite pictures", advice=advice)
     return Finding(detail=f"{address} refuses a write without a signature")
 
 
@@ -251,7 +251,7 @@ def _say(finding: Finding, *, as_json: bool) -> None:
         return
     level = typer.style(f"{finding.level:<8}", fg=COLOURS[finding.level])
     typer.echo(f"{level} {finding.what:<18} {finding.detail} ({finding.seconds * 1000:.0f} ms)")
-    if finding.advice and finding.level is not Level.OK:
+    if finding.advice and finding.level is not Grade.OK:
         typer.echo(f"{'':27} → {finding.advice}")
 
 
@@ -259,11 +259,11 @@ async def examine_server(settings: Settings) -> Finding:
     """Checks that a server uses the data folder, and warns if other machines reach it without TLS."""
     address, url = service_using(settings.data_dir), urlsplit(settings.base_url)
     if not address:
-        return Finding(level=Level.WARNING, detail="no server uses this folder", advice="Start it: image-processor serve")
+        return Finding(level=Grade.WARNING, detail="no server uses this folder", advice="Start it: image-processor serve")
     detail = f"runs on port {urlsplit(address).port}, for {settings.base_url}"
     if url.scheme == "http" and url.hostname not in ("localhost", "127.0.0.1", "::1"):
         advice = "Others on the network can read API keys. Put a proxy with TLS in front of it, and give --url with https://."
-        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+        return Finding(level=Grade.WARNING, detail=detail, advice=advice)
     return Finding(detail=detail)
 
 
@@ -273,5 +273,5 @@ async def examine_link_key(settings: Settings) -> Finding:
     if not file.exists():
         return Finding(detail="the folder has none, so the server signs with LINK_KEYS")
     if file.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO):
-        return Finding(level=Level.WARNING, detail=f"other users have rights on {file}", advice=f"Run: chmod 600 {file}")
+        return Finding(level=Grade.WARNING, detail=f"other users have rights on {file}", advice=f"Run: chmod 600 {file}")
     return Finding(detail=f"only its user can read {file}")

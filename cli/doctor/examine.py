@@ -24,7 +24,7 @@ CLOCK_SECONDS = 2.0
 OVERDUE_SECONDS = 60.0
 
 
-class Level(StrEnum):
+class Grade(StrEnum):
     OK = "ok"
     WARNING = "warning"
     FAILED = "failed"
@@ -36,7 +36,7 @@ class Finding:
     `seconds` that took."""
 
     detail: str
-    level: Level = Level.OK
+    level: Grade = Grade.OK
     advice: str = ""
     what: str = ""
     seconds: float = 0.0
@@ -77,7 +77,7 @@ async def examine(
         first[name] = asyncio.create_task(run(name, dict(examinations)[name]))
         await asyncio.wait([first[name]], timeout=min(1.0, time_limit_seconds / 5))
     found = await asyncio.gather(*(first.get(name) or run(name, each) for name, each in examinations))
-    failed = {each.what for each in found if each.level is Level.FAILED}
+    failed = {each.what for each in found if each.level is Grade.FAILED}
     return [each for each in found if each.what not in failed or failed.isdisjoint(NEEDS.get(each.what, ()))]
 
 
@@ -127,7 +127,7 @@ async def _limited(name: str, examination: Examination, seconds: float, if_unava
             found = await examination()
     except Exception as error:  # noqa: BLE001 - whatever one service raises, the other examinations go on
         detail, advice = _explained(error, seconds, if_unavailable)
-        found = Finding(level=Level.FAILED, detail=detail, advice=advice)
+        found = Finding(level=Grade.FAILED, detail=detail, advice=advice)
     return replace(found, what=name, seconds=time.monotonic() - started)
 
 
@@ -161,7 +161,7 @@ async def _clock(ports: Ports) -> Finding:
     if abs(ahead) > CLOCK_SECONDS:
         detail = f"the database's clock is {abs(ahead):.1f} s {'ahead of' if ahead > 0 else 'behind'} this machine's"
         advice = "Set both clocks by NTP. Leases and retries use the database's clock, and tokens this machine's."
-        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+        return Finding(level=Grade.WARNING, detail=detail, advice=advice)
     return Finding(detail="the database's and this machine's agree")
 
 
@@ -189,10 +189,10 @@ async def _pictures(ports: Ports) -> Finding:
             "Are the buckets' names, S3_PREFIX and the endpoint those that the images were stored with, or is the right folder "
             "mounted? If they are, list the images that need a backup: image-processor sweep --dry-run"
         )
-        return Finding(level=Level.FAILED, detail=detail, advice=advice)
+        return Finding(level=Grade.FAILED, detail=detail, advice=advice)
     if sample.has_only_objects:
         advice = "Is this the right database? Check POSTGRES_URL or --data. If the pictures are another service's, set S3_PREFIX."
-        return Finding(level=Level.WARNING, detail="the store has pictures, but the database has no image", advice=advice)
+        return Finding(level=Grade.WARNING, detail="the store has pictures, but the database has no image", advice=advice)
     if not sample.checked:
         return Finding(detail="found no finished upload to check; if there should be some, check POSTGRES_URL or --data")
     return Finding(detail=f"the store has the files of every sampled image ({sample.checked})")
@@ -207,11 +207,11 @@ async def _queue(ports: Ports) -> Finding:
     if (dead := depths["dead"]) and ports.dead_letters is None:
         detail = f"{dead} messages that no worker could read were set aside (waiting: {waiting})"
         advice = "Does another program write to the queues? docs/operations/brokers.md says how to read the messages."
-        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+        return Finding(level=Grade.WARNING, detail=detail, advice=advice)
     if dead:
         detail = f"images.dead holds {dead} messages of failed images (waiting: {waiting})"
         advice = "See which images failed: image-processor failed list. Then purge images.dead in RabbitMQ's console."
-        return Finding(level=Level.WARNING, detail=detail, advice=advice)
+        return Finding(level=Grade.WARNING, detail=detail, advice=advice)
     return Finding(detail=f"responds, and has the right queues (waiting: {waiting})")
 
 
@@ -221,7 +221,7 @@ async def _backlog(ports: Ports) -> Finding:
     waiting = ", ".join(f"{count} {status}{_since(backlog.oldest_seconds[status])}" for status, count in backlog.images.items())
     if backlog.overdue_seconds > OVERDUE_SECONDS:
         return Finding(
-            level=Level.WARNING,
+            level=Grade.WARNING,
             detail=f"images have been due for {backlog.overdue_seconds:.0f} s, and no worker puts them on the queue ({waiting})",
             advice="Is a worker running, and can it reach the database and the queue?",
         )

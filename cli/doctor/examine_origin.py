@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import suppress
 
-from cli.doctor.examine import Finding, Level, advice_on
+from cli.doctor.examine import Finding, Grade, advice_on
 from common.domain.source import Source
 from common.errors import ImageNotFound, OriginFailed, OriginRefused
 from common.ports.origin import NO_SUCH_FILE, Origin
@@ -11,15 +11,15 @@ from common.ports.origin import NO_SUCH_FILE, Origin
 _UNTIL_THEN = "Until then, deleted pictures stay visible."
 # For each kind of OriginRefused. The check asks for a missing file, and some servers refuse only such requests.
 _REFUSALS = {
-    "403": (Level.WARNING, "It refuses a request for a missing file. Make it respond with 404."),
-    "html": (Level.WARNING, "It sends a page for a missing file. Make it respond with 404."),
-    "redirect": (Level.FAILED, "Make the origin the address that it redirects to, or add that host to IMPORT_HOSTS."),
+    "403": (Grade.WARNING, "It refuses a request for a missing file. Make it respond with 404."),
+    "html": (Grade.WARNING, "It sends a page for a missing file. Make it respond with 404."),
+    "redirect": (Grade.FAILED, "Make the origin the address that it redirects to, or add that host to IMPORT_HOSTS."),
 }
-_BUCKET_REFUSAL = Level.FAILED, "Give the account s3:GetObject and s3:ListBucket there, or set access_key and secret_key."
+_BUCKET_REFUSAL = Grade.FAILED, "Give the account s3:GetObject and s3:ListBucket there, or set access_key and secret_key."
 # Keyed by a part of the adapter's reason.
 _REASONS = {
-    "status 401": (Level.FAILED, "Put the right user and password into the origin, as in https://USER:PASSWORD@HOST/PREFIX/."),
-    "NoSuchBucket": (Level.FAILED, "Check the bucket's name. If it isn't at MINIO_ENDPOINT, set the source's endpoint and keys."),
+    "status 401": (Grade.FAILED, "Put the right user and password into the origin, as in https://USER:PASSWORD@HOST/PREFIX/."),
+    "NoSuchBucket": (Grade.FAILED, "Check the bucket's name. If it isn't at MINIO_ENDPOINT, set the source's endpoint and keys."),
 }
 
 
@@ -30,7 +30,7 @@ async def examine_origin(source: Source, origin: Origin, time_limit_seconds: flo
             with suppress(ImageNotFound):
                 async with origin.open(NO_SUCH_FILE):
                     advice = "Make it respond with 404, and set a fallback. If it redirects elsewhere, set `missing: [redirect]`."
-                    return Finding(level=Level.WARNING, detail=f"{source.origin} sends a file for a missing path", advice=advice)
+                    return Finding(level=Grade.WARNING, detail=f"{source.origin} sends a file for a missing path", advice=advice)
             if source.fallback:
                 async with origin.open(source.fallback):
                     pass
@@ -42,7 +42,7 @@ async def examine_origin(source: Source, origin: Origin, time_limit_seconds: flo
         return _failed(source, error.reason)
     except ImageNotFound:
         advice = f"Put it there, upload it with the key {source.key_prefix}{source.fallback}, or correct the source's fallback."
-        return Finding(level=Level.WARNING, detail=f"{source.origin} doesn't have the fallback {source.fallback}", advice=advice)
+        return Finding(level=Grade.WARNING, detail=f"{source.origin} doesn't have the fallback {source.fallback}", advice=advice)
     return Finding(detail=f"{source.origin} {'can be read' if source.is_folder else 'responds'}")
 
 
@@ -56,11 +56,11 @@ def _refused(source: Source, error: OriginRefused) -> Finding:
 def _failed(source: Source, reason: str) -> Finding:
     if source.is_folder:
         advice = "Is the folder mounted here, with files that this user may read? Gateways need it, and workers don't."
-        return Finding(level=Level.FAILED, detail=reason, advice=advice)
+        return Finding(level=Grade.FAILED, detail=reason, advice=advice)
     if source.is_bucket:
         known = {words: found for words, found in _REASONS.items() if not words.startswith("status")}
         usual = "Is the store running? Check the source's endpoint, region and keys; by default they are the object store's."
     else:
         known, usual = _REASONS, "Is the web server running, and can this machine reach it at the source's origin?"
-    level, advice = next((found for words, found in known.items() if words in reason), (Level.FAILED, advice_on(reason) or usual))
+    level, advice = next((found for words, found in known.items() if words in reason), (Grade.FAILED, advice_on(reason) or usual))
     return Finding(level=level, detail=f"{source.origin}: {reason}", advice=advice)

@@ -6,7 +6,7 @@ import pytest
 
 from cli.api_client import token_from_issuer
 from cli.doctor.command import examine_issuer
-from cli.doctor.examine import Level
+from cli.doctor.examine import Grade
 from common.adapters.oidc import read_discovery
 from common.config.settings import load
 from common.errors import Unauthorized, Unavailable, WrongConfiguration
@@ -92,13 +92,13 @@ async def test_an_issuer_with_another_name_is_not_trusted_until_that_is_mended(i
         with pytest.raises(Unavailable):
             await ports.tokens.verify(token)
         finding = await examine_issuer(settings)
-        assert finding.level is Level.FAILED
+        assert finding.level is Grade.FAILED
         assert "{tenantid}" in finding.detail
 
         issuer.document["issuer"] = issuer.url
 
         assert (await ports.tokens.verify(token)).subject == AUTH0["sub"]
-        assert (await examine_issuer(settings)).level is Level.OK
+        assert (await examine_issuer(settings)).level is Grade.OK
 
 
 @pytest.mark.parametrize("name", ["jwks_uri", "token_endpoint", "authorization_endpoint", "end_session_endpoint"])

@@ -301,7 +301,7 @@ def test_damaged_lines_are_all_counted(check):
     for line in chance.choices([IMGPROXY, THUMBOR, IMGIX, CLOUDFRONT, json.dumps({"uri": IMGIX, "status": 200})], k=1000):
         at = chance.randrange(len(line))
         lines.append(line[:at] + chance.choice(pieces) + line[at + chance.randrange(9) :])
-    report = command.Report()
+    report = command.UrlReport()
 
     report.read(read("\n".join(lines).encode()), Settings(_env_file=None, sources=SOURCES["SOURCES"]), None)
 

@@ -10,7 +10,7 @@ import pytest
 import respx
 
 from cli.doctor.command import examine_issuer, examine_public_store
-from cli.doctor.examine import Level
+from cli.doctor.examine import Grade
 from common.config.settings import Settings
 
 SETTINGS = Settings(_env_file=None, keycloak_url="http://keycloak:8080")
@@ -31,7 +31,7 @@ class StandingClock(datetime):
 
 
 async def test_where_all_is_well(keycloak: respx.MockRouter) -> None:
-    assert (await examine_issuer(SETTINGS)).level is Level.OK
+    assert (await examine_issuer(SETTINGS)).level is Grade.OK
 
 
 @pytest.mark.parametrize(("ahead", "words"), [(60.0, "60 s ahead of"), (-3600.0, "3600 s behind")])
@@ -44,7 +44,7 @@ async def test_a_clock_that_differs_by_more_than_tokens_bear(
 
     issuer = await examine_issuer(SETTINGS)
 
-    assert issuer.level is Level.WARNING
+    assert issuer.level is Grade.WARNING
     assert words in issuer.detail
     assert "NTP" in issuer.advice
 
@@ -64,7 +64,7 @@ async def test_responses_that_keycloak_would_not_give(keycloak: respx.MockRouter
 
     finding = await examine_issuer(SETTINGS)
 
-    assert finding.level is Level.FAILED
+    assert finding.level is Grade.FAILED
     assert words in finding.detail
     assert "KEYCLOAK_URL" in finding.advice
 
@@ -72,19 +72,19 @@ async def test_responses_that_keycloak_would_not_give(keycloak: respx.MockRouter
 async def test_keycloak_is_unavailable(keycloak: respx.MockRouter) -> None:
     keycloak.get(DISCOVERY).mock(side_effect=httpx.ConnectError("refused"))
 
-    assert (await examine_issuer(SETTINGS)).level is Level.FAILED
+    assert (await examine_issuer(SETTINGS)).level is Grade.FAILED
 
 
 @pytest.mark.parametrize(
     ("answer", "level"),
     [
-        (httpx.Response(403), Level.OK),
-        (httpx.Response(200), Level.FAILED),
-        (httpx.Response(502), Level.WARNING),
-        (httpx.ConnectError("refused"), Level.WARNING),
+        (httpx.Response(403), Grade.OK),
+        (httpx.Response(200), Grade.FAILED),
+        (httpx.Response(502), Grade.WARNING),
+        (httpx.ConnectError("refused"), Grade.WARNING),
     ],
 )
-async def test_a_write_to_the_public_store(keycloak: respx.MockRouter, answer: httpx.Response | Exception, level: Level) -> None:
+async def test_a_write_to_the_public_store(keycloak: respx.MockRouter, answer: httpx.Response | Exception, level: Grade) -> None:
     keycloak.put(host="files.example.com", scheme="https").mock(side_effect=[answer])
 
     found = await examine_public_store(SETTINGS.model_copy(update={"minio_public_endpoint": "https://files.example.com"}))

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from cli.doctor.command import examine_encryption
-from cli.doctor.examine import Level
+from cli.doctor.examine import Grade
 from common.config.settings import Settings
 
 SAFE: dict[str, Any] = {
@@ -39,7 +39,7 @@ def settings(**changed: Any) -> Settings:
     ],
 )
 async def test_tls_that_is_verified_and_this_machine_are_safe(changed: dict[str, Any]) -> None:
-    assert (await examine_encryption(settings(**changed))).level is Level.OK
+    assert (await examine_encryption(settings(**changed))).level is Grade.OK
 
 
 @pytest.mark.parametrize(
@@ -61,8 +61,8 @@ async def test_unencrypted_connections_are_named_and_a_warning_in_production(cha
     found = await examine_encryption(settings(**changed))
     in_development = await examine_encryption(settings(**changed, environment="development"))
 
-    assert found.level is Level.WARNING
+    assert found.level is Grade.WARNING
     assert said in found.detail
     assert "u:p@" not in found.detail
     assert "TLS_CA_FILE" in found.advice
-    assert (in_development.level, in_development.detail) == (Level.OK, found.detail)
+    assert (in_development.level, in_development.detail) == (Grade.OK, found.detail)

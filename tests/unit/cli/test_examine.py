@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cli.doctor.examine import Finding, Level, examine
+from cli.doctor.examine import Finding, Grade, examine
 from common.adapters.memory import MemoryQueue
 from common.domain.rendition import ImageStatus
 from common.errors import Full, NotMigrated, Unavailable
@@ -31,7 +31,7 @@ async def found_in(world: World, seconds: float = 5) -> dict[str, Finding]:
 async def test_where_all_is_well_nothing_is_advised_and_nothing_left(world: World) -> None:
     found = await found_in(world)
 
-    assert {finding.level for finding in found.values()} == {Level.OK}
+    assert {finding.level for finding in found.values()} == {Grade.OK}
     assert not any(finding.advice for finding in found.values())
     assert set(found) == {"database", "clock", "object store", "pictures", "queue", "cache", "identity provider", "backlog"}
     assert world.blobs.objects == {}
@@ -63,10 +63,10 @@ async def test_what_is_unavailable_is_named_with_its_setting(
 
     found = await found_in(world, 60)
 
-    assert (found[what].level, found[what].detail) == (Level.FAILED, "connection refused")
+    assert (found[what].level, found[what].detail) == (Grade.FAILED, "connection refused")
     assert variable in found[what].advice
     alone = {what} if what != "database" else {what, "backlog"}
-    assert {finding.what for finding in found.values() if finding.level is not Level.OK} == alone
+    assert {finding.what for finding in found.values() if finding.level is not Grade.OK} == alone
 
 
 @pytest.mark.parametrize(("port", "call", "what", "variable"), CALLS)
@@ -77,7 +77,7 @@ async def test_what_times_out_is_named_with_its_setting(
 
     found = await found_in(world, 0.05)
 
-    assert (found[what].level, found[what].detail) == (Level.FAILED, "no response in 0.05 s")
+    assert (found[what].level, found[what].detail) == (Grade.FAILED, "no response in 0.05 s")
     assert variable in found[what].advice
     # On a busy machine, others may time out as well.
     assert len(found.keys() - {"pictures"}) == 7
@@ -94,7 +94,7 @@ async def test_a_full_store_gets_the_advice_to_make_room(
 
     found = (await found_in(world))[what]
 
-    assert (found.level, found.detail) == (Level.FAILED, "1000 bytes free")
+    assert (found.level, found.detail) == (Grade.FAILED, "1000 bytes free")
     assert found.advice.startswith("Make room")
 
 
@@ -113,7 +113,7 @@ async def test_clocks_that_differ(world: World, seconds: float, words: str) -> N
 
     clock = (await found_in(world))["clock"]
 
-    assert clock.level is Level.WARNING
+    assert clock.level is Grade.WARNING
     assert words in clock.detail
     assert "NTP" in clock.advice
 
@@ -123,7 +123,7 @@ async def test_messages_of_failed_images_are_a_warning(world: World) -> None:
 
     queue = (await found_in(world))["queue"]
 
-    assert (queue.level, queue.detail.split(" (")[0]) == (Level.WARNING, "images.dead holds 1 messages of failed images")
+    assert (queue.level, queue.detail.split(" (")[0]) == (Grade.WARNING, "images.dead holds 1 messages of failed images")
     assert "image-processor failed list" in queue.advice
 
 
@@ -133,7 +133,7 @@ async def test_images_that_nobody_dispatches_are_a_warning(world: World) -> None
 
     backlog = (await found_in(world))["backlog"]
 
-    assert backlog.level is Level.WARNING
+    assert backlog.level is Grade.WARNING
     assert "worker" in backlog.advice
     # and it says since when the image has waited
     assert re.search(r"1 uploaded since 20\d\d-\d\d-\d\d \d\d:\d\d:\d\d UTC", backlog.detail)
@@ -163,13 +163,13 @@ async def test_redis_is_checked_before_other_checks_block_the_event_loop(world, 
 async def test_a_store_that_lacks_the_files_of_the_rows_fails(world, bucket):
     for status in ImageStatus:
         await world.image_in(status)
-    assert (await found_in(world))["pictures"].level is Level.OK
+    assert (await found_in(world))["pictures"].level is Grade.OK
     for key in [key for key in world.blobs.objects if key[0] == bucket]:
         del world.blobs.objects[key]
 
     found = (await found_in(world))["pictures"]
 
-    assert found.level is Level.FAILED
+    assert found.level is Grade.FAILED
     assert "sweep --dry-run" in found.advice
 
 
@@ -187,4 +187,4 @@ async def test_pictures_beside_an_empty_database_get_a_warning(world):
     await world.image_in(ImageStatus.COMPLETED)
     world.images.rows.clear()
 
-    assert (await found_in(world))["pictures"].level is Level.WARNING
+    assert (await found_in(world))["pictures"].level is Grade.WARNING

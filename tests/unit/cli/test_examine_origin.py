@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cli.doctor.examine import Level
+from cli.doctor.examine import Grade
 from cli.doctor.examine_origin import examine_origin
 from common.domain.source import Source
 from common.errors import OriginFailed, OriginRefused
@@ -17,7 +17,7 @@ def shop(origin="https://example.com/", **fields):
     return Source(name="shop", owner="owner", key_prefix="shop/", origin=origin, **fields)
 
 
-@pytest.mark.parametrize(("fallback", "level"), [(None, Level.OK), ("a.png", Level.OK), ("b.png", Level.WARNING)])
+@pytest.mark.parametrize(("fallback", "level"), [(None, Grade.OK), ("a.png", Grade.OK), ("b.png", Grade.WARNING)])
 async def test_an_origin_that_responds_should_have_the_fallback(fallback, level):
     assert (await examine_origin(shop(fallback=fallback), FakeOrigin({"a.png": b""}), 5)).level is level
 
@@ -25,9 +25,9 @@ async def test_an_origin_that_responds_should_have_the_fallback(fallback, level)
 @pytest.mark.parametrize(
     ("origin", "reason", "level", "advised"),
     [
-        ("/photos/", "the folder /photos is empty", Level.FAILED, "mounted"),
-        ("s3://old/", "status 403 without an S3 error", Level.FAILED, "endpoint"),
-        ("https://example.com/", "[SSL: CERTIFICATE_VERIFY_FAILED]", Level.FAILED, "TLS_CA_FILE"),
+        ("/photos/", "the folder /photos is empty", Grade.FAILED, "mounted"),
+        ("s3://old/", "status 403 without an S3 error", Grade.FAILED, "endpoint"),
+        ("https://example.com/", "[SSL: CERTIFICATE_VERIFY_FAILED]", Grade.FAILED, "TLS_CA_FILE"),
     ],
 )
 async def test_a_failure_comes_with_advice(origin, reason, level, advised):
@@ -39,10 +39,10 @@ async def test_a_failure_comes_with_advice(origin, reason, level, advised):
 @pytest.mark.parametrize(
     ("origin", "kind", "level", "advised"),
     [
-        ("s3://old/", "403", Level.FAILED, "s3:ListBucket"),
-        ("https://example.com/", "403", Level.WARNING, "404"),
-        ("https://example.com/", "html", Level.WARNING, "404"),
-        ("https://example.com/", "redirect", Level.FAILED, "IMPORT_HOSTS"),
+        ("s3://old/", "403", Grade.FAILED, "s3:ListBucket"),
+        ("https://example.com/", "403", Grade.WARNING, "404"),
+        ("https://example.com/", "html", Grade.WARNING, "404"),
+        ("https://example.com/", "redirect", Grade.FAILED, "IMPORT_HOSTS"),
     ],
 )
 async def test_a_refusal_of_a_missing_path_names_the_setting(origin, kind, level, advised):
@@ -52,10 +52,10 @@ async def test_a_refusal_of_a_missing_path_names_the_setting(origin, kind, level
 
 
 async def test_a_file_for_a_missing_path_is_a_warning():
-    assert (await examine_origin(shop(), FakeOrigin({NO_SUCH_FILE: b"placeholder"}), 5)).level is Level.WARNING
+    assert (await examine_origin(shop(), FakeOrigin({NO_SUCH_FILE: b"placeholder"}), 5)).level is Grade.WARNING
 
 
 async def test_a_silent_origin_has_failed():
     found = await examine_origin(shop(), AsyncMock(check=asyncio.Event().wait), 0.01)
 
-    assert (found.level, found.detail) == (Level.FAILED, "https://example.com/: no response in 0.01 s")
+    assert (found.level, found.detail) == (Grade.FAILED, "https://example.com/: no response in 0.01 s")

@@ -7,7 +7,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from cli.doctor.command import examine_face_models
-from cli.doctor.examine import Level
+from cli.doctor.examine import Grade
 from common.config.settings import Settings
 from common.domain.job import RetryPolicy
 from common.domain.rendition import ImageStatus
@@ -79,6 +79,6 @@ async def test_doctor_names_the_command(tmp_path, monkeypatch):
     use_small_models(monkeypatch)
     settings = Settings(mode="embedded", models_dir=tmp_path)
     found = await examine_face_models(settings)
-    assert (found.level, found.advice) == (Level.WARNING, "Run: image-processor models install")
+    assert (found.level, found.advice) == (Grade.WARNING, "Run: image-processor models install")
     put_models(tmp_path)
-    assert (await examine_face_models(settings)).level is Level.OK
+    assert (await examine_face_models(settings)).level is Grade.OK
