@@ -20,7 +20,7 @@ from gateway.archives.create_archive import Selections
 from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.cloudinary.transform_file import Transformer
 from gateway.cloudinary.upload_picture import CloudUploads
-from gateway.events.follow_events import EventFeed
+from gateway.events.read_events import EventFeed
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.get_image import get_image
 from gateway.limits import Limits

@@ -14,6 +14,7 @@ from common.dialects.imgproxy import option_names as imgproxy_names
 from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.dialects.url_parser import CLOUDINARY, NO_CLOUD, ParsedRequest
 from common.domain.image import Upload
+from common.domain.link import seconds_left
 from common.domain.source import NO_PICTURE, PREFIX
 from common.errors import (
     AddressUnknown,
@@ -28,7 +29,6 @@ from common.errors import (
 )
 from common.formats import Format
 from gateway.images.add_rendition import expected_bytes
-from gateway.links.check_link import seconds_left
 from gateway.middleware import MAX_ADDRESS_BYTES
 from gateway.state import rendition_policy
 

@@ -5,6 +5,7 @@ can ask for another image or another size. Applications that know a key sign by 
 """
 
 import hmac
+import time
 from base64 import urlsafe_b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -14,7 +15,7 @@ from uuid import UUID
 
 from common.domain.processing import MAX_STEPS, Processing, parse
 from common.domain.step_arguments import code_quoted, words_of
-from common.errors import InvalidProcessing
+from common.errors import InvalidProcessing, LinkExpired
 
 PREFIX = "/i/"
 EXPIRES = "expires"
@@ -109,3 +110,13 @@ def linked_text(processing: Processing, *, picks_format: bool) -> str:
     if not picks_format:
         return processing.canonical
     return AUTO if processing == Processing() else f"{processing.canonical}|{AUTO}"
+
+
+def seconds_left(expires_at: datetime | None) -> int | None:
+    """Raises LinkExpired."""
+    if expires_at is None:
+        return None
+    left = expires_at.timestamp() - time.time()
+    if left <= 0:
+        raise LinkExpired("The link has ended. Ask whoever made it for another one.")
+    return int(left)

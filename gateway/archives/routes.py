@@ -17,10 +17,9 @@ from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
 from common.errors import InvalidParameter
 from common.ports.catalog import ListFilter
+from gateway.archives.collect_files import MAX_IMAGES, Archive, find_archive, listed_ids, read_original
 from gateway.archives.create_archive import Selection
-from gateway.archives.find_images import MAX_IMAGES, Archive, find_archive, listed_ids
 from gateway.archives.name_files import folder_of
-from gateway.archives.read_original import read_original
 from gateway.auth import CallerOrReader, bearer_of
 from gateway.http.filenames import content_disposition
 from gateway.http.json_bodies import describes_json, json_body

@@ -21,7 +21,7 @@ from common.errors import EventsExpired, InvalidParameter, Unavailable
 from common.observability.telemetry import EVENT_STREAMS, EVENTS_SENT
 from common.usecases.describe_event import EventResource
 from gateway.auth import CallerOrReader, bearer_of
-from gateway.events.follow_events import LONGEST_PAUSE_SECONDS, EventFeed, is_set_within, watch_api_key
+from gateway.events.read_events import LONGEST_PAUSE_SECONDS, EventFeed, is_set_within, watch_api_key
 from gateway.http.negotiation import EVENT_STREAM, wants_stream
 from gateway.http.streaming import disconnected
 from gateway.problems import DOCUMENTED

@@ -1,13 +1,11 @@
 """Check a link: whether it may be made, and later its signature and expiry. Making one pins the copies that it shows."""
 
-import time
-from datetime import datetime
 from functools import lru_cache
 
 from common.domain.image import Image
-from common.domain.link import PREFIX, Link, is_signed, parse_linked, without_end
+from common.domain.link import PREFIX, Link, is_signed, parse_linked, seconds_left, without_end
 from common.domain.principal import Principal
-from common.errors import ImageNotFound, ImageTrashed, InvalidLink, LinkExpired
+from common.errors import ImageNotFound, ImageTrashed, InvalidLink
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from gateway.images.add_rendition import RenditionPolicy, check_models, check_with_marks, expected_bytes_of
@@ -54,13 +52,3 @@ def verify_link(keys: tuple[bytes, ...], path: str) -> Link:
     seconds_left(expires_at)
     # A picture that is stored needs no plugin.
     return Link(image_id_of(given_id), *parse_linked(text, keeps_unknown=True), expires_at)
-
-
-def seconds_left(expires_at: datetime | None) -> int | None:
-    """Raises LinkExpired."""
-    if expires_at is None:
-        return None
-    left = expires_at.timestamp() - time.time()
-    if left <= 0:
-        raise LinkExpired("The link has ended. Ask whoever made it for another one.")
-    return int(left)

@@ -13,7 +13,7 @@ from typing import cast
 from uuid import UUID
 
 from common.domain.image import Priority, Upload
-from common.domain.link import Link
+from common.domain.link import Link, seconds_left
 from common.domain.principal import VISITORS, visitors_of
 from common.domain.processing import Processing, parse
 from common.domain.rendition import AskedBy, FailureCode, Rendition
@@ -31,7 +31,6 @@ from gateway.images.add_rendition import RenditionPolicy, add_rendition, further
 from gateway.images.copy_files import keep_original
 from gateway.images.legacy_variants import owners_rendition
 from gateway.links.auto_format import Choice, is_photo, link_choices
-from gateway.links.check_link import seconds_left
 
 CACHE_BYTES = 64 * 1024 * 1024
 # The maximum that a cache entry takes beside the picture's bytes.

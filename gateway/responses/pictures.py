@@ -6,6 +6,7 @@ from datetime import datetime
 
 from fastapi import Request, Response
 
+from common.domain.link import seconds_left
 from common.domain.principal import Principal, visitors_of
 from common.errors import ImageNotFound
 from common.formats import Format
@@ -14,7 +15,6 @@ from gateway.http.conditions import is_known, last_modified, part_asked
 from gateway.http.filenames import content_disposition
 from gateway.http.streaming import Streamed
 from gateway.images.fetch_content import Content, opened_in_parts, read_in_slots
-from gateway.links.check_link import seconds_left
 from gateway.problems import ANY_ORIGIN, drop_traceback, problem_of
 from gateway.state import Gateway
 

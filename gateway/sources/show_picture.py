@@ -5,8 +5,8 @@ URL → the image at that path (find_image.py) → the processing (choose_proces
 
 import asyncio
 import time
-from collections.abc import Collection, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from collections.abc import Collection
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import NamedTuple
@@ -15,45 +15,37 @@ from uuid import UUID
 from common.dialects.url_parser import ParsedRequest
 from common.domain.ids import time_of
 from common.domain.image import Upload
-from common.domain.principal import VISITORS
+from common.domain.link import seconds_left
 from common.domain.rendition import FailureCode
-from common.domain.sentinels import HIDDEN_VALIDATOR, purged_at
 from common.domain.source import NO_PICTURE, SourcePath
 from common.domain.variant import Variant
 from common.errors import (
     FileLost,
     ImageNotFound,
     ImageProcessorError,
-    InvalidParameter,
     InvalidProcessing,
-    OriginRefused,
-    TooLarge,
     Unavailable,
     UnsupportedMedia,
 )
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import Client, WorkLimits
-from common.runtime.cache import Cache
-from common.usecases.fetch_file import find_mark
 from gateway.images.fetch_content import Content, processing_failed
-from gateway.links.check_link import seconds_left
-from gateway.sources.choose_processing import ProcessingChooser
+from gateway.sources.choose_processing import choose_processing
 from gateway.sources.describe_picture import describe_picture
 from gateway.sources.fetch_copy import keeps_changing
+from gateway.sources.file_facts import FileFacts
 from gateway.sources.find_image import PAUSE_SECONDS, PathImages
 from gateway.sources.find_variant import VariantFailed, VariantRequest, Variants
-from gateway.sources.pdf_policy import MarkCheck, check_shown
-from gateway.sources.recent_failures import MAX_PATHS, MISSING_SECONDS, was_purged
+from gateway.sources.find_watermark import Watermarks, for_a_watermark
+from gateway.sources.pdf_policy import check_shown
+from gateway.sources.recent_failures import MISSING_SECONDS
+from gateway.sources.records import PathImage, Records
 from gateway.sources.unsigned_budget import Visitor
 from gateway.uploads.accept_upload import UploadPolicy
 
 # The picture and a watermark may each have lost its file.
 MAX_ATTEMPTS = 3
-# All pictures of a source may need its watermark. So one that the origin has lost is used for this much longer.
-MARK_GRACE_SECONDS = 600
-
-File = tuple[SourcePath, Upload]
 
 
 class ShownPicture(NamedTuple):
@@ -79,12 +71,11 @@ class SourcePictures:
         self, ports: Ports, limits: WorkLimits, policy: UploadPolicy, fetch_seconds: float, stopping: asyncio.Event
     ) -> None:
         """`fetch_seconds`: the timeout of a fetch from an origin."""
-        self._ports, self._limits = ports, limits
-        self._images = PathImages(ports, limits, policy, fetch_seconds, stopping)
-        self._chooser = ProcessingChooser(ports, limits, policy.renditions)
-        self._variants = Variants(ports, limits, policy.renditions, stopping)
-        self._mark_check = MarkCheck(ports, limits)
-        self._last_marks: Cache[SourcePath, File] = Cache(MAX_PATHS, MARK_GRACE_SECONDS)
+        self._policy, self.records = policy.renditions, Records(ports)
+        self.facts = FileFacts(ports, limits, self.records, self._policy)
+        self._images = PathImages(ports, limits, self.records, policy, fetch_seconds, stopping)
+        self._watermarks = Watermarks(ports, limits, self.records, self._images)
+        self._variants = Variants(ports, limits, self.facts, self._policy, stopping)
 
     async def find(self, client: Client, request: ParsedRequest) -> ShownPicture:
         """Returns the picture. Raises LinkExpired, and what `PathImages.find` and `Variants.find` do."""
@@ -94,7 +85,7 @@ class SourcePictures:
         try:
             (path, upload), variant, mark_ids = await self._at_path(client, request, visitor, request.source_path, request.version)
             # The origin couldn't be asked.
-            if upload.copy and (purged_at(upload) or self._images.is_new(path, request.version)):
+            if upload.copy and (upload.copy.purged_at or self.records.path(path).is_new(request.version)):
                 max_age_seconds = min(max_age_seconds, PAUSE_SECONDS)
         except ImageNotFound:
             found = None
@@ -118,9 +109,8 @@ class SourcePictures:
 
     def forget(self, paths: Collection[SourcePath], image_ids: Collection[UUID]) -> None:
         """Drops what this gateway has in memory of these plain paths and their images."""
-        self._images.forget(paths)
+        self.records.forget(paths, image_ids)
         self._variants.forget(image_ids)
-        self._chooser.pages.forget(image_ids)
 
     async def flush(self) -> None:
         """Finishes the background work. Call it before the gateway stops."""
@@ -128,11 +118,8 @@ class SourcePictures:
 
     async def _at_path(
         self, client: Client, request: ParsedRequest, visitor: Visitor, asked: SourcePath, version: str
-    ) -> tuple[File, Variant, list[UUID]]:
-        """Finds the picture at the URL's path.
-
-        Tries again if a file is lost or has changed, or if its image is deleted
-        meanwhile."""
+    ) -> tuple[PathImage, Variant, list[UUID]]:
+        """Finds the picture at the URL's path. Tries again if a file is lost or has changed, or its image is deleted meanwhile."""
         refetched: set[UUID] = set()
         from_store: set[UUID] = set()
         began = time.time()
@@ -141,19 +128,19 @@ class SourcePictures:
             check_shown(path.source, upload)
             if upload.id in from_store:
                 upload = replace(upload, key=None)  # only its key leads to a folder
-            marks = [await self._find_mark(client, each) for each in request.mark_paths]
+            marks = [await self._watermarks.find(client, each) for each in request.mark_paths]
             if path.target:
-                self._variants.room.count_copy(path.source, upload)
+                self._variants.storage.count_copy(path.source, upload)
             try:
                 return file, *await self._variant(client, request, visitor, upload, tuple(mark for _, mark in marks), began)
             except (FileLost, VariantFailed) as error:
                 cause_id = (error.failure.mark_id if isinstance(error, VariantFailed) else None) or upload.id
                 # A watermark by id has no path.
-                cause = next((each for each in (file, *marks) if each[1].id == cause_id), None)
+                cause = next((each for each in (file, *marks) if each.upload.id == cause_id), None)
                 if cause is None or cause_id in refetched or not _is_lost(error):
                     raise await self._final_error(error, cause) from None
             refetched.add(cause_id)
-            with nullcontext() if cause is file else _for_a_watermark():
+            with nullcontext() if cause is file else for_a_watermark():
                 if not await self._images.refetch(client, *cause):
                     from_store.add(cause_id)
         raise keeps_changing()
@@ -164,22 +151,22 @@ class SourcePictures:
         """Returns the variant, and the ids of its watermarks."""
         is_first = began <= time_of(upload.id) <= time.time()
         if description := request.options.description:
-            orientation = await self._chooser.orientation(upload) if description.needs_orientation else 1
+            orientation = await self.facts.orientation(upload) if description.needs_orientation else 1
             return await describe_picture(
                 self._variants, client, request, visitor, upload, description, is_first=is_first, orientation=orientation
             ), []
-        *better, last = await self._chooser.choose(request, upload, marks, client.accept, visitor)
+        *better, last = await choose_processing(self.facts, self._policy, request, visitor, upload, marks, client.accept)
         if last.marks:
-            await self._mark_check.check(visitor, last.marks, marks)
+            await self._watermarks.refuse_pdfs(visitor, last.marks, marks)
         operators = frozenset(image.id for mark, image in zip(request.options.marks, marks, strict=True) if mark.is_operators)
         for steps in better:
             with suppress(InvalidProcessing):  # its watermark is deleted, and this format isn't stored
                 return await self._variants.find(client, VariantRequest(upload, steps, visitor, operators, is_first)), steps.marks
         return await self._variants.find(client, VariantRequest(upload, last, visitor, operators, is_first)), last.marks
 
-    async def _final_error(self, error: FileLost | VariantFailed, cause: File | None) -> ImageProcessorError:
+    async def _final_error(self, error: FileLost | VariantFailed, cause: PathImage | None) -> ImageProcessorError:
         """Returns the error that the visitor gets. Drops a copy that is corrupt."""
-        if cause and cause[1].copy and _is_lost(error):  # its origin may well have it, and caches would keep a 404
+        if cause and cause.upload.copy and _is_lost(error):  # its origin may well have it, and caches would keep a 404
             return Unavailable("object store", "a copy's file is lost again")
         if isinstance(error, FileLost):
             return ImageNotFound(NO_PICTURE)
@@ -190,46 +177,9 @@ class SourcePictures:
             await self._images.drop_corrupt(*cause, damaged)
         return damaged
 
-    async def _find_mark(self, client: Client, asked: SourcePath) -> File:
-        with _for_a_watermark():
-            try:
-                # A visitor can't choose the watermark, so a spent budget must not keep it from all pictures.
-                mark = await self._images.find(client, asked, Visitor(asked.source, True, client.address))
-                check_shown(asked.source, mark[1])
-            except (ImageNotFound, OriginRefused):
-                if (last := self._last_marks.get(asked)) and await self._is_lost_by_origin(asked, *last):
-                    return last
-                self._last_marks.discard(asked)
-                raise
-        self._last_marks.put(asked, mark)
-        return mark
-
-    async def _is_lost_by_origin(self, asked: SourcePath, path: SourcePath, mark: Upload) -> bool:
-        """Whether a watermark is missing only because its origin says so, and not by anything that its owner has done."""
-        if mark.copy is None or purged_at(mark):
-            return False
-        confirmed = time.monotonic() - (time.time() - mark.copy.checked_at.timestamp())
-        async with self._limits.reads.slot(VISITORS):
-            now = await find_mark(self._ports, mark.owner, mark.id)
-            is_hidden = now is not None and now.copy is not None and now.copy.validator == HIDDEN_VALIDATOR
-            return is_hidden and not any([await was_purged(self._ports, mark.owner, each.key, confirmed) for each in {asked, path}])
-
 
 def _is_lost(error: FileLost | VariantFailed) -> bool:
     return isinstance(error, FileLost) or error.failure.code is FailureCode.SOURCE_MISSING
-
-
-@contextmanager
-def _for_a_watermark() -> Iterator[None]:
-    """Turns a missing or unusable watermark into InvalidParameter.
-
-    Caches would keep an ImageNotFound, and it would lead to the source's fallback."""
-    try:
-        yield
-    except (ImageNotFound, OriginRefused):
-        raise InvalidParameter("watermark", "there is no picture at its address") from None
-    except (UnsupportedMedia, TooLarge) as error:
-        raise InvalidParameter("watermark", f"its file can't be used. {error.detail}") from None
 
 
 def _content_of(upload: Upload, variant: Variant) -> Content:

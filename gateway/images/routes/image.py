@@ -3,7 +3,7 @@
 from contextlib import suppress
 from decimal import Decimal
 from functools import partial
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidatorFunctionWrapHandler, field_validator
@@ -40,7 +40,6 @@ from gateway.responses.reading import (
     resource_response,
     versions_matched,
 )
-from gateway.responses.schemas import Deleted
 from gateway.responses.waiting import awaited
 from gateway.state import InGateway, gateway_of
 
@@ -66,6 +65,10 @@ class ImageChange(BaseModel):
             if not (isinstance(value, list) and any(isinstance(each, bool) for each in value)):
                 return validate(value)
         raise InvalidParameter("focus", "must be null, or two numbers from 0 (left, top) to 1 (right, bottom), as in [0.3, 0.7]")
+
+
+class Deleted(BaseModel):
+    message: Literal["Image deleted successfully"] = "Image deleted successfully"
 
 
 def images_router() -> APIRouter:

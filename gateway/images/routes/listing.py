@@ -4,11 +4,13 @@ import asyncio
 from typing import Annotated, Literal
 
 from fastapi import APIRouter, Query, Request, Response
+from pydantic import BaseModel
 
 from common.domain.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_WORDS, checked_key, checked_tags, checked_words
+from common.domain.principal import Role
 from common.domain.rendition import ImageStatus
 from common.ports.catalog import ListFilter
-from common.resources import IMAGES
+from common.resources import IMAGES, ImageResource
 from gateway.auth import CallerOrReader
 from gateway.http.negotiation import require_json
 from gateway.images.list_images import get_usage, list_folders, list_images, list_tags
@@ -16,7 +18,6 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.cursors import cursor_of, cursor_of_folder, cursor_of_text, folder_in, position_in, tag_in
 from gateway.requests.parameters import PRINTABLE, Cursor, Limit
 from gateway.responses.reading import NOT_CACHED, add_read, image_resource, json_response
-from gateway.responses.schemas import FOLDERS, TAGS, USAGE, Folder, FolderPage, ImagePage, TagCount, TagPage, UsageResource
 from gateway.state import InGateway
 
 Status = Annotated[ImageStatus | None, Query(description="only images with this status")]
@@ -33,6 +34,54 @@ Earlier = Annotated[bool, Query(description="`false` leaves out the earlier vers
 Order = Annotated[Literal["newest", "oldest"], Query(description="which images come first")]
 # It has a part of a key in hex, and a character may have four bytes.
 FolderCursor = Annotated[str | None, Query(max_length=8 * LONGEST_KEY + 100, description="`next_cursor` of the previous page")]
+USAGE = "/api/v1/usage"
+TAGS = "/api/v1/tags"
+FOLDERS = "/api/v1/folders"
+
+
+# The names and types of these are part of the contract.
+class ImagePage(BaseModel):
+    """`next_cursor` is null at the end."""
+
+    items: list[ImageResource]
+    next_cursor: str | None
+
+
+class TagCount(BaseModel):
+    tag: str
+    count: int
+
+
+class TagPage(BaseModel):
+    """`next_cursor` is null at the end."""
+
+    items: list[TagCount]
+    next_cursor: str | None
+
+
+class Folder(BaseModel):
+    """`key_prefix` is the folder's whole path, and ends with a slash."""
+
+    key_prefix: str
+
+
+class FolderPage(BaseModel):
+    """`next_cursor` is null at the end."""
+
+    items: list[Folder]
+    next_cursor: str | None
+
+
+class UsageResource(BaseModel):
+    """`stored_bytes`: originals and results together. `max_stored_bytes` is null if there is no limit.
+
+    `account` and `role` are the caller's, also if the figures are another owner's."""
+
+    account: str
+    role: Role
+    images: int
+    stored_bytes: int
+    max_stored_bytes: int | None
 
 
 def listing_router() -> APIRouter:

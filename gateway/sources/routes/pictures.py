@@ -4,6 +4,7 @@ from functools import lru_cache
 from pathlib import PurePosixPath
 
 from fastapi import APIRouter, Request, Response
+from pydantic import BaseModel, Field
 
 from common.dialects.url_parser import IMGPROXY, THUMBOR, UrlParser
 from common.domain.cache_tags import key_tag
@@ -17,7 +18,6 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.client import HttpClient
 from gateway.responses.pictures import picture_response, public_headers, tag_headers, tagged_not_found
 from gateway.responses.reading import BYTES, NOT_CACHED, add_read, json_response
-from gateway.responses.schemas import SOURCES, SourceList, SourceResource
 from gateway.state import InGateway, gateway_of
 
 # Longer URLs are parsed for each request, so that the caches stay small.
@@ -37,6 +37,19 @@ _PARAMETERS = {
     "preset": "a preset's name",
     "s": "the signature, last",
 }
+SOURCES = "/api/v1/sources"
+
+
+class SourceResource(BaseModel):
+    name: str
+    url: str = Field(description="a picture's path follows this, after a slash")
+    key_prefix: str
+    public: bool = Field(description="whether its URLs work without a signature")
+    pdf: bool = Field(description="whether it shows the pages of PDFs")
+
+
+class SourceList(BaseModel):
+    items: list[SourceResource]
 
 
 def sources_router() -> APIRouter:

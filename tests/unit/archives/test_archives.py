@@ -79,8 +79,8 @@ async def test_an_unclear_selection_is_refused(world, body):
 
 async def test_the_count_is_limited(world, monkeypatch):
     assert slug(await ask(world, ids=[str(uuid7())] * 10_001)) == (422, "validation")
-    monkeypatch.setattr("gateway.archives.find_images.MAX_IMAGES", 2)
-    monkeypatch.setattr("gateway.archives.find_images.BATCH", 1)
+    monkeypatch.setattr("gateway.archives.collect_files.MAX_IMAGES", 2)
+    monkeypatch.setattr("gateway.archives.collect_files.BATCH", 1)
     for _ in range(2):
         await world.uploaded()
     assert (await ask(world)).json()["count"] == 2

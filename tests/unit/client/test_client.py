@@ -15,7 +15,8 @@ import pytest
 
 from common.resources import ImageResource, ImageResult, Placeholder, RenditionResource
 from common.usecases.describe_event import EventResource
-from gateway.responses.schemas import Folder, SourceResource
+from gateway.images.routes.listing import Folder
+from gateway.sources.routes.pictures import SourceResource
 from gateway.webhooks.routes import DeliveryResource, NewWebhook, WebhookResource
 from image_processor_client import (
     AsyncClient,

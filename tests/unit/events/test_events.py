@@ -17,8 +17,7 @@ from prometheus_client import REGISTRY
 from common.domain.cache_tags import key_tag
 from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
-from gateway.events.follow_events import SHORTEST_PAUSE_SECONDS
-from gateway.events.read_events import PAGE_EVENTS
+from gateway.events.read_events import PAGE_EVENTS, SHORTEST_PAUSE_SECONDS
 from gateway.limits import Limit
 from tests.support.event_streams import EVENTS, stream
 from tests.support.gateway import ADMIN, ALICE, BOB, World, slug, unavailable
@@ -194,7 +193,7 @@ async def test_a_stream_ends_when_its_token_expires(world: World, monkeypatch: p
 @in_virtual_time
 async def test_an_outage_of_the_database_delays_events(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gateway.events.routes.LONGEST_PAUSE_SECONDS", 0.01)
-    monkeypatch.setattr("gateway.events.follow_events.LONGEST_PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr("gateway.events.read_events.LONGEST_PAUSE_SECONDS", 0.01)
     async with stream(world) as client:
         with monkeypatch.context() as outage:
             outage.setattr(world.events, "events_after", unavailable)

@@ -146,7 +146,7 @@ async def test_link_expires(world: World, monkeypatch: pytest.MonkeyPatch) -> No
 
     # also for somebody who asks when the picture has just been shown
     now = datetime.now(UTC).timestamp()
-    monkeypatch.setattr("gateway.links.check_link.time.time", lambda: now + 101)
+    monkeypatch.setattr("common.domain.link.time.time", lambda: now + 101)
     assert slug(await world.http.get(lasting)) == (410, "link-expired")
 
 

@@ -1,6 +1,8 @@
-"""Find the images of an archive, by their ids or by a list's filters, and name their files."""
+"""Find the images of an archive, by their ids or by a list's filters, and read their files."""
 
-from collections.abc import Sequence
+import hashlib
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import AsyncExitStack, aclosing
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
@@ -9,11 +11,13 @@ from uuid import UUID
 
 from common.domain.image import Upload
 from common.domain.principal import Principal
-from common.errors import ImageNotFound, TooLarge
+from common.errors import FileLost, ImageNotFound, TooLarge
 from common.ports import Ports
 from common.ports.catalog import ListFilter
 from common.ports.work_limits import WorkLimits
 from gateway.archives.name_files import ArchiveNames, common_folder, folder_of, portable_name
+from gateway.images.fetch_content import PART_BYTES, opened_in_parts, original_of, read_in_slots
+from gateway.images.get_image import get_image
 from gateway.images.list_images import list_images
 
 MAX_IMAGES = 10_000
@@ -83,20 +87,20 @@ async def find_archive(
             job = jobs.get(image_id)
             if job is None or not principal.may_see(job.owner):
                 raise ImageNotFound(f"There is no image with the id {image_id}. It may be deleted; download the others without it.")
-            if trashed_time(job.upload) > trashed_until:
+            if _trashed_time(job.upload) > trashed_until:
                 raise ImageNotFound(f"The image {image_id} is in the trash now. Start the download again.")
             found.append(_found(job.upload, job.created_at))
     return await limits.in_thread(principal.subject, partial(_named, found, folder))
 
 
-def trashed_time(upload: Upload) -> float:
+def _trashed_time(upload: Upload) -> float:
     """Returns when the image was trashed, in seconds since 1970, or 0 if it isn't in the trash."""
     return upload.trashed_at.timestamp() if upload.trashed_at else 0.0
 
 
 def _found(upload: Upload, created_at: datetime) -> _Found:
     folder = folder_of(upload.key or upload.trashed_key)
-    return _Found(upload.id, folder, upload.filename, upload.content_type, upload.size_bytes, created_at, trashed_time(upload))
+    return _Found(upload.id, folder, upload.filename, upload.content_type, upload.size_bytes, created_at, _trashed_time(upload))
 
 
 def _named(found: Sequence[_Found], folder: str | None) -> Archive:
@@ -108,3 +112,30 @@ def _named(found: Sequence[_Found], folder: str | None) -> Archive:
         files.append(ArchivedFile(each.image_id, path, each.size_bytes, each.created_at))
     name = portable_name(top.rstrip("/").rpartition("/")[2] or "pictures")
     return Archive(name, files, max(each.trashed_time for each in found))
+
+
+async def read_original(
+    ports: Ports, limits: WorkLimits, principal: Principal, image_id: UUID, trashed_until: float
+) -> AsyncGenerator[bytes, None]:
+    """Yields the file, and holds no slot while the caller has a chunk. Raises Unavailable, and FileLost, at the latest at its end.
+
+    It checks the file's hash, because the archive's own checksums are made from these bytes, and would vouch for a damaged file.
+    `find_archive` explains `trashed_until`."""
+    account, digest = principal.subject, hashlib.sha256()
+    lost = f"The file of the image {image_id} is deleted, trashed, lost or damaged. Download the others without it."
+    try:
+        async with limits.reads.slot(account):
+            image = await get_image(ports, principal, image_id, lambda cached: _trashed_time(cached) <= trashed_until)
+            if _trashed_time(image) > trashed_until:
+                raise ImageNotFound
+            content = await original_of(ports, image)
+        async with AsyncExitStack() as opening:
+            async with limits.transfers.slot(account):
+                blob = await opening.enter_async_context(opened_in_parts(ports, content, None, PART_BYTES))
+            async for chunk in await opening.enter_async_context(aclosing(read_in_slots(blob.chunks, limits.transfers, account))):
+                digest.update(chunk)
+                yield chunk
+    except ImageNotFound:
+        raise FileLost(lost) from None
+    if digest.hexdigest() != content.sha256:
+        raise FileLost(lost)
