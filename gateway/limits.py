@@ -148,7 +148,7 @@ def _pseudonym(account: str) -> str:
     return hashlib.sha256(account.encode()).hexdigest()[:12]
 
 
-class Limits:
+class GatewayLimits:
     """All limits of one process. Use cases get them as the port `WorkLimits`."""
 
     def __init__(self, settings: Settings, on_queued_renders: Callable[[int], None] = lambda _: None) -> None:

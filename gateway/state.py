@@ -23,7 +23,7 @@ from gateway.cloudinary.upload_picture import CloudUploads
 from gateway.events.read_events import EventFeed
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.get_image import get_image
-from gateway.limits import Limits
+from gateway.limits import GatewayLimits
 from gateway.links.find_picture import LinkedPictures
 from gateway.playground.translate_url import UrlTranslator
 from gateway.previews.preview_image import Previews
@@ -43,7 +43,7 @@ class Gateway:
         self.settings = settings
         self.ports = ports
         self.stopping = stopping or asyncio.Event()
-        self.limits = Limits(settings, ports.renders.report_queued)
+        self.limits = GatewayLimits(settings, ports.renders.report_queued)
         self.renditions = rendition_policy(settings)
         self.uploads = UploadPolicy(
             renditions=self.renditions, max_file_bytes=settings.max_file_bytes, max_form_bytes=settings.max_upload_bytes

@@ -45,7 +45,7 @@ class Origin(Protocol):
         """Raises OriginFailed if the origin can't be reached, or refuses this service."""
 
 
-class Folder(Origin, Protocol):
+class LocalOrigin(Origin, Protocol):
     """The origin of a source that `is_folder`."""
 
     def in_place(self, path: str) -> AbstractAsyncContextManager[LocalFile]:

@@ -28,7 +28,7 @@ _EXPIRED = "This download has expired, or its address is wrong. Start the downlo
 
 
 @dataclass(frozen=True, slots=True)
-class Selection:
+class ArchiveSelection:
     """Who has asked for which images. `find_archive` explains `folder` and `trashed_until`.
 
     `key_hash` tells the principal's API key from a later one with the same name."""
@@ -49,7 +49,7 @@ class Selections:
         self._charges: deque[tuple[float, str, int]] = deque()
         self._used_bytes: Counter[str] = Counter()
 
-    async def issue(self, selection: Selection) -> tuple[str, datetime]:
+    async def issue(self, selection: ArchiveSelection) -> tuple[str, datetime]:
         """Returns the secret, and when it expires. Raises RateLimited if the account has used its share, and Unavailable."""
         # These are 43 characters, and the log leaves out a path's segment of that length.
         secret, content = secrets.token_urlsafe(32), _encoded(selection)
@@ -61,7 +61,7 @@ class Selections:
                 raise Unavailable("cache", "the handover took no archive", "The download can't be prepared now; try again soon.")
         return secret, expires_at
 
-    async def find(self, secret: str) -> Selection:
+    async def find(self, secret: str) -> ArchiveSelection:
         """Returns the selection that a secret stands for.
 
         Raises ImageNotFound if the secret is unknown or has expired, or the API key that asked for it no longer works.
@@ -74,7 +74,7 @@ class Selections:
         await self._check_key(selection)
         return selection
 
-    async def while_key_works(self, selection: Selection, chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+    async def while_key_works(self, selection: ArchiveSelection, chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
         """Passes the chunks on. Raises ImageNotFound soon after the API key has stopped working, and Unavailable."""
         checked_at = -math.inf
         async for chunk in chunks:
@@ -83,7 +83,7 @@ class Selections:
                 checked_at = now
             yield chunk
 
-    async def _check_key(self, selection: Selection) -> None:
+    async def _check_key(self, selection: ArchiveSelection) -> None:
         if selection.principal.key_name is None:
             return
         keys = await self._ports.api_keys.all_api_keys()
@@ -109,18 +109,18 @@ def _key_of(secret: str) -> str:
     return f"archive:{hashlib.sha256(secret.encode()).hexdigest()}"
 
 
-def _encoded(selection: Selection) -> bytes:
+def _encoded(selection: ArchiveSelection) -> bytes:
     """A line of JSON, and then the ids."""
     caller = selection.principal
     head = json.dumps([caller.subject, sorted(caller.roles), caller.key_name, selection.folder])
     return b"".join([head.encode(), b"\n", *(each.bytes for each in selection.ids)])
 
 
-def _decoded(content: bytes, conditions: bytes | None) -> Selection:
+def _decoded(content: bytes, conditions: bytes | None) -> ArchiveSelection:
     """Decodes a stored selection. A selection that release 0.19.0 has issued has no conditions."""
     head, _, ids = content.partition(b"\n")
     subject, roles, key_name, folder = json.loads(head)
-    return Selection(
+    return ArchiveSelection(
         Principal(subject=subject, roles=frozenset(roles), key_name=key_name),
         [UUID(bytes=ids[start : start + _ID_BYTES]) for start in range(0, len(ids), _ID_BYTES)],
         folder,

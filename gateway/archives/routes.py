@@ -18,7 +18,7 @@ from common.domain.rendition import ImageStatus
 from common.errors import InvalidParameter
 from common.ports.catalog import ListFilter
 from gateway.archives.collect_files import MAX_IMAGES, Archive, find_archive, listed_ids, read_original
-from gateway.archives.create_archive import Selection
+from gateway.archives.create_archive import ArchiveSelection
 from gateway.archives.name_files import folder_of
 from gateway.auth import CallerOrReader, bearer_of
 from gateway.http.filenames import content_disposition
@@ -117,11 +117,11 @@ async def read_archive(secret: str, gateway: InGateway, request: Request) -> Res
         return Streamed(whole, opening.pop_all(), 200, headers)
 
 
-async def _selection(gateway: Gateway, caller: Principal, body: ArchiveRequest) -> Selection:
+async def _selection(gateway: Gateway, caller: Principal, body: ArchiveRequest) -> ArchiveSelection:
     if body.ids:
         if body.model_fields_set != {"ids"}:
             raise InvalidParameter("ids", "can't be combined with filters; send one or the other")
-        return Selection(caller, body.ids, None)
+        return ArchiveSelection(caller, body.ids, None)
     wanted = ListFilter(
         owner=body.owner,
         status=body.status,
@@ -134,10 +134,10 @@ async def _selection(gateway: Gateway, caller: Principal, body: ArchiveRequest) 
         trashed=body.trashed,
         earlier=body.trashed or bool(body.sha256) if body.earlier is None else body.earlier,
     )
-    return Selection(caller, await listed_ids(gateway.ports, gateway.limits, caller, wanted), folder_of(body.key_prefix))
+    return ArchiveSelection(caller, await listed_ids(gateway.ports, gateway.limits, caller, wanted), folder_of(body.key_prefix))
 
 
-async def _planned(gateway: Gateway, selection: Selection) -> tuple[Archive, list[ZipEntry], int]:
+async def _planned(gateway: Gateway, selection: ArchiveSelection) -> tuple[Archive, list[ZipEntry], int]:
     """Returns the archive as it is now, its entries, and its size."""
     archive = await find_archive(
         gateway.ports, gateway.limits, selection.principal, selection.ids, selection.folder, selection.trashed_until

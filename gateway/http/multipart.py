@@ -66,7 +66,7 @@ class FormFields:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Form(ReceivedFile):
+class ReceivedForm(ReceivedFile):
     """`texts`: the values of each text field, in their order."""
 
     texts: dict[str, list[str]]
@@ -79,7 +79,7 @@ async def receive_form(
     max_file_bytes: int,
     fields: FormFields,
     spool: BudgetedSpool,
-) -> Form:
+) -> ReceivedForm:
     """Reads the form, and its file into the spool. `content_type` and `content_length`: the request's headers.
 
     Raises UnsupportedMedia, TooLarge, BadMultipart, BadRequest and InvalidParameter, and Unavailable if the disk is full."""
@@ -172,7 +172,7 @@ class _FormReader:
                 self._take(event)
         return True
 
-    def form(self, sha256: str) -> Form:
+    def form(self, sha256: str) -> ReceivedForm:
         if self._file_part is None:
             name, *others = self._fields.file
             aliases = f" (or {', or '.join(others)})" if others else ""
@@ -182,7 +182,7 @@ class _FormReader:
         if self._unknown is not None:
             known = ", ".join((*self._fields.file, *self._fields.texts))
             raise InvalidParameter(readable(self._unknown), f"there is no such field; there are {known}")
-        return Form(
+        return ReceivedForm(
             spool=self._spool,
             filename=sent_filename(self._file_part.header("Content-Disposition", ""), self._file_part.filename),
             size_bytes=self._spool.size_bytes,

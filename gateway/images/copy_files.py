@@ -22,7 +22,7 @@ from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
-from common.ports.origin import Folder
+from common.ports.origin import LocalOrigin
 from common.usecases.announce import announce_images
 
 T = TypeVar("T")
@@ -59,7 +59,7 @@ async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[Path |
     if upload.copy is None or source_path is None or not source_path.source.is_folder:
         yield upload.raw_object
         return
-    folder = cast(Folder, ports.origins[source_path.source.name])
+    folder = cast(LocalOrigin, ports.origins[source_path.source.name])
     async with AsyncExitStack() as stack:
         try:
             file = await stack.enter_async_context(folder.in_place(source_path.path))

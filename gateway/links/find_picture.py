@@ -41,7 +41,7 @@ Key = tuple[UUID, Processing | Choice | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Picture:
+class LinkedPicture:
     """A rendition, with its bytes if it is small. Only the key of an upload has `upload`."""
 
     rendition: Rendition
@@ -59,11 +59,11 @@ class Picture:
 class LinkedPictures:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
         self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
-        self._cache: Cache[Key, Picture] = Cache(CACHE_BYTES, CACHED_SECONDS, Picture.size_bytes)
+        self._cache: Cache[Key, LinkedPicture] = Cache(CACHE_BYTES, CACHED_SECONDS, LinkedPicture.size_bytes)
         self._queries = Coalescer(self._load)
         self._waits = Coalescer(self._wait_until_final, cancel_abandoned=True)
 
-    async def find(self, client: Client, link: Link) -> Picture:
+    async def find(self, client: Client, link: Link) -> LinkedPicture:
         """Returns the link's picture once its rendition is final.
 
         Raises LinkExpired, ImageNotFound, InvalidProcessing, TooManyRenditions, QuotaExceeded, and Unavailable after too long."""
@@ -84,30 +84,30 @@ class LinkedPictures:
                     return picture
         return await self._final_picture(client, (link.image_id, last))
 
-    async def _final_picture(self, client: Client, key: Key) -> Picture:
+    async def _final_picture(self, client: Client, key: Key) -> LinkedPicture:
         cached = self._cache.get(key)
         if cached and cached.is_final:
             return cached
         async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
-            picture: Picture = cached if cached else await waiting.wait_for(self._queries, key)
+            picture: LinkedPicture = cached if cached else await waiting.wait_for(self._queries, key)
             if picture.is_final:
                 return picture
             async with self._limits.waits.slot(visitors_of(picture.rendition.owner)):
                 return await waiting.wait_for(self._waits, key)
 
-    async def _wait_until_final(self, key: Key) -> Picture:
+    async def _wait_until_final(self, key: Key) -> LinkedPicture:
         """Repeats the query whenever the image changes. The clients wake only once, when this returns."""
         while not (picture := await self._get(key)).is_final:
             await self._cache.wait_until_stale(key, picture)
         return picture
 
-    async def _get(self, key: Key) -> Picture:
+    async def _get(self, key: Key) -> LinkedPicture:
         return self._cache.get(key) or await self._queries.run(key)
 
-    async def _load(self, key: Key) -> Picture:
+    async def _load(self, key: Key) -> LinkedPicture:
         return await self._cache.load(key, partial(self._query, key), self._ports.notifier.subscribe(key[0]))
 
-    async def _query(self, key: Key) -> Picture:
+    async def _query(self, key: Key) -> LinkedPicture:
         image_id, steps = key
         if steps is None:
             return await self._query_upload(image_id)
@@ -133,26 +133,26 @@ class LinkedPictures:
             error.detail = "The image's owner has no room left for another picture."  # visitors needn't know the quota
             raise
 
-    async def _with_body(self, rendition: Rendition, known: Picture | None) -> Picture:
+    async def _with_body(self, rendition: Rendition, known: LinkedPicture | None) -> LinkedPicture:
         """Returns the picture, with its bytes if it is small. `known`: an earlier state, whose bytes may still be right."""
         result = rendition.result
         if result is None or result.size_bytes > SMALL_BYTES:
-            return Picture(rendition)
+            return LinkedPicture(rendition)
         if known and known.body and known.rendition.result == result:
-            return Picture(rendition, known.body)
+            return LinkedPicture(rendition, known.body)
         try:
             async with self._limits.transfers.slot(visitors_of(rendition.owner)):
-                return Picture(rendition, await self._ports.blobs.read(Bucket.PROCESSED, result.key, result.size_bytes))
+                return LinkedPicture(rendition, await self._ports.blobs.read(Bucket.PROCESSED, result.key, result.size_bytes))
         except BlobNotFound:
             raise ImageNotFound from None
 
-    async def _query_upload(self, image_id: UUID) -> Picture:
+    async def _query_upload(self, image_id: UUID) -> LinkedPicture:
         """Reads only the first of the image's rows. Drops names and labels, which can take 100 kilobytes."""
         async with self._limits.reads.slot(VISITORS):
             job = await self._ports.images.job(image_id)
         if job is None or not job.is_first or job.upload.is_trashed:
             raise ImageNotFound
-        return Picture(job.rendition, upload=replace(job.upload, names={}, tags=(), metadata={}))
+        return LinkedPicture(job.rendition, upload=replace(job.upload, names={}, tags=(), metadata={}))
 
     async def _upload(self, image_id: UUID) -> Upload:
         return cast(Upload, (await self._get((image_id, None))).upload)

@@ -16,7 +16,7 @@ from common.domain.principal import Principal
 from common.domain.processing import Processing
 from common.domain.upload_options import UploadOptions, check_name, checked_priority
 from common.errors import BadRequest, InvalidParameter, TooManyRenditions, readable_size
-from gateway.http.multipart import MAX_PARTS, Form, FormFields, receive_form
+from gateway.http.multipart import MAX_PARTS, FormFields, ReceivedForm, receive_form
 from gateway.requests.parameters import resolved
 from gateway.state import Gateway
 
@@ -50,7 +50,9 @@ def form_fields(settings: Settings) -> FormFields:
 
 
 @asynccontextmanager
-async def received_form(request: Request, gateway: Gateway, owner: str, fields: FormFields, max_bytes: int) -> AsyncIterator[Form]:
+async def received_form(
+    request: Request, gateway: Gateway, owner: str, fields: FormFields, max_bytes: int
+) -> AsyncIterator[ReceivedForm]:
     """Reads the request's form, as `receive_form` does. Its file is discarded on exit. `max_bytes`: of the picture."""
     declared = request.headers.get("Content-Length", "")
     content_type, length = request.headers.get("Content-Type", ""), int(declared) if declared.isdecimal() else None
@@ -78,7 +80,7 @@ async def upload_deadline(gateway: Gateway) -> AsyncIterator[None]:
         raise BadRequest(f"The body did not come within {seconds:g} seconds; send it faster, or less of it.") from None
 
 
-def options_of(form: Form, caller: Principal, settings: Settings) -> UploadOptions:
+def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> UploadOptions:
     """Reads the text fields of a form. Raises what `checked_priority` and `checked_renditions` do."""
     priority = checked_priority(form.texts.get("priority", [Priority.NORMAL])[0], caller, settings.high_priority_role)
     asked = [(DEFAULT_NAME, text) for text in form.texts.get("processing", []) if text.strip()]

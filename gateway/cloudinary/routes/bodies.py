@@ -35,7 +35,7 @@ _CHUNK = re.compile(r"bytes ([0-9]{1,18})-([0-9]{1,18})/([0-9]{1,18})")
 _FIELDS_TOO_LARGE = f"The fields beside the file may have {FORM_ALLOWANCE_BYTES} bytes. A file as text must be a data URI."
 
 
-class Body:
+class CloudRequestBody:
     """Implements `UploadBody`. Every method raises BadRequest, BadMultipart and TooLarge."""
 
     def __init__(self, request: Request, gateway: Gateway, chunks: AsyncIterator[bytes]) -> None:
@@ -211,10 +211,10 @@ class Body:
 
 
 @asynccontextmanager
-async def body_of(request: Request, gateway: Gateway) -> AsyncIterator[Body]:
+async def body_of(request: Request, gateway: Gateway) -> AsyncIterator[CloudRequestBody]:
     """Yields the request's body, of which nothing is read yet."""
     async with aclosing(request.stream()) as stream:
-        body = Body(request, gateway, with_min_rate(stream))
+        body = CloudRequestBody(request, gateway, with_min_rate(stream))
         try:
             yield body
         finally:

@@ -18,7 +18,7 @@ from common.errors import ImageNotFound, Unavailable
 from common.resources import ImageResource, ImageResult, RenditionResource
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json
-from gateway.http.multipart import Form, FormFields
+from gateway.http.multipart import FormFields, ReceivedForm
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import OptionsRequest, read_json
 from gateway.requests.parameters import ImageId
@@ -111,7 +111,7 @@ async def issue_ticket(caller: Caller, gateway: InGateway, request: Request) -> 
 async def upload_by_ticket(secret: str, gateway: InGateway, request: Request, key: KeyHeader = None) -> Response:
     """Send a picture, from any origin. The ticket says what is made of it. `Prefer: wait=N` waits for the results."""
 
-    def receive(sender: str, max_bytes: int) -> AbstractAsyncContextManager[Form]:
+    def receive(sender: str, max_bytes: int) -> AbstractAsyncContextManager[ReceivedForm]:
         return received_form(request, gateway, sender, _ONLY_THE_FILE, max_bytes)
 
     request_id = request.state.request_id

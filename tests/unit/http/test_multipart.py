@@ -15,7 +15,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from common.errors import BadMultipart, InvalidParameter, TooLarge, Unavailable, UnsupportedMedia
-from gateway.http.multipart import FORM_ALLOWANCE_BYTES, MAX_TEXT_BYTES, Form, receive_form
+from gateway.http.multipart import FORM_ALLOWANCE_BYTES, MAX_TEXT_BYTES, ReceivedForm, receive_form
 from gateway.http.spool import BudgetedSpool, MemoryBudget
 from gateway.requests.uploads import FIELDS
 
@@ -49,7 +49,7 @@ async def chunked(body: bytes, size: int) -> AsyncIterator[bytes]:
 
 async def receive(
     *parts: bytes, size: int = 65536, content_type: str = TYPE, length: int | None = None, memory: int = LIMIT
-) -> tuple[Form, bytes]:
+) -> tuple[ReceivedForm, bytes]:
     with BudgetedSpool(MemoryBudget(memory)) as spool:
         form = await receive_form(chunked(b"".join(parts), size), content_type, length, LIMIT, FIELDS, spool)
         return form, form.content if isinstance(form.content, bytes) else form.content.read_bytes()
@@ -108,7 +108,7 @@ async def test_the_content_type(content_type: str, error: type[Exception]) -> No
 
 
 async def test_a_quoted_boundary_and_capitals() -> None:
-    await receive(image(), END, content_type=f'Multipart/Form-Data; charset=utf-8; BOUNDARY="{BOUNDARY.decode()}"')
+    await receive(image(), END, content_type=f'Multipart/ReceivedForm-Data; charset=utf-8; BOUNDARY="{BOUNDARY.decode()}"')
 
 
 @pytest.mark.parametrize(

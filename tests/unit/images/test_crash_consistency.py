@@ -39,7 +39,7 @@ from gateway.images.add_rendition import add_rendition
 from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.get_image import get_image
-from gateway.limits import Limits as GatewayLimits
+from gateway.limits import GatewayLimits as GatewayLimits
 from tests.support.builders import rendition_of
 from tests.support.disturbed import Disturbed, Down, Dying, Failing, Killed, Stopped
 from tests.support.gateway import DEFAULTS

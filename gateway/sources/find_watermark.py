@@ -1,0 +1,83 @@
+"""Finds the image that a URL names as its watermark, and checks that the source may show it."""
+
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from uuid import UUID
+
+from common.domain.image import Upload
+from common.domain.principal import VISITORS
+from common.domain.source import SourcePath
+from common.errors import ImageNotFound, InvalidParameter, OriginRefused, TooLarge, UnsupportedMedia
+from common.ports import Ports
+from common.ports.work_limits import Client, WorkLimits
+from common.usecases.find_watermark import find_mark
+from gateway.sources.find_image import PathImages
+from gateway.sources.pdf_policy import NO_PDF, check_shown
+from gateway.sources.recent_failures import was_purged
+from gateway.sources.records import PathImage, Records
+from gateway.sources.unsigned_budget import Visitor
+
+# All pictures of a source may need its watermark. So one that the origin has lost is used for this much longer.
+GRACE_SECONDS = 600
+
+
+class Watermarks:
+    def __init__(self, ports: Ports, limits: WorkLimits, records: Records, images: PathImages) -> None:
+        self._ports, self._limits, self._records, self._images = ports, limits, records, images
+
+    async def find(self, client: Client, asked: SourcePath) -> PathImage:
+        """Returns the watermark at a path. Raises InvalidParameter if there is none that can be used, and Unavailable."""
+        with for_a_watermark():
+            try:
+                # A visitor can't choose the watermark, so a spent budget must not keep it from all pictures.
+                mark = await self._images.find(client, asked, Visitor(asked.source, True, client.address))
+                check_shown(asked.source, mark.upload)
+            except (ImageNotFound, OriginRefused):
+                record = self._records.path(asked)
+                last = record.watermark if time.monotonic() < record.watermark_until else None
+                if last and await self._is_lost_by_origin(asked, last):
+                    return last
+                record.watermark = None
+                raise
+        with self._records.changing_path(asked) as record:
+            record.watermark, record.watermark_until = mark, time.monotonic() + GRACE_SECONDS
+        return mark
+
+    async def refuse_pdfs(self, visitor: Visitor, mark_ids: Iterable[UUID], known: Iterable[Upload]) -> None:
+        """Raises InvalidParameter if a watermark is a PDF and the source has no `pdf`, also for a variant that is stored already.
+
+        `known`: watermarks that need no query."""
+        by_id = {each.id: each for each in known}
+        for mark_id in () if visitor.source.pdf else mark_ids:
+            if (is_pdf := self._records.image(mark_id).facts.get("is PDF")) is None:
+                async with self._limits.reads.slot(visitor.account):
+                    mark = by_id.get(mark_id) or await find_mark(self._ports, visitor.source.owner, mark_id)
+                with self._records.changing_image(mark_id) as record:
+                    record.facts["is PDF"] = is_pdf = bool(mark and mark.pages)
+            if is_pdf:
+                raise InvalidParameter("watermark", f"its file can't be used. {NO_PDF}")
+
+    async def _is_lost_by_origin(self, asked: SourcePath, last: PathImage) -> bool:
+        """Whether a watermark is missing only because its origin says so, and not by anything that its owner has done."""
+        path, mark = last
+        if mark.copy is None or mark.copy.purged_at:
+            return False
+        confirmed = time.monotonic() - (time.time() - mark.copy.checked_at.timestamp())
+        async with self._limits.reads.slot(VISITORS):
+            now = await find_mark(self._ports, mark.owner, mark.id)
+            is_hidden = now is not None and now.copy is not None and now.copy.is_hidden
+            return is_hidden and not any([await was_purged(self._ports, mark.owner, each.key, confirmed) for each in {asked, path}])
+
+
+@contextmanager
+def for_a_watermark() -> Iterator[None]:
+    """Turns a missing or unusable watermark into InvalidParameter.
+
+    Caches would keep an ImageNotFound, and it would lead to the source's fallback."""
+    try:
+        yield
+    except (ImageNotFound, OriginRefused):
+        raise InvalidParameter("watermark", "there is no picture at its address") from None
+    except (UnsupportedMedia, TooLarge) as error:
+        raise InvalidParameter("watermark", f"its file can't be used. {error.detail}") from None
