@@ -32,7 +32,7 @@ SHARED_PAGES = 30
 # Whose events, after which position, and of which types.
 _PageKey = tuple[str | None, UUID, frozenset[EventType]]
 # A verifier accepts a revoked key for up to 3 seconds. With a pause and a timeout, that makes the 5 that are promised.
-PAUSE_SECONDS = TIMEOUT_SECONDS = 1.0
+KEY_PAUSE_SECONDS = KEY_TIMEOUT_SECONDS = 1.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -171,6 +171,6 @@ async def watch_api_key(ports: Ports, secret: str) -> None:
     """Returns when the key is revoked, has expired, or can't be checked."""
     with suppress(ImageProcessorError, TimeoutError):
         while True:
-            await asyncio.sleep(PAUSE_SECONDS)
-            async with asyncio.timeout(TIMEOUT_SECONDS):
+            await asyncio.sleep(KEY_PAUSE_SECONDS)
+            async with asyncio.timeout(KEY_TIMEOUT_SECONDS):
                 await ports.tokens.verify(secret)

@@ -17,15 +17,7 @@ from multipart import (  # type: ignore[import-untyped] # it ships no types
     parse_options_header,
 )
 
-from common.errors import (
-    SEND_SMALLER,
-    BadMultipart,
-    BadRequest,
-    InvalidParameter,
-    TooLarge,
-    UnsupportedMedia,
-    too_large,
-)
+from common.errors import SEND_SMALLER, BadMultipart, BadRequest, InvalidParameter, TooLarge, UnsupportedMedia, too_large
 from common.ports.work_limits import ReceivedFile
 from gateway.http.filenames import header_text, readable, sent_filename
 from gateway.http.spool import BudgetedSpool

@@ -17,14 +17,7 @@ from common.ports import Ports
 from common.ports.renderer import Measured
 from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.rate_limit import check_rate
-from gateway.tickets.check_ticket import (
-    check_owners_rate,
-    count_for_owner,
-    holders_of,
-    own_account,
-    upload_slot,
-    valid_ticket,
-)
+from gateway.tickets.check_ticket import check_owners_rate, count_for_owner, holders_of, own_account, upload_slot, valid_ticket
 from gateway.uploads.accept_upload import UploadPolicy, accept_upload
 from gateway.uploads.measure_pdf import measure_pdf
 
