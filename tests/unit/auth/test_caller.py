@@ -14,12 +14,6 @@ from tests.support.minting import CLIENT, ISSUER, NOW, RSA_KEY, jwks, rsa_jwk, w
 JWKS_URL = f"{ISSUER}/protocol/openid-connect/certs"
 
 
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
-
-
 async def test_the_body_of_a_request_without_a_token_is_not_read(world: World) -> None:
     async def body() -> AsyncIterator[bytes]:
         raise AssertionError("the body was read")

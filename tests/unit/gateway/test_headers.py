@@ -1,6 +1,5 @@
 """Every response forbids type sniffing and shared caching of private data, and has no banner, whatever its status."""
 
-from collections.abc import AsyncIterator
 from typing import Any
 
 import httpx
@@ -8,7 +7,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.errors import RateLimited
-from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, running, unavailable
+from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, World, unavailable
 
 COMPLETED = "/api/v1/images/{completed}"
 PICTURES = {"Accept": "image/*"}
@@ -51,12 +50,6 @@ PUBLIC = [
     (404, "GET", "/nowhere"),
     (405, "POST", "/health"),
 ]
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
 
 
 async def asked(world: World, method: str, path: str, how: dict[str, Any]) -> httpx.Response:

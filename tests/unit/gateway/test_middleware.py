@@ -14,13 +14,7 @@ from common.domain.rendition import FailureCode
 from common.errors import PictureRefused, Unavailable
 from common.ports.blob_store import Blob
 from gateway.problems import QUOTED_CHARACTERS
-from tests.support.gateway import ALICE, World, running, slug
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
+from tests.support.gateway import ALICE, World, slug
 
 
 async def broken(*_: Any) -> Any:

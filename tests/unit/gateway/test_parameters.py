@@ -5,18 +5,12 @@ from typing import Any
 
 import pytest
 
-from tests.support.gateway import ALICE, BOB, CONTENTS, ORIGINAL, RESOURCES, World, running, slug
+from tests.support.gateway import ALICE, BOB, CONTENTS, ORIGINAL, RESOURCES, World, slug
 
 UNKNOWN = "01936c2e-0000-7000-8000-000000000000"
 READS = [("GET", path) for path in (*RESOURCES, *CONTENTS, ORIGINAL)]
 UPLOADS = [("POST", path) for path in ("/api/v1/upload", "/api/v1/images", "/upload")]
 ROUTES = [*READS, *(("HEAD", path) for _, path in READS), *UPLOADS, ("DELETE", RESOURCES[0]), ("GET", "/api/v1/images")]
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
 
 
 @pytest.mark.parametrize(("method", "path"), ROUTES)

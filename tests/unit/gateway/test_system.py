@@ -4,7 +4,6 @@ import asyncio
 import json
 import re
 import threading
-from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
@@ -62,12 +61,6 @@ OPERATIONS = {
     ("get", "/health/ready"),
     ("get", "/metrics"),
 }
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
 
 
 async def hangs(*_: Any) -> None:

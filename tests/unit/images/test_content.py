@@ -1,18 +1,11 @@
 """The bytes: whole, in part, or not again where the client has them; and the store is asked for no more than is sent."""
 
-from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
 
 from common.ports.blob_store import Bucket
-from tests.support.gateway import ALICE, CONTENTS, ORIGINAL, PICTURE, RESOURCES, RESULT, World, running, slug, unavailable
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
+from tests.support.gateway import ALICE, CONTENTS, ORIGINAL, PICTURE, RESOURCES, RESULT, World, slug, unavailable
 
 
 @pytest.mark.parametrize("path", CONTENTS)

@@ -12,15 +12,9 @@ from cli.importing.cells import LONGEST_COMPOSED
 from cli.importing.columns import ListOptions
 from cli.importing.url_lists import read_list
 from common.domain.labels import checked_tags, merged
-from tests.support.gateway import ALICE, running, slug
+from tests.support.gateway import ALICE, slug
 
 NOT_METADATA = ["[]", "null", "{", '{"a":NaN}', '{"a":1e999}', r'{"a":"\ud800"}', "[" * 5000, '{"a":[[[[[[[[]]]]]]]]}']
-
-
-@pytest.fixture
-async def world():
-    async with running() as world:
-        yield world
 
 
 async def test_an_upload_at_every_limit(world):

@@ -1,7 +1,6 @@
 """Lists: pages of the caller's own images, the newest first, whose cursors are good for that query alone."""
 
 import asyncio
-from collections.abc import AsyncIterator
 from typing import Any
 from urllib.parse import quote
 from uuid import UUID
@@ -14,15 +13,9 @@ from common.errors import InvalidParameter
 from common.ports.catalog import ListFilter
 from gateway.requests.cursors import cursor_of, position_in
 from tests.support.builders import image
-from tests.support.gateway import ADMIN, ALICE, BOB, MOMENT, World, running, slug, unavailable
+from tests.support.gateway import ADMIN, ALICE, BOB, MOMENT, World, slug, unavailable
 
 IMAGES = "/api/v1/images"
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
 
 
 async def add(world: World, count: int, owner: str = "alice") -> list[str]:

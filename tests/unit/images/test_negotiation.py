@@ -1,19 +1,11 @@
 """The resource as JSON or as the picture, by what the client accepts (RFC 9110, section 12.5.1)."""
 
-from collections.abc import AsyncIterator
-
 import pytest
 
-from tests.support.gateway import ALICE, RESOURCES, RESULT, World, running, slug
+from tests.support.gateway import ALICE, RESOURCES, RESULT, World, slug
 
 IMAGE = RESOURCES[0]
 PICTURE, JSON = "image/jpeg", "application/json"
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
 
 
 async def test_the_higher_ranked_one_and_json_where_both_are_equal(world: World) -> None:

@@ -1,7 +1,6 @@
 """Reading: the resource and its status, with the headers that caches and clients go by; what holds for every read; the end."""
 
 import time
-from collections.abc import AsyncIterator
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 from uuid import UUID
@@ -21,18 +20,11 @@ from tests.support.gateway import (
     RESOURCES,
     RESULT,
     World,
-    running,
     slug,
     unavailable,
 )
 
 UNKNOWN = "01936c2e-0000-7000-8000-000000000000"
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
 
 
 async def test_a_completed_image(world: World) -> None:

@@ -2,7 +2,6 @@
 
 import asyncio
 import itertools
-from collections.abc import AsyncIterator
 from contextlib import ExitStack
 from uuid import UUID
 
@@ -16,12 +15,6 @@ from gateway.responses.waiting import wait_seconds
 from tests.support.gateway import ALICE, BOB, RESULT, World, running, slug
 from tests.support.polling import eventually
 from tests.support.virtual_time import in_virtual_time, now
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
 
 
 @pytest.mark.parametrize(

@@ -15,12 +15,6 @@ from tests.support.links import CHROME, SMALL, made, signed
 from tests.support.pictures import linear_profile, photo
 
 
-@pytest.fixture
-async def world():
-    async with running() as world:
-        yield world
-
-
 def file(kind, alpha=None, **options):
     picture, content = photo(40, 30), BytesIO()
     if alpha:

@@ -1,21 +1,14 @@
 """What /openapi.json says of reading and listing: what may be asked."""
 
-from collections.abc import AsyncIterator
 from typing import Any
 from unittest.mock import patch
 
 import pytest
 from fastapi import FastAPI
 
-from tests.support.gateway import CONTENTS, ORIGINAL, RESOURCES, World, running
+from tests.support.gateway import CONTENTS, ORIGINAL, RESOURCES, World
 
 IMAGES = "/api/v1/images"
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
 
 
 async def operation(world: World, path: str, method: str = "get") -> dict[str, Any]:

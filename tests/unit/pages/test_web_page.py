@@ -4,7 +4,6 @@ import html
 import json
 import os
 import re
-from collections.abc import AsyncIterator
 from typing import Any
 from unittest.mock import patch
 
@@ -13,12 +12,6 @@ import pytest
 
 from gateway.pages.web_page import FILES
 from tests.support.gateway import World, running
-
-
-@pytest.fixture
-async def world() -> AsyncIterator[World]:
-    async with running() as world:
-        yield world
 
 
 def told(page: httpx.Response) -> dict[str, Any]:

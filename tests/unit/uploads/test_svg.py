@@ -8,19 +8,13 @@ from uuid import UUID
 import pytest
 
 from gateway.http.filenames import content_disposition
-from tests.support.gateway import ALICE, running, slug
+from tests.support.gateway import ALICE, slug
 from tests.support.links import CHROME, render, signed
 from tests.support.tickets import send, ticket
 
 SVG = "image/svg+xml"
 LOGO = b'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="20"><rect width="40" height="20"/></svg>'
 POLICY = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox"
-
-
-@pytest.fixture
-async def world():
-    async with running() as world:
-        yield world
 
 
 async def upload(world, processing):
