@@ -1,29 +1,25 @@
 """Values that give a field a second meaning. Stored rows and earlier releases depend on them, so they can't change."""
 
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from uuid import UUID
 
 from common.domain.ids import uuid7
 from common.domain.image import OriginCopy, Upload
 from common.domain.rendition import Failure, FailureCode
 
-# The validator of a copy that its path doesn't show. It has no fingerprint, so it belongs to no origin.
-HIDDEN_VALIDATOR = "hidden"
 _MISSING_FONT = f"{FailureCode.MISSING_FONT}: "
 _CENTURY = timedelta(days=36_525)
 
 
-def as_purged(copy: OriginCopy) -> OriginCopy:
-    """Returns a copy's state after a purge. It was checked a century ago, so it is stale, and each purge gives another time.
-
-    Its validator keeps only the fingerprint, so the fetch has no condition: an origin may give new bytes an old ETag."""
-    fingerprint, space, _ = copy.validator.partition(" ")
-    return OriginCopy(validator=fingerprint + space, checked_at=datetime.now(UTC) - _CENTURY)
+def stored_check_time(copy: OriginCopy) -> datetime:
+    """Returns the `copy_checked_at` of a row. For a purge it is a century earlier, so every release finds the copy stale."""
+    return copy.purged_at - _CENTURY if copy.purged_at else copy.checked_at
 
 
-def purged_at(upload: Upload) -> datetime | None:
-    """Returns when a copy was purged, if its origin hasn't responded since. See `as_purged`."""
-    return upload.copy.checked_at + _CENTURY if upload.copy and upload.copy.checked_at.year < 2020 else None
+def read_copy(validator: str, stored_time: datetime) -> OriginCopy:
+    """Returns the copy that `stored_check_time` was given."""
+    purged_at = stored_time + _CENTURY if stored_time.year < 2020 else None
+    return OriginCopy(validator=validator, checked_at=purged_at or stored_time, purged_at=purged_at)
 
 
 def empty_result_key(image_id: UUID) -> str:

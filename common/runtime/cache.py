@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import dataclass
 from typing import Generic, TypeVar
@@ -76,14 +76,9 @@ class Cache(Generic[Key, Value]):
                 async with asyncio.timeout(entry.expires_at - time.monotonic()):
                     await entry.invalidated.wait()
 
-    def keys_if(self, passes: Callable[[Key], bool]) -> list[Key]:
-        """Returns the keys that pass the test, also those of stale entries. It scans all keys."""
-        return list(filter(passes, self._entries))
-
-    def discard_if(self, is_outdated: Callable[[Key], bool]) -> None:
-        """Discards the entries whose keys pass the test."""
-        for key in self.keys_if(is_outdated):
-            self.discard(key)
+    def __iter__(self) -> Iterator[Key]:
+        """Yields all keys, also those of stale entries."""
+        return iter(self._entries)
 
     def discard(self, key: Key) -> None:
         if entry := self._entries.pop(key, None):

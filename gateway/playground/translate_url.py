@@ -23,10 +23,11 @@ from common.ports.work_limits import WorkLimits
 from gateway.images.add_rendition import RenditionPolicy, check_with_marks
 from gateway.images.get_image import get_image
 from gateway.links.check_link import verify_link
-from gateway.sources.choose_processing import ProcessingChooser
+from gateway.sources.choose_processing import choose_processing
 from gateway.sources.fetch_copy import is_shown
 from gateway.sources.pdf_policy import check_shown
-from gateway.sources.resolve_path import PathResolver
+from gateway.sources.resolve_path import PathResolver, holder_of
+from gateway.sources.show_picture import SourcePictures
 from gateway.sources.unsigned_budget import Visitor
 
 NOT_YOURS = (
@@ -36,11 +37,9 @@ NOT_YOURS = (
 
 
 class UrlTranslator:
-    def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy) -> None:
+    def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, pictures: SourcePictures) -> None:
         self._ports, self._limits, self._policy = ports, limits, policy
-        self._chooser = ProcessingChooser(ports, limits, policy)
-        self._pages = self._chooser.pages
-        self._resolver = PathResolver(ports, limits)
+        self._facts, self._resolver = pictures.facts, PathResolver(ports, limits, pictures.records)
 
     async def read(self, caller: Principal, parser: UrlParser, base_url: str, url: str) -> tuple[UUID, str]:
         """Returns the image that a link or a source's URL shows, and the processing as a link would have it.
@@ -59,9 +58,9 @@ class UrlTranslator:
         marks = tuple([await self._image_at(caller, each) for each in request.mark_paths])
         options, visitor = request.options, Visitor(request.source, True)
         if options.auto_formats and not options.as_stored:
-            steps = request.processing(Original.of(await self._pages.at_page(upload, options.page, visitor)), marks)
+            steps = request.processing(Original.of(await self._facts.at_page(upload, options.page, visitor)), marks)
         else:  # the steps may depend on what only the file tells, such as its orientation
-            steps = (await self._chooser.choose(request, upload, marks, "", visitor))[0]
+            steps = (await choose_processing(self._facts, self._policy, request, visitor, upload, marks, ""))[0]
         picks_format = bool(options.auto_formats) and steps != CLEANED
         return upload.id, link.linked_text(replace(steps, format=None) if picks_format else steps, picks_format=picks_format)
 
@@ -74,7 +73,7 @@ class UrlTranslator:
             await check_with_marks(self._ports, upload, steps, self._policy)
         if not (paths := [*_paths_of(parser, upload)]):
             return None
-        original = Original.of(await self._pages.at_page(upload, steps.page or 1, Visitor(paths[0][0], True)))
+        original = Original.of(await self._facts.at_page(upload, steps.page or 1, Visitor(paths[0][0], True)))
         wanted = canonical(drawn(steps) if original.kind.is_drawn else steps, original, picks_format=picks_format)
         for is_signed in (False,) if caller.role is Role.READER else (False, True):
             for source, path in paths:
@@ -90,9 +89,7 @@ class UrlTranslator:
     async def _image_at(self, caller: Principal, asked: SourcePath) -> Upload:
         for each in await self._resolver.candidates(asked, ""):
             async with self._limits.reads.slot(caller.subject):
-                upload = await self._ports.keys.by_key(each.source.owner, each.plain.key)
-                if each.target and (upload is None or upload.copy):
-                    upload = await self._ports.keys.by_key(each.source.owner, each.key)
+                upload = await holder_of(self._ports, each)
             if upload and is_shown(each, upload):
                 check_shown(each.source, upload)
                 return upload

@@ -80,7 +80,7 @@ class SourceStorage:
         """Counts the use of a copy by query, and its bytes if it was fetched just now."""
         if upload.copy:
             self.count_row(source, upload.id)
-            if time.time() < upload.copy.checked_at.timestamp() + MEASURE_SECONDS:
+            if not upload.copy.purged_at and time.time() < upload.copy.checked_at.timestamp() + MEASURE_SECONDS:
                 self._batch_of(source).new_bytes[upload.id] = upload.size_bytes
 
     def lend_placeholder(self, upload: Upload, steps: Processing, rendered: Rendered) -> None:

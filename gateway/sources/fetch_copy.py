@@ -15,7 +15,6 @@ from typing import NamedTuple, cast
 import structlog
 
 from common.domain.image import Image, OriginCopy, Priority, Upload
-from common.domain.sentinels import as_purged
 from common.domain.source import SourcePath
 from common.domain.upload_options import UploadOptions
 from common.errors import ImageNotFound, OriginFailed, OriginRefused, TooLarge, Unavailable, UnsupportedMedia, too_large
@@ -27,6 +26,7 @@ from gateway.images.copy_files import discard_copy
 from gateway.images.get_image import wait_until_final
 from gateway.sources.pdf_policy import measure_for_source
 from gateway.sources.recent_failures import was_purged
+from gateway.sources.unsigned_budget import fetch_account
 from gateway.uploads.accept_upload import UploadPolicy, accept_upload, check_upload, count_accepted, receive_file
 from gateway.uploads.measure_pdf import Measure
 from gateway.uploads.store_upload import remove_object, resolve_unknown, store_original
@@ -42,11 +42,9 @@ class _Download(NamedTuple):
     measure: Measure
 
 
-def is_shown(source_path: SourcePath, upload: Upload) -> bool:
+def is_shown(path: SourcePath, upload: Upload) -> bool:
     """Whether the path shows its key's holder. It shows no copy that is hidden, or that another origin has supplied."""
-    return upload.copy is None or (
-        source_path.source.origin is not None and upload.copy.validator.startswith(source_path.fingerprint)
-    )
+    return upload.copy is None or (path.source.origin is not None and upload.copy.validator.startswith(path.fingerprint))
 
 
 def keeps_changing() -> Unavailable:
@@ -60,11 +58,11 @@ class CopyFetcher:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: UploadPolicy) -> None:
         self._ports, self._limits, self._policy = ports, limits, policy
 
-    async def fetch(self, source_path: SourcePath) -> Upload:
+    async def fetch(self, path: SourcePath) -> Upload:
         """Adds a copy of the file, and returns the image that has the key afterwards. Raises one of REFUSALS."""
-        source, account, began = source_path.source, _account_of(source_path), time.monotonic()
+        source, account, began = path.source, fetch_account(path.source.owner), time.monotonic()
         try:
-            async with self._download(source_path, "") as download:
+            async with self._download(path, "") as download:
                 file, options, measure = cast(_Download, download)
                 rules = self._policy.renditions
                 image = await check_upload(
@@ -73,18 +71,18 @@ class CopyFetcher:
                 if not source.is_folder:
                     await store_original(self._ports, image, file.content, self._limits.transfers.slot(account), durable=False)
         except REFUSALS as error:
-            SOURCE_FETCHES.labels(source.name, _label_of(source_path, error)).inc()
+            SOURCE_FETCHES.labels(source.name, _label_of(path, error)).inc()
             raise
         holder = await self._add(image)
         SOURCE_FETCHES.labels(source.name, "stored").inc()
-        return await self._unless_purged(source_path, holder, began) if holder is image else holder
+        return await self._unless_purged(path, holder, began) if holder is image else holder
 
-    async def _unless_purged(self, source_path: SourcePath, upload: Upload, began: float) -> Upload:
+    async def _unless_purged(self, path: SourcePath, upload: Upload, began: float) -> Upload:
         """Marks a copy as purged if a purge came after its origin was asked. Call it after each write of a fresh copy.
 
         A purge is recorded before it reads the path's copies. So either it finds this write, or this finds the purge."""
-        if upload.copy and await was_purged(self._ports, upload.owner, source_path.key, began):
-            await self._ports.keys.mark_checked(upload.id, purged := as_purged(upload.copy))
+        if upload.copy and await was_purged(self._ports, upload.owner, path.key, began):
+            await self._ports.keys.mark_checked(upload.id, purged := upload.copy.purged(datetime.now(UTC)))
             return replace(upload, copy=purged)
         return upload
 
@@ -109,7 +107,7 @@ class CopyFetcher:
             return holder
         raise keeps_changing()
 
-    async def revalidate(self, source_path: SourcePath, upload: Upload, *, needs_file: bool = False) -> bool:
+    async def revalidate(self, path: SourcePath, upload: Upload, *, needs_file: bool = False) -> bool:
         """Keeps, replaces or withdraws the copy. Returns whether the origin has other bytes, which take the key if readable.
 
         `needs_file`: the copy can't be shown as it is, so the file is fetched without a condition, and the same bytes repair it.
@@ -117,41 +115,43 @@ class CopyFetcher:
         ports, checked, new = self._ports, cast(OriginCopy, upload.copy), None
         began = time.monotonic()
         try:
-            async with self._download(source_path, "" if needs_file else checked.validator) as download:
+            async with self._download(path, "" if needs_file else checked.validator) as download:
                 if download and download.file.sha256 != upload.sha256:
                     # The old copy keeps its validator, so new bytes that can't be decoded are fetched again after `max_age`.
-                    new = await self._add_replacement(source_path, download)
+                    new = await self._add_replacement(path, download)
                 elif download:
                     checked = cast(OriginCopy, download.options.copy)
                     if needs_file:
-                        await self._store_again(source_path, upload, download.file.content)
+                        await self._store_again(path, upload, download.file.content)
             result = "changed" if new else "unchanged"
         except REFUSALS as error:
-            result = _label_of(source_path, error)
+            result = _label_of(path, error)
             if needs_file or isinstance(error, ImageNotFound | OriginFailed):
-                SOURCE_REVALIDATIONS.labels(source_path.source.name, result).inc()
+                SOURCE_REVALIDATIONS.labels(path.source.name, result).inc()
                 if isinstance(error, ImageNotFound):
                     await discard_copy(ports, upload.id)
                 raise
-        SOURCE_REVALIDATIONS.labels(source_path.source.name, result).inc()
+        SOURCE_REVALIDATIONS.labels(path.source.name, result).inc()
         if not (new and needs_file):
-            await ports.keys.mark_checked(upload.id, checked := replace(checked, checked_at=datetime.now(UTC)))
-            await self._unless_purged(source_path, replace(upload, copy=checked), began)
+            await ports.keys.mark_checked(
+                upload.id, checked := OriginCopy(validator=checked.validator, checked_at=datetime.now(UTC))
+            )
+            await self._unless_purged(path, replace(upload, copy=checked), began)
         if new:
-            await self._unless_purged(source_path, new, began)
+            await self._unless_purged(path, new, began)
             await self._wait_for_check(new)
         return new is not None
 
-    async def _store_again(self, source_path: SourcePath, upload: Upload, content: bytes | Path) -> None:
-        if not source_path.source.is_folder or await self._ports.keys.is_pinned(upload.id):
-            async with self._limits.transfers.slot(_account_of(source_path)):
+    async def _store_again(self, path: SourcePath, upload: Upload, content: bytes | Path) -> None:
+        if not path.source.is_folder or await self._ports.keys.is_pinned(upload.id):
+            async with self._limits.transfers.slot(fetch_account(path.source.owner)):
                 await self._ports.blobs.put(Bucket.RAW, upload.raw_key, content, upload.content_type)
 
-    async def _add_replacement(self, source_path: SourcePath, download: _Download) -> Image:
+    async def _add_replacement(self, path: SourcePath, download: _Download) -> Image:
         """Adds the new bytes as an image, which takes the key once a worker has decoded it.
 
         It is stored durably, because it also takes the owner's labels."""
-        owner, options, sender = source_path.source.owner, replace(download.options, replace=True), _account_of(source_path)
+        owner, options, sender = path.source.owner, replace(download.options, replace=True), fetch_account(path.source.owner)
         return await accept_upload(
             self._ports,
             self._limits,
@@ -178,23 +178,23 @@ class CopyFetcher:
                 raise Unavailable("workers", "no worker has checked an origin's new bytes")
 
     @asynccontextmanager
-    async def _download(self, source_path: SourcePath, validator: str) -> AsyncIterator[_Download | None]:
+    async def _download(self, path: SourcePath, validator: str) -> AsyncIterator[_Download | None]:
         """Yields the origin's file, or None if it still has this validator. The file is discarded on exit."""
-        source, max_bytes, download = source_path.source, self._policy.max_file_bytes, None
-        origin, condition = self._ports.origins[source.name], validator.removeprefix(source_path.fingerprint)
+        source, max_bytes, download = path.source, self._policy.max_file_bytes, None
+        origin, condition = self._ports.origins[source.name], validator.removeprefix(path.fingerprint)
         async with self._limits.fetches.slot(source.name):
             with ExitStack() as stack:
-                async with origin.open(source_path.path, condition, source_path.target) as opened:
+                async with origin.open(path.path, condition, path.target) as opened:
                     if opened is not None:
                         if (opened.size_bytes or 0) > max_bytes:
                             raise too_large("image", max_bytes)
-                        spool = stack.enter_context(self._limits.spool(_account_of(source_path), opened.size_bytes))
-                        file = await receive_file(spool, opened.chunks, source_path.path, max_bytes)
+                        spool = stack.enter_context(self._limits.spool(fetch_account(path.source.owner), opened.size_bytes))
+                        file = await receive_file(spool, opened.chunks, path.path, max_bytes)
                         if not file.size_bytes:
                             raise OriginRefused("empty", "its file is empty")
                         download = _Download(
                             file,
-                            _options(source_path, opened.validator),
+                            _options(path, opened.validator),
                             lambda _: measure_for_source(self._ports, self._limits, source, file.content),
                         )
                 if download is None and not validator:
@@ -202,23 +202,18 @@ class CopyFetcher:
                 yield download
 
 
-def _options(source_path: SourcePath, validator: str) -> UploadOptions:
-    copy = OriginCopy(validator=source_path.fingerprint + validator, checked_at=datetime.now(UTC))
-    return UploadOptions(renditions={}, priority=Priority.NORMAL, key=source_path.key, copy=copy, lists_pdf=source_path.source.pdf)
+def _options(path: SourcePath, validator: str) -> UploadOptions:
+    copy = OriginCopy(validator=path.fingerprint + validator, checked_at=datetime.now(UTC))
+    return UploadOptions(renditions={}, priority=Priority.NORMAL, key=path.key, copy=copy, lists_pdf=path.source.pdf)
 
 
 def _request_id() -> str:
     return cast(str, structlog.contextvars.get_contextvars()["request_id"])
 
 
-def _account_of(source_path: SourcePath) -> str:
-    """Anybody can cause a fetch, so links don't share its account."""
-    return f"fetches for {source_path.source.owner}"
-
-
-def _label_of(source_path: SourcePath, error: Exception) -> str:
+def _label_of(path: SourcePath, error: Exception) -> str:
     """Returns the metrics' label for an error. Logs a failure of the origin, whose reason visitors don't get."""
     if isinstance(error, OriginFailed):
-        log.warning("origin failed", source=source_path.source.name, reason=error.reason)
+        log.warning("origin failed", source=path.source.name, reason=error.reason)
         return "failed"
     return "missing" if isinstance(error, ImageNotFound) else "refused"

@@ -31,7 +31,7 @@ from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import Render, WorkerCall, render_on_worker
 from gateway.images.legacy_variants import as_variant
 from gateway.sources.eviction import SourceStorage
-from gateway.sources.recent_failures import RenderFailures
+from gateway.sources.file_facts import FileFacts
 from gateway.sources.unsigned_budget import Visitor, spend_on_variant, wait_on_own_budget
 
 CACHE_BYTES, OVERHEAD_BYTES = 32 * 1024 * 1024, 4096
@@ -77,17 +77,19 @@ class VariantFailed(Exception):
 
 
 class Variants:
-    """Finds variants, makes the missing ones, and caches them and their failures in memory."""
+    """Finds variants, makes the missing ones, and caches them in memory."""
 
-    def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
+    def __init__(
+        self, ports: Ports, limits: WorkLimits, facts: FileFacts, policy: RenditionPolicy, stopping: asyncio.Event
+    ) -> None:
         self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
         self._memory: Cache[VariantId, Variant] = Cache(
             CACHE_BYTES, CACHED_SECONDS, lambda each: OVERHEAD_BYTES + len(each.body or b"")
         )
-        self._failures = RenderFailures(ports, limits)
+        self._facts = facts
         self._reads, self._renders = Coalescer(self._read), Coalescer(self._render)
         self._storing: set[asyncio.Task[None]] = set()
-        self.room = SourceStorage(ports, policy.max_renditions)
+        self.storage = SourceStorage(ports, policy.max_renditions)
 
     async def find(self, client: Client, request: VariantRequest) -> Variant:
         """Returns the variant, and makes it if it isn't stored.
@@ -102,15 +104,15 @@ class Variants:
                 return await wait_on_own_budget(waiting, request.visitor, self._renders, request)
 
     def forget(self, image_ids: Collection[UUID]) -> None:
-        """Drops these images' pictures and failures from memory."""
-        self._memory.discard_if(lambda each: each.image_id in image_ids)
-        self._failures.forget(image_ids)
+        """Drops these images' pictures from memory."""
+        for variant_id in [each for each in self._memory if each.image_id in image_ids]:
+            self._memory.discard(variant_id)
 
     async def flush(self) -> None:
         """Waits briefly for the pictures that are being stored, and writes the bookkeeping."""
         if self._storing:
             await asyncio.wait(self._storing, timeout=FLUSH_SECONDS)
-        await self.room.flush()
+        await self.storage.flush()
 
     async def _read(self, request: VariantRequest) -> Variant | None:
         """Returns the stored variant, or else a rendition with the same processing."""
@@ -130,7 +132,7 @@ class Variants:
         if request.for_placeholder and not (variant and variant.placeholder):
             return None
         if variant:
-            self.room.count_variant(visitor.source, request.id, variant, is_new=False)
+            self.storage.count_variant(visitor.source, request.id, variant, is_new=False)
         # Earlier releases drew an SVG wrongly, and left metadata in its cleaned file.
         elif request.upload.content_type != Format.SVG:
             async with self._limits.reads.slot(visitor.account):
@@ -138,7 +140,7 @@ class Variants:
             if rendition:
                 async with self._limits.transfers.slot(visitor.account):
                     variant = await as_variant(ports, rendition)
-                self.room.count_row(visitor.source, rendition.id)
+                self.storage.count_row(visitor.source, rendition.id)
         if variant:
             self._memory.put(request.id, variant)
         return variant
@@ -146,14 +148,14 @@ class Variants:
     async def _render(self, request: VariantRequest) -> Variant:
         if variant := self._memory.get(request.id):  # another render has ended since the read
             return variant
-        if failure := await self._failures.of(request.upload, request.visitor, request):
+        if failure := await self._facts.failure_of(request.upload, request, request.visitor):
             raise VariantFailed(failure)
         began = time.monotonic()
         reply, steps, key, _ = await self._call(request)
         if isinstance(reply, Failure):
             # The caller fetches a lost file again.
             if reply.code is not FailureCode.SOURCE_MISSING or not (request.upload.copy or request.steps.marks):
-                self._failures.remember(request.upload, request.visitor, request, reply, began)
+                self._facts.remember_failure(request.upload, request, request.visitor, reply, began)
             raise VariantFailed(reply)
         SOURCE_HANDOVERS.labels("taken" if reply.content else "missed").inc()
         # A large picture has to pass through the store. It gets the key of what it shows, so it is never found as `fill:face`.
@@ -162,7 +164,7 @@ class Variants:
         if request.for_placeholder and reply.rendered.color and reply.rendered.thumbhash:
             variant = replace(variant, placeholder=(reply.rendered.color, reply.rendered.thumbhash))
         self._memory.put(request.id, variant)
-        self.room.lend_placeholder(request.upload, made.steps, reply.rendered)
+        self.storage.lend_placeholder(request.upload, made.steps, reply.rendered)
         if variant.body is None or (len(self._storing) < MAX_UNSTORED and not variant.is_provisional):
             task = asyncio.create_task(self._store(made, variant))
             self._storing.add(task)
@@ -209,7 +211,7 @@ class Variants:
                     with stage("put"):
                         whole = variant.body + variant.trailer
                         await self._ports.blobs.put(Bucket.PROCESSED, variant.key, whole, variant.content_type, durable=False)
-            self.room.count_variant(request.visitor.source, request.id, variant, is_new=True)
+            self.storage.count_variant(request.visitor.source, request.id, variant, is_new=True)
         except Unavailable as error:
             log.warning("variant not stored", image_id=str(request.upload.id), service=error.service, reason=error.reason)
 

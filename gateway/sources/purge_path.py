@@ -2,12 +2,13 @@
 
 A copy is only marked as stale, so its labels, renditions and links stay, and it is still shown while the origin is unavailable.
 Other gateways need no notification. They keep images and pictures for CACHED_SECONDS, and look for a purge before they use a
-failure that they have remembered for longer (recent_failures.py).
+failure that they have remembered for longer (recent_failures.py). records.py has the states of a path.
 """
 
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
 from typing import NamedTuple
 from urllib.parse import quote
 from uuid import UUID
@@ -15,7 +16,6 @@ from uuid import UUID
 from common.domain.cache_tags import key_digest, key_stem, tags_to_purge
 from common.domain.image import Upload
 from common.domain.principal import Principal
-from common.domain.sentinels import HIDDEN_VALIDATOR, as_purged
 from common.domain.source import DIGEST_MARK, Source, SourcePath, decoded_path
 from common.domain.source_addresses import is_chosen_by_query
 from common.errors import ImageNotFound, InvalidParameter, OriginFailed, OriginRefused
@@ -137,8 +137,8 @@ async def _images_of(ports: Ports, target: Target, keys: list[str]) -> list[Uplo
 
 
 async def _outdate(ports: Ports, image: Upload, *, keeps_variants: bool) -> None:
-    if image.copy and image.copy.validator != HIDDEN_VALIDATOR:
-        await ports.keys.mark_checked(image.id, as_purged(image.copy))
+    if image.copy and not image.copy.is_hidden:
+        await ports.keys.mark_checked(image.id, image.copy.purged(datetime.now(UTC)))
     await notify(ports, image.id)
     if keeps_variants:
         return

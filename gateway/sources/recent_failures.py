@@ -1,41 +1,45 @@
-"""Remembers why a path has no picture, so that a broken `<img>` neither asks the origin nor spends the budget each time."""
+"""How long a failure is remembered, so that a broken `<img>` neither asks the origin nor spends the budget each time."""
 
-import math
 import time
-from collections.abc import Collection, Hashable
-from typing import NamedTuple
-from uuid import UUID
+from dataclasses import dataclass
+from typing import Generic, TypeVar
 
 from common.domain.cache_tags import key_digest
-from common.domain.image import Upload
 from common.domain.rendition import Failure, FailureCode
-from common.domain.source import NO_PICTURE, SourcePath
+from common.domain.source import NO_PICTURE, Source
 from common.errors import ImageNotFound, ImageProcessorError, OriginFailed, OriginRefused, TooLarge, UnsupportedMedia
 from common.ports import Ports
 from common.ports.variant_store import PURGES_KEPT
 from common.ports.work_limits import WorkLimits
-from common.runtime.cache import Cache
-from gateway.sources.unsigned_budget import Visitor
+
+Reason = TypeVar("Reason")
 
 # How long the gateway remembers that the origin has no picture at a path, unless `max_age` is less.
 MISSING_SECONDS = 60
 # How long it remembers any other failure.
 FAILURE_SECONDS = 5
-# For each cache by path. An entry takes up to 4 KiB.
-MAX_PATHS = 4096
 # How long a failure is used before the gateway checks whether another gateway has purged its path.
 UNCHECKED_SECONDS = 3.0
 
 
-class _Failure(NamedTuple):
-    """A remembered failure. It doesn't hold the exception, which would keep its traceback in memory.
+@dataclass(slots=True)
+class RecentFailure(Generic[Reason]):
+    """A failure of work that began at `since`. All times are by the monotonic clock."""
 
-    `since`, when the origin was asked, and `until` are by the monotonic clock."""
-
-    kind: type[ImageProcessorError]
-    detail: str
+    reason: Reason
     since: float
     until: float
+    checked_at: float = 0
+
+    async def still_holds(self, ports: Ports, limits: WorkLimits, owner: str, key: str, account: str) -> bool:
+        """Returns whether the failure has neither expired nor been purged. Raises Unavailable."""
+        now = time.monotonic()
+        if now < self.until and now - max(self.since, self.checked_at) >= UNCHECKED_SECONDS:
+            async with limits.reads.slot(account):
+                if now - self.since > PURGES_KEPT.total_seconds() or await was_purged(ports, owner, key, self.since):
+                    self.until = 0
+            self.checked_at = now
+        return now < self.until
 
 
 async def was_purged(ports: Ports, owner: str, key: str, since: float) -> bool:
@@ -45,88 +49,29 @@ async def was_purged(ports: Ports, owner: str, key: str, since: float) -> bool:
     return age is not None and age.total_seconds() <= time.monotonic() - since
 
 
-class RecentPurges:
-    """Tells whether a purge has cleared a remembered failure. Only requests that would get such a failure cause a query."""
-
-    def __init__(self, ports: Ports, limits: WorkLimits) -> None:
-        self._ports, self._limits = ports, limits
-        self._unpurged: Cache[tuple[str, float], bool] = Cache(MAX_PATHS, UNCHECKED_SECONDS)
-
-    async def has_any(self, owner: str, key: str, since: float, account: str) -> bool:
-        """Returns whether the owner's key may have been purged since that time, by the monotonic clock. Raises Unavailable."""
-        seconds, digest = time.monotonic() - since, key_digest(owner, key)
-        if seconds < UNCHECKED_SECONDS or self._unpurged.get((digest, since)):
-            return False
-        async with self._limits.reads.slot(account):
-            if seconds > PURGES_KEPT.total_seconds() or await was_purged(self._ports, owner, key, since):
-                return True
-        self._unpurged.put((digest, since), True)
-        return False
+def path_failure(source: Source, error: ImageProcessorError, since: float, *, is_brief: bool) -> RecentFailure[ImageProcessorError]:
+    """Returns what to remember of a path's error, as visitors get it. `is_brief`: for FAILURE_SECONDS at most."""
+    shown = _for_visitors(source, error) if isinstance(error, OriginRefused) else error
+    seconds = min(MISSING_SECONDS, source.max_age_seconds) if isinstance(shown, ImageNotFound | TooLarge) else 0
+    if not isinstance(error, ImageNotFound):
+        seconds = max(seconds, FAILURE_SECONDS)
+    return RecentFailure(unraised(shown), since, time.monotonic() + (min(seconds, FAILURE_SECONDS) if is_brief else seconds))
 
 
-class RecentFailures:
-    def __init__(self, ports: Ports, limits: WorkLimits) -> None:
-        self._purges = RecentPurges(ports, limits)
-        self._failures: Cache[SourcePath, _Failure] = Cache(MAX_PATHS, MISSING_SECONDS)
-
-    def remember(
-        self, source_path: SourcePath, error: ImageProcessorError, since: float, *, is_brief: bool = False
-    ) -> ImageProcessorError:
-        """Remembers a path's failure, and returns the error that visitors get. `is_brief`: for FAILURE_SECONDS at most."""
-        shown = _for_visitors(source_path, error) if isinstance(error, OriginRefused) else error
-        seconds = min(MISSING_SECONDS, source_path.source.max_age_seconds) if isinstance(shown, ImageNotFound | TooLarge) else 0
-        if not isinstance(error, ImageNotFound):
-            seconds = max(seconds, FAILURE_SECONDS)
-        if is_brief:
-            seconds = min(seconds, FAILURE_SECONDS)
-        self._failures.put(source_path, _Failure(type(shown), shown.detail, since, time.monotonic() + seconds))
-        return shown
-
-    async def of(self, source_path: SourcePath, account: str) -> ImageProcessorError | None:
-        """Returns the path's recent failure, unless it has none or was purged since."""
-        failure = self._failures.get(source_path)
-        if failure is None or time.monotonic() >= failure.until:
-            return None
-        if await self._purges.has_any(source_path.source.owner, source_path.key, failure.since, account):
-            self.forget(source_path)
-            return None
-        return failure.kind(failure.detail)
-
-    def forget(self, source_path: SourcePath) -> None:
-        self._failures.discard(source_path)
-
-    def forget_all(self, paths: Collection[SourcePath]) -> None:
-        """Forgets the failures of these plain paths, in any spelling and with any query."""
-        self._failures.discard_if(lambda each: each.plain in paths)
+def render_failure(source: Source, failure: Failure, since: float) -> RecentFailure[Failure]:
+    """Returns what to remember of a worker's failure: for some seconds, or for `max_age` if it ran into the time limit."""
+    seconds = max(FAILURE_SECONDS, source.max_age_seconds if failure.code is FailureCode.TIME_LIMIT else 0)
+    return RecentFailure(failure, since, time.monotonic() + seconds)
 
 
-class RenderFailures:
-    """Remembers what workers couldn't do with an image: for some seconds, or for `max_age` if it ran into the time limit."""
-
-    def __init__(self, ports: Ports, limits: WorkLimits) -> None:
-        self._purges = RecentPurges(ports, limits)
-        # Each with the times from which and until which it counts, by the monotonic clock.
-        self._failures: Cache[tuple[UUID, Hashable], tuple[Failure, float, float]] = Cache(MAX_PATHS, math.inf)
-
-    def remember(self, upload: Upload, visitor: Visitor, task: Hashable, failure: Failure, since: float) -> None:
-        seconds = max(FAILURE_SECONDS, visitor.source.max_age_seconds if failure.code is FailureCode.TIME_LIMIT else 0)
-        self._failures.put((upload.id, task), (failure, since, time.monotonic() + seconds))
-
-    async def of(self, upload: Upload, visitor: Visitor, task: Hashable) -> Failure | None:
-        """Returns the task's recent failure, unless the image was purged since."""
-        failure, since, until = self._failures.get((upload.id, task)) or (None, 0, 0)
-        if time.monotonic() < until and not await self._purges.has_any(upload.owner, upload.key or "", since, visitor.account):
-            return failure
-        self._failures.discard((upload.id, task))
-        return None
-
-    def forget(self, image_ids: Collection[UUID]) -> None:
-        self._failures.discard_if(lambda each: each[0] in image_ids)
+def unraised(error: ImageProcessorError) -> ImageProcessorError:
+    """Returns a new error of the same kind. One that was raised keeps its traceback in memory."""
+    return type(error)(error.reason if isinstance(error, OriginFailed) else error.detail)
 
 
-def _for_visitors(source_path: SourcePath, error: OriginRefused) -> ImageProcessorError:
+def _for_visitors(source: Source, error: OriginRefused) -> ImageProcessorError:
     """S3 responds 403 for a missing file, unless the reader may list the bucket."""
-    if error.kind == "403" or source_path.source.fallback is not None:
+    if error.kind == "403" or source.fallback is not None:
         return ImageNotFound(NO_PICTURE)
     if error.kind == "html":
         return UnsupportedMedia("The origin has a web page at this path, not a picture.")

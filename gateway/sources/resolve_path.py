@@ -2,7 +2,6 @@
 
 import asyncio
 import time
-from collections.abc import Collection
 from contextlib import suppress
 from urllib.parse import quote
 
@@ -14,9 +13,7 @@ from common.errors import ImageNotFound, OriginFailed
 from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
-from common.runtime.cache import Cache
-from common.runtime.coalescer import Coalescer
-from gateway.sources.recent_failures import MAX_PATHS
+from gateway.sources.records import Records, with_version
 
 # How long a path's resolution is used, or for `max_age` if that is less. One that leads to another path is only used for
 # CACHED_SECONDS, so that every gateway soon follows a link that was changed.
@@ -25,58 +22,62 @@ RESOLVED_SECONDS = 60
 TIMEOUT_SECONDS = 3.0
 
 
+async def holder_of(ports: Ports, path: SourcePath) -> Upload | None:
+    """Returns the image that has the path's key. An upload under the plain key wins over a copy by query or by spelling."""
+    upload = await ports.keys.by_key(path.source.owner, path.plain.key)
+    return await ports.keys.by_key(path.source.owner, path.key) if path.target and (upload is None or upload.copy) else upload
+
+
 class PathResolver:
-    def __init__(self, ports: Ports, limits: WorkLimits) -> None:
-        self._ports, self._limits = ports, limits
-        # For a path and a version: the folder's own path of the file, and until when that counts.
-        self._real: Cache[tuple[SourcePath, str], tuple[str, float]] = Cache(MAX_PATHS, RESOLVED_SECONDS)
-        self._resolutions = Coalescer(self._resolve)
-        self._holders = Coalescer(self._holder)
+    def __init__(self, ports: Ports, limits: WorkLimits, records: Records) -> None:
+        self._ports, self._limits, self._records = ports, limits, records
+
+    def is_unambiguous(self, asked: SourcePath, version: str) -> bool:
+        """Whether the path is known to mean only the file that it spells."""
+        if asked.source.is_folder:
+            return self._known_target(asked, version) == asked.path
+        return asked.written.replace("+", "%2B") != quote(asked.path)
 
     async def candidates(self, asked: SourcePath, version: str) -> tuple[SourcePath, ...]:
         """Returns the files that the path may mean, the likeliest first. Raises ImageNotFound if it leads into a private source."""
+        if self.is_unambiguous(asked, version):
+            return (asked,)
         if asked.source.is_folder:
             return (await self._in_folder(asked, version),)
-        if asked.written.replace("+", "%2B") != quote(asked.path):
-            return (asked,)
         # The origin may read `+` as a space, while the file's name has a plus sign.
         literal = asked._replace(written="")
-        holder = await self._holders.run(literal)
+        holder = await self._holder(literal)
         return (literal, asked) if holder and _is_owners(holder) else (asked, literal)
 
-    def forget(self, paths: Collection[SourcePath]) -> None:
-        """Makes the next request for each of these paths ask the folder. The last result stays, in case that is unavailable."""
-        for key in self._real.keys_if(lambda each: each[0].plain in paths):
-            if known := self._real.get_stale(key):
-                self._real.put(key, (known[0], 0))
-
     async def _in_folder(self, asked: SourcePath, version: str) -> SourcePath:
-        source = asked.source
-        real, until = self._real.get_stale((asked, version)) or (asked.path, 0)
-        if time.monotonic() >= until:
-            real = await self._resolutions.run((asked, version))
+        source, real = asked.source, self._known_target(asked, version) or await self._resolve(asked, version)
         if real == asked.path:
             return asked
-        holder = await self._holders.run(asked)
+        holder = await self._holder(asked)
         if source.hides(real) and (holder is None or holder.is_copy):
             raise ImageNotFound(NO_PICTURE)
         return asked if (holder and _is_owners(holder)) or not _is_usable(real, source.key_prefix) else SourcePath(source, real)
 
-    async def _resolve(self, key: tuple[SourcePath, str]) -> str:
+    def _known_target(self, asked: SourcePath, version: str) -> str:
+        record = self._records.path(asked)
+        is_known = time.monotonic() < record.target_until and (not version or hash(version) in record.target_versions)
+        return record.target if is_known else ""
+
+    async def _resolve(self, asked: SourcePath, version: str) -> str:
         """While the folder is unavailable, the last result stays."""
-        source, path = key[0].source, key[0].path
-        real, _ = self._real.get_stale(key) or (path, 0)
-        seconds = RESOLVED_SECONDS
+        real, seconds = self._records.path(asked).target or asked.path, RESOLVED_SECONDS
         with suppress(OriginFailed, TimeoutError):
             async with asyncio.timeout(TIMEOUT_SECONDS):
-                real = await self._ports.origins[source.name].resolve(path)
-            seconds = RESOLVED_SECONDS if real == path else CACHED_SECONDS
-        self._real.put(key, (real, time.monotonic() + min(seconds, source.max_age_seconds)))
+                real = await self._ports.origins[asked.source.name].resolve(asked.path)
+            seconds = RESOLVED_SECONDS if real == asked.path else CACHED_SECONDS
+        with self._records.changing_path(asked) as record:
+            record.target, record.target_until = real, time.monotonic() + min(seconds, asked.source.max_age_seconds)
+            record.target_versions = with_version(record.target_versions, version)
         return real
 
-    async def _holder(self, source_path: SourcePath) -> Upload | None:
+    async def _holder(self, path: SourcePath) -> Upload | None:
         async with self._limits.reads.slot(VISITORS):
-            return await self._ports.keys.by_key(source_path.source.owner, source_path.key)
+            return await self._ports.keys.by_key(path.source.owner, path.key)
 
 
 def _is_owners(holder: Upload) -> bool:

@@ -42,6 +42,11 @@ class Visitor:
         return Account(owner, is_linked=True, is_unsigned=not self.is_signed)
 
 
+def fetch_account(owner: str) -> str:
+    """Returns the account that the limits charge for an owner's fetches. Anybody can cause one, so links don't share it."""
+    return f"fetches for {owner}"
+
+
 @asynccontextmanager
 async def spending_on_fetch(ports: Ports, visitor: Visitor) -> AsyncIterator[None]:
     """Wraps a request to the origin. If the block raises an error, it counts only as a missing path. Raises RateLimited."""

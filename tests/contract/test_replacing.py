@@ -13,9 +13,8 @@ from common.adapters.sql.job_states import completing, failing
 from common.adapters.sql.tables import EVENTS
 from common.domain.change import Change
 from common.domain.ids import uuid7
-from common.domain.image import IdempotencyKey, Image, OriginCopy, Priority, Usage
+from common.domain.image import HIDDEN_VALIDATOR, IdempotencyKey, Image, OriginCopy, Priority, Usage
 from common.domain.rendition import AskedBy, ImageStatus
-from common.domain.sentinels import HIDDEN_VALIDATOR
 from common.errors import KeyTaken, QuotaExceeded
 from common.ports.catalog import ListFilter
 from tests.contract.keyed_images import (
@@ -54,7 +53,7 @@ async def test_by_key_finds_the_owners_image_with_all_of_its_upload(images):
 
 async def test_mark_checked_keeps_the_version_and_leaves_uploads_alone(images):
     copy, upload = await add(images, "a", copy=COPY), await add(images, "a", owner="bob")
-    later = OriginCopy(validator="", checked_at=COPY.checked_at + HOUR)
+    later = OriginCopy(validator="", checked_at=COPY.checked_at + HOUR).purged(COPY.checked_at + 2 * HOUR)
     for each in (copy, upload):
         await images.mark_checked(each.id, later)
     found = await images.get(copy.id)

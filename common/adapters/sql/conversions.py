@@ -12,6 +12,7 @@ from common.domain.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy, Priori
 from common.domain.job import AttemptError, Job
 from common.domain.labels import compact
 from common.domain.rendition import AskedBy, ImageStatus, Result
+from common.domain.sentinels import read_copy, stored_check_time
 from common.formats import Format
 
 # Releases up to 0.20.0 append this to the processing of a job with an SVG or an ICO, and store an SVG under this type.
@@ -43,7 +44,7 @@ def new_row(job: Job) -> dict[str, Any]:
 
 
 def copy_columns(copy: OriginCopy | None) -> dict[str, Any]:
-    return {"copy_validator": copy and copy.validator, "copy_checked_at": copy and copy.checked_at}
+    return {"copy_validator": copy and copy.validator, "copy_checked_at": copy and stored_check_time(copy)}
 
 
 def label_columns(upload: Upload) -> dict[str, str | None]:
@@ -89,7 +90,7 @@ def to_upload(row: Row) -> Upload:
         tags=tuple(json.loads(row["tags"])) if row["tags"] else (),
         metadata=json.loads(row["metadata_json"]) if row["metadata_json"] else {},
         focus=_to_point(row["focus"]) if row["focus"] else None,
-        copy=OriginCopy(validator=row["copy_validator"], checked_at=row["copy_checked_at"]) if row["copy_checked_at"] else None,
+        copy=read_copy(row["copy_validator"], row["copy_checked_at"]) if row["copy_checked_at"] else None,
         **{name: row[name] for name in _OF_UPLOAD},
     )
 

@@ -21,9 +21,8 @@ from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.tables import IMAGES, IN_TRASH, LINKED_COPIES
 from common.adapters.sql.trash_and_versions import HAS_FORMER_KEY
 from common.domain import image_keys
-from common.domain.image import Image, OriginCopy, Upload
+from common.domain.image import HIDDEN_VALIDATOR, Image, OriginCopy, Upload
 from common.domain.rendition import AskedBy, ImageStatus
-from common.domain.sentinels import HIDDEN_VALIDATOR
 from common.ports.job_store import EndedJob
 
 _C = IMAGES.c

@@ -8,8 +8,7 @@ import pytest
 from common.adapters.keycloak import KeycloakTokenVerifier
 from common.domain.principal import VISITORS
 from common.errors import Unauthorized
-from gateway.sources import fetch_copy
-from gateway.sources.unsigned_budget import Visitor, visitors_of
+from gateway.sources.unsigned_budget import Visitor, fetch_account, visitors_of
 from gateway.tickets.check_ticket import holders_of, own_account
 from tests.support.token_table import CLIENT, ISSUER, KEYS, NOW, FixedKeys, with_claims
 
@@ -47,7 +46,7 @@ INTERNAL = [
     Visitor(SimpleNamespace(owner="shop"), is_signed=False).account,
     holders_of("shop"),
     own_account(SimpleNamespace(id=uuid4())),
-    fetch_copy._account_of(SimpleNamespace(source=SimpleNamespace(owner="shop"))),
+    fetch_account("shop"),
 ]
 
 

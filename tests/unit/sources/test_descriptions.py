@@ -10,6 +10,7 @@ from PIL import Image
 from structlog.testing import capture_logs
 
 from common.adapters.rate_limiter import WindowRateLimiter
+from gateway.state import Gateway
 from tests.support.gateway import ALICE, slug
 from tests.support.pdf_sources import office
 from tests.support.pictures import exif_block
@@ -52,7 +53,6 @@ async def test_fm_json_has_the_originals_facts_and_follows_the_focus_but_no_labe
         assert not {"content-disposition", "last-modified"} & set(before.headers)
         change = {"focus": [0.25, 0.5], "tags": ["private"], "metadata": {"by": "somebody"}}
         assert (await world.http.patch(f"/api/v1/images/{image['id']}", json=change, headers=ALICE)).status_code == 200
-        world.app.state.gateway.sources._images._uploads.discard_if(lambda _: True)
         assert await described(world, JSON, headers={"If-None-Match": before.headers["ETag"]}) == expected | {"focus": [0.25, 0.5]}
 
 
@@ -63,7 +63,7 @@ async def test_the_placeholder_is_one_new_size_and_is_found_in_the_store():
         first = await described(world, JSON)
         assert (await world.http.get(f"{CAT}?w=10")).status_code == 429
         await flush(world)
-        world.app.state.gateway.sources._variants._memory.discard_if(lambda _: True)
+        world.app.state.gateway = Gateway(world.settings, world.ports)
         assert await described(world, f"{JSON}&w=20") == first
         assert await described(world, INFO)
 

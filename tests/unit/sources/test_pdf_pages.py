@@ -77,7 +77,7 @@ async def test_a_url_gets_steps_and_bounds_for_the_size_of_its_page():
 async def test_a_visitor_waits_for_a_later_page_only_as_long_as_for_a_variant(monkeypatch):
     async with with_pages() as world:
         await shown(world, MANUAL)
-        monkeypatch.setattr("gateway.sources.measure_pdf_page.LONGEST_WAIT_SECONDS", 0)
+        monkeypatch.setattr("gateway.sources.file_facts.LONGEST_WAIT_SECONDS", 0)
         world.ports.renders.call = lambda _: asyncio.Event().wait()
 
         assert slug(await world.http.get(f"{MANUAL}?page=2")) == (503, "unavailable")

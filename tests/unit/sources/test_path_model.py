@@ -1,0 +1,194 @@
+"""A path's life in any order of steps, on two gateways, beside a model of the states in gateway/sources/records.py.
+
+Each request must show what the model says, and ask the origin exactly when the model does. Races have tests of their own.
+"""
+
+import random
+import time
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from functools import reduce
+from types import SimpleNamespace
+
+import pytest
+
+from common.domain.source import Source, SourcePath
+from gateway.sources import fetch_copy, find_image, recent_failures, records
+from gateway.state import Gateway
+from tests.support.gateway import ALICE
+from tests.support.pictures import photo_jpeg
+from tests.support.polling import eventually
+from tests.support.sources import CAT, NEW, OLD, made, shop
+
+KEY, UPLOADED = "shop/cat.jpg", photo_jpeg(40, 30)
+MAX_AGE, MISSING_SECONDS, FAILURE_SECONDS, PAUSE_SECONDS = 102, 60, 5, 10
+# Longer than a gateway caches an image, and no multiple of it meets one of the times above.
+STEP_SECONDS = 3.7
+
+
+@dataclass
+class Memory:
+    """What one gateway remembers. `failure`: a status, and when it ends."""
+
+    failure: tuple[int, float] = (0, 0)
+    paused_until: float = 0
+    paused_after: float | None = None
+    versions: set[str] = field(default_factory=set)
+
+
+@dataclass
+class Model:
+    """`file`: what the origin has. `content`: what the image with the path's key has."""
+
+    state: str = "unknown"
+    content: bytes | None = None
+    file: bytes | None = OLD
+    is_failing: bool = False
+    is_pinned: bool = False
+    now: float = 0
+    checked_at: float = 0
+    purged_at: float | None = None
+    asked: int = 0
+    gateways: list[Memory] = field(default_factory=lambda: [Memory(), Memory()])
+
+    @property
+    def open_purge(self):
+        return self.purged_at if self.state == "purged" else None
+
+    def request(self, memory, version):
+        is_new = bool(version) and version not in memory.versions
+        if self.state == "uploaded":
+            return self.content
+        if self.state in ("copied", "purged"):
+            is_due = self.state == "purged" or is_new or self.now >= self.checked_at + MAX_AGE
+            if not is_due or (self.now < memory.paused_until and memory.paused_after == self.open_purge):
+                return self.content
+        elif self.now < memory.failure[1] and (memory.failure[0] == 502 or not is_new):
+            return memory.failure[0]
+        return self._ask_origin(memory, version)
+
+    def _ask_origin(self, memory, version):
+        self.asked += 1
+        is_shown = self.state in ("copied", "purged")
+        if self.is_failing and is_shown:
+            memory.paused_until, memory.paused_after = self.now + PAUSE_SECONDS, self.open_purge
+            return self.content
+        if self.is_failing:
+            memory.failure = 502, self.now + FAILURE_SECONDS
+            return 502
+        memory.versions.add(version)
+        if self.file is None:
+            self.state, memory.failure = "hidden" if self.is_pinned else "unknown", (404, self.now + MISSING_SECONDS)
+            return 404
+        if not is_shown:
+            memory.failure = 0, 0
+        self.state, self.content, self.checked_at = "copied", self.file, self.now
+        return self.content
+
+    def purge(self, own):
+        own.versions, own.paused_until = set(), 0
+        for memory in self.gateways:
+            memory.failure = 0, 0
+        self.state, self.purged_at = "purged" if self.state == "copied" else self.state, self.now
+
+
+class Life:
+    """Takes each step in the service and in the model."""
+
+    def __init__(self, world, choose):
+        self.world, self.choose, self.model = world, choose, Model()
+        self.gateways = [world.app.state.gateway, Gateway(world.settings, world.ports)]
+
+    def any_gateway(self):
+        number = self.choose((0, 1))
+        self.world.app.state.gateway = self.gateways[number]
+        return self.model.gateways[number]
+
+    async def holder(self):
+        return await self.world.ports.keys.by_key("alice", KEY)
+
+    async def purge_age(self, _):
+        return None if self.model.purged_at is None else timedelta(seconds=self.model.now - self.model.purged_at)
+
+    async def wait(self, seconds=10 * STEP_SECONDS):
+        self.model.now += seconds
+
+    async def request(self):
+        memory, version = self.any_gateway(), self.choose(("", "", "1", "2"))
+        for _ in range(2):
+            expected = self.model.request(memory, version)
+            response = await self.world.http.get(f"{CAT}?w=32&v={version}")
+            assert response.text == made(expected, "resize:32") if response.is_success else response.status_code == expected
+            assert len(self.world.origin.opened) == self.model.asked
+
+    async def change_file(self):
+        self.model.file = self.choose((OLD, NEW, None))
+        self.world.origin.files = {"cat.jpg": self.model.file} if self.model.file else {}
+
+    async def switch_origin(self):
+        self.world.origin.failing = self.model.is_failing = self.choose((True, False, False))
+
+    async def purge(self):
+        self.model.purge(self.any_gateway())
+        assert (await self.world.http.post("/api/v1/purges", json={"key": KEY}, headers=ALICE)).is_success
+
+    async def pin(self):
+        if self.model.state == "copied":
+            address = f"/api/v1/images/{(await self.holder()).id}"
+            assert (await self.world.http.patch(address, json={"tags": ["cat"]}, headers=ALICE)).is_success
+            self.model.is_pinned = True
+
+    async def upload_or_delete(self):
+        if self.model.state != "uploaded" and self.choose((True, False, False)):
+            image_id = await self.world.uploaded(content=UPLOADED, key=KEY, processing="none")
+
+            async def has_the_key():
+                return (await self.holder()).id == image_id
+
+            await eventually(has_the_key, "the upload's key")
+            self.model.state, self.model.content = "uploaded", UPLOADED
+        elif holder := await self.holder():
+            assert (await self.world.http.delete(f"/api/v1/images/{holder.id}", headers=ALICE)).is_success
+            self.model.state, self.model.is_pinned = "unknown", False
+
+
+@pytest.mark.parametrize("seed", range(4))
+async def test_a_path_behaves_as_its_states_say(seed, monkeypatch):
+    choose, began = random.Random(seed).choice, time.time()
+    async with shop(max_age=MAX_AGE) as world:
+        life = Life(world, choose)
+        clock = SimpleNamespace(monotonic=lambda: life.model.now, time=lambda: began + life.model.now)
+        for module in (fetch_copy, find_image, recent_failures, records):
+            monkeypatch.setattr(module, "time", clock)
+        monkeypatch.setattr(fetch_copy, "datetime", SimpleNamespace(now=lambda zone: datetime.fromtimestamp(clock.time(), zone)))
+        monkeypatch.setattr(find_image, "REVALIDATION_SECONDS", 60)
+        monkeypatch.setattr(world.ports.variants, "purge_age", life.purge_age)
+        steps = [*[life.request] * 8, life.wait, life.change_file, life.switch_origin, life.purge, life.pin, life.upload_or_delete]
+        for _ in range(250):
+            await life.wait(STEP_SECONDS)
+            await choose(steps)()
+        for gateway in life.gateways:
+            await gateway.sources.flush()
+
+
+async def test_missing_paths_evict_no_image_and_versions_outlast_it(world, monkeypatch):
+    monkeypatch.setattr(records, "MAX_IMAGES", 2)
+    monkeypatch.setattr(records, "OTHER_BYTES", 20 * records.RECORD_BYTES)
+    known, source = records.Records(world.ports), Source(name="shop", owner="alice", key_prefix="shop/")
+    upload = await world.ports.images.get(await world.uploaded())
+    paths = [SourcePath(source, str(number)) for number in range(100)]
+
+    def note(path, versions):
+        with known.changing_path(path) as record:
+            record.versions = reduce(records.with_version, versions, record.versions)
+
+    known.set_image(paths[0], upload)
+    note(paths[0], map(str, range(1000)))
+    for path in paths[3:]:
+        note(path, "1")
+    assert (known.path(paths[0]).fresh_image.id, known.path(paths[3]).is_new("1")) == (upload.id, True)
+
+    for path in paths[1:3]:
+        known.set_image(path, upload)
+    first = known.path(paths[0])
+    assert (first.fresh_image, first.is_new("999"), first.is_new("0")) == (None, False, True)
