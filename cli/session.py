@@ -24,7 +24,7 @@ async def logged_in(settings: Settings, url: str | None, login: Login, stop: asy
             yield client
 
 
-def exit_unless_well(*, is_done: bool, failed: int) -> None:
+def exit_if_incomplete(*, is_done: bool, failed: int) -> None:
     """Raises typer.Exit if the command was stopped, or if files have failed."""
     if not is_done:
         typer.echo("Stopped. Run the same command again to go on.", err=True)

@@ -13,7 +13,7 @@ from cli.importing.report import open_report
 from cli.importing.store_files import ImportOptions, Storing
 from cli.messages import RequestFailed, WrongUsage
 from cli.running import finishes
-from cli.session import EXIT_STOPPED, check_steps, exit_unless_well, logged_in
+from cli.session import EXIT_STOPPED, check_steps, exit_if_incomplete, logged_in
 from common.config.settings import Settings
 from common.domain.link import asks_for_auto, parse_linked
 from common.errors import InvalidProcessing
@@ -42,7 +42,7 @@ async def run_import(
                     is_done = await finishes(Storing(client, owner, source, options, Path(scratch)).run(report), stop)
                 except* (ImageProcessorError, OSError) as group:
                     raise RequestFailed(f"{group.exceptions[0]} Then run the same command again to go on.") from None
-    exit_unless_well(is_done=is_done, failed=report.counts["failed"])
+    exit_if_incomplete(is_done=is_done, failed=report.counts["failed"])
 
 
 async def _count(source: ImportSource, stop: asyncio.Event) -> int:

@@ -7,7 +7,7 @@ from cli.api_client import Login
 from cli.messages import WrongUsage
 from cli.push.report import PushReport
 from cli.push.send_files import PushOptions, push
-from cli.session import check_steps, exit_unless_well, logged_in
+from cli.session import check_steps, exit_if_incomplete, logged_in
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
 from common.domain.labels import checked_tags
@@ -52,4 +52,4 @@ async def run_push(
             is_done = await push(client, options, report, stop)
         finally:
             report.summarize()
-    exit_unless_well(is_done=is_done, failed=report.failed)
+    exit_if_incomplete(is_done=is_done, failed=report.failed)

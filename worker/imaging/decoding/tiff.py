@@ -177,12 +177,8 @@ def _from_32_bits(picture: Image.Image) -> Image.Image:
     gray = Image.new("L", picture.size)
     for top in range(0, picture.height, _ROWS_AT_ONCE):
         rows = picture.crop((0, top, picture.width, min(top + _ROWS_AT_ONCE, picture.height)))
-        shades = (
-            np.frombuffer(rows.tobytes(), np.float32)
-            if picture.mode == "F"
-            else np.frombuffer(rows.tobytes(), np.uint32) / 0xFFFFFFFF
-        )
-        levels = shades * 255 + 0.5
+        samples = np.frombuffer(rows.tobytes(), np.float32 if picture.mode == "F" else np.uint32)
+        levels = (samples if picture.mode == "F" else samples / 0xFFFFFFFF) * 255 + 0.5
         if not 0 <= levels.min() <= levels.max() < 256:
             raise UnsupportedMedia("A TIFF with levels outside 0 to 1 is not supported. Save it with 8 or 16 bits a sample.")
         gray.paste(Image.frombytes("L", rows.size, levels.astype(np.uint8).tobytes()), (0, top))
