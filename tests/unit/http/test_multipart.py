@@ -108,7 +108,7 @@ async def test_the_content_type(content_type: str, error: type[Exception]) -> No
 
 
 async def test_a_quoted_boundary_and_capitals() -> None:
-    await receive(image(), END, content_type=f'Multipart/ReceivedForm-Data; charset=utf-8; BOUNDARY="{BOUNDARY.decode()}"')
+    await receive(image(), END, content_type=f'Multipart/Form-Data; charset=utf-8; BOUNDARY="{BOUNDARY.decode()}"')
 
 
 @pytest.mark.parametrize(
