@@ -20,6 +20,7 @@ from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS, Renderer
 from common.runtime.http_server import listen, serve
 from common.usecases.check_dependencies import Dependencies
+from common.usecases.fetch_file import MarkFiles
 from common.usecases.finish_deletion import finish_due_deletions
 from common.usecases.guard_database import sleep_or_stop, wait_for_database
 from worker.consume import consume
@@ -27,7 +28,6 @@ from worker.jobs.claim_job import JobSlots
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, notice_lost_messages
 from worker.jobs.process_job import ProcessPolicy, process_job
 from worker.pool.renderer import RENDER, RENDER_WITH_CREDIT, RenderPool
-from worker.renders.fetch_file import MarkFiles
 from worker.renders.serve_call import RequestRenderer
 from worker.selftest import check_rendering
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores

@@ -19,7 +19,7 @@ from common.ports import Ports
 from common.ports.render_calls import MeasureReply, MeasureRequest, RenderReply, RenderRequest
 from common.ports.renderer import FACE_MODELS
 from common.ports.work_limits import WorkLimits
-from common.usecases.find_watermark import mark_is_gone
+from common.usecases.fetch_file import mark_is_gone
 from gateway.images.add_rendition import RenditionPolicy, expected_bytes_of
 from gateway.images.check_watermarks import check_marks, sizes_of
 from gateway.images.copy_files import keep_original, located_original

@@ -9,7 +9,7 @@ from common.domain.processing import Processing
 from common.errors import FileLost, InvalidProcessing
 from common.formats import Format
 from common.ports import Ports
-from common.usecases.find_watermark import find_mark
+from common.usecases.fetch_file import find_mark
 from gateway.images.copy_files import LOST, keep_original
 
 

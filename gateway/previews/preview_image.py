@@ -17,7 +17,7 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import Client, WorkLimits
 from common.runtime.coalescer import Coalescer
-from common.usecases.find_watermark import find_mark
+from common.usecases.fetch_file import find_mark
 from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import Render, WorkerCall, render_on_worker

@@ -16,6 +16,7 @@ from common.ports import Ports
 from common.ports.render_calls import MEASURE_SECONDS
 from common.ports.work_limits import WorkLimits
 from common.runtime.coalescer import Coalescer
+from common.usecases.fetch_file import fetch_file, temporary_paths
 from gateway.client_wait import LONGEST_WAIT_SECONDS
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.call_worker import WorkerCall, measure_on_worker
@@ -25,7 +26,6 @@ from gateway.links.auto_format import is_photo
 from gateway.sources.recent_failures import render_failure
 from gateway.sources.records import Records
 from gateway.sources.unsigned_budget import Visitor, fetch_account, spend_on_variant
-from worker.renders.fetch_file import fetch_file, temporary_paths
 
 # In HEIC and AVIF, a rotation is part of the picture, and imgproxy always applies it.
 _TURNED_BY_EXIF = (Format.JPEG, Format.PNG, Format.WEBP, Format.TIFF)

@@ -11,7 +11,7 @@ from common.domain.source import SourcePath
 from common.errors import ImageNotFound, InvalidParameter, OriginRefused, TooLarge, UnsupportedMedia
 from common.ports import Ports
 from common.ports.work_limits import Client, WorkLimits
-from common.usecases.find_watermark import find_mark
+from common.usecases.fetch_file import find_mark
 from gateway.sources.find_image import PathImages
 from gateway.sources.pdf_policy import NO_PDF, check_shown
 from gateway.sources.recent_failures import was_purged

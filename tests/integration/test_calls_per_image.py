@@ -31,6 +31,7 @@ from common.config.settings import Settings, load
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.principal import Principal
+from common.usecases.fetch_file import MarkFiles
 from common.wiring import open_ports
 from gateway.app import create_app
 from tests.support import wire
@@ -45,7 +46,6 @@ from worker.consume import consume
 from worker.jobs.claim_job import JobSlots
 from worker.jobs.process_job import ProcessPolicy, process_job
 from worker.pool.renderer import RenderPool
-from worker.renders.fetch_file import MarkFiles
 from worker.renders.serve_call import RequestRenderer
 
 pytestmark = pytest.mark.slow

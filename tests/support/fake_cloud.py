@@ -16,6 +16,7 @@ from PIL import Image
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.job import RetryPolicy
 from common.domain.message import decode
+from common.usecases.fetch_file import MarkFiles
 from common.wiring.sources import open_budgets
 from gateway.cloudinary import upload_picture
 from tests.support.fakes import FakeRenderer
@@ -26,7 +27,6 @@ from worker.imaging.pdf.pages import measure_page
 from worker.imaging.rendering import Files, render
 from worker.jobs.claim_job import JobSlots
 from worker.jobs.process_job import ProcessPolicy, process_job
-from worker.renders.fetch_file import MarkFiles
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

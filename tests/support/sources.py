@@ -14,13 +14,13 @@ from common.domain.link import signature_of
 from common.domain.message import decode
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
+from common.usecases.fetch_file import MarkFiles
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE, running
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import photo_jpeg
 from worker.jobs.claim_job import JobSlots
 from worker.jobs.process_job import ProcessPolicy, process_job
-from worker.renders.fetch_file import MarkFiles
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

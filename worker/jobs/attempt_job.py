@@ -21,9 +21,8 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.renderer import Renderer, ResultBuffer
 from common.usecases.announce import announce, announce_images
-from common.usecases.find_watermark import find_mark, mark_is_gone
+from common.usecases.fetch_file import MarkFiles, fetch_file, find_mark, full_disk_is_an_outage, mark_is_gone, temporary_paths
 from worker.jobs.end_attempt import record_final
-from worker.renders.fetch_file import MarkFiles, fetch_file, full_disk_is_an_outage, temporary_paths
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import parse_cached
 

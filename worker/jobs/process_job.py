@@ -31,6 +31,7 @@ from common.observability.tracing import span
 from common.ports import Ports
 from common.ports.renderer import FACE_MODELS, Renderer
 from common.usecases.announce import announce
+from common.usecases.fetch_file import MarkFiles
 from common.usecases.publish_job import publish
 from worker.jobs.attempt_job import SourceFiles, attempt_job
 from worker.jobs.claim_job import JobSlots
@@ -42,7 +43,6 @@ from worker.jobs.end_attempt import (
     retry_after_outage,
     retry_or_fail,
 )
-from worker.renders.fetch_file import MarkFiles
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,7 +15,7 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.render_calls import MEASURE_SECONDS, AnyReply, AnyRequest, MeasureRequest, RenderedPicture
 from common.ports.renderer import Measured, Renderer, ResultBuffer
-from worker.renders.fetch_file import MarkFiles, NewPath, fetch_file, full_disk_is_an_outage, temporary_paths
+from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, full_disk_is_an_outage, temporary_paths
 from worker.renders.render_slots import RenderSlots
 
 # Most pictures have one of a few processings.

@@ -16,13 +16,13 @@ from common.domain.cloudinary import API_PREFIX
 from common.domain.ids import uuid7
 from common.domain.processing import DEFAULT
 from common.resources import WEBHOOKS
+from common.usecases.fetch_file import MarkFiles
 from gateway.app import create_app
 from gateway.problems import METHODS
 from gateway.tickets.routes.direct_uploads import UPLOADS
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ADMIN, ALICE, BOB, RESULT, World, running, slug
 from tests.support.operations import OPEN, guarded
-from worker.renders.fetch_file import MarkFiles
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

@@ -12,11 +12,11 @@ from cli.check_urls.access_log import requests_in
 from cli.check_urls.recognise import recognised
 from cli.check_urls.verdicts import Judge
 from common.adapters.rate_limiter import WindowRateLimiter
+from common.usecases.fetch_file import MarkFiles
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import running
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import jpeg, png
-from worker.renders.fetch_file import MarkFiles
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

@@ -10,14 +10,14 @@ from cli.renditions.add_to_all import add_to_all
 from common.domain.processing import parse
 from common.errors import PictureRefused, RenderInterrupted
 from common.ports.blob_store import Bucket
+from common.usecases import fetch_file
+from common.usecases.fetch_file import MarkFiles
 from image_processor_client import LinkSigner, watermark
 from tests.support.builders import job
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, running, slug, unavailable
 from tests.support.world import World
 from worker.jobs.attempt_job import SourceFiles
-from worker.renders import fetch_file
-from worker.renders.fetch_file import MarkFiles
 
 
 async def of_bob(world):

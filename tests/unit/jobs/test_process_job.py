@@ -226,7 +226,7 @@ async def test_small_files_need_no_temporary_folder(world: World, monkeypatch: p
 
 
 async def test_results_that_cannot_be_stored_do_not_pile_up_on_the_disk(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("worker.renders.fetch_file.IN_MEMORY_BYTES", 0)
+    monkeypatch.setattr("common.usecases.fetch_file.IN_MEMORY_BYTES", 0)
     image = await submitted_several(world)
     files = []
 

@@ -1,4 +1,4 @@
-"""Fetch an image's file from the store, and check that it is unchanged."""
+"""Fetch the file of an image or a watermark from the store, and check that it is unchanged."""
 
 import asyncio
 import hashlib
@@ -10,12 +10,11 @@ from pathlib import Path
 from uuid import UUID, uuid4
 from weakref import WeakValueDictionary
 
-from common.domain.image import RawObject
+from common.domain.image import RawObject, Upload
 from common.domain.rendition import FailureCode
-from common.errors import DISK_FULL, BlobNotFound, Full, RenderInterrupted
+from common.errors import DISK_FULL, BlobNotFound, Full, PictureRefused, RenderInterrupted
 from common.ports import Ports
 from common.ports.blob_store import IN_MEMORY_BYTES, Bucket
-from common.usecases.find_watermark import mark_is_gone
 
 # A worker keeps this many files of marks in its memory, and this many bytes. The latest one stays whatever its size.
 MAX_CACHED_MARKS = 1000
@@ -105,3 +104,15 @@ async def _fetch_mark(ports: Ports, mark: RawObject, new_path: NewPath) -> Path 
     except RenderInterrupted as error:
         detail = f"The object store gives back other bytes than were uploaded for the watermark {mark.key}. Upload it again."
         raise RenderInterrupted(error.failure_code, detail, UUID(mark.key)) from None
+
+
+def mark_is_gone(mark_id: UUID) -> PictureRefused:
+    """Returns the error for a watermark that no longer exists."""
+    detail = f"The watermark {mark_id} is gone. Upload the mark again, and ask for this picture with the mark's new id."
+    return PictureRefused(FailureCode.SOURCE_MISSING, detail, mark_id)
+
+
+async def find_mark(ports: Ports, owner: str | None, mark_id: UUID) -> Upload | None:
+    """Returns one of the owner's images. With None, any owner will do."""
+    job = await ports.images.job(mark_id)
+    return job.upload if job is not None and job.is_first and owner in (None, job.owner) else None
