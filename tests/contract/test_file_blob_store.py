@@ -108,14 +108,14 @@ async def test_a_key_that_leaves_its_bucket_is_refused(root: Path, source: Path,
 KILLED_HALF_WAY = """
 import asyncio, os, signal, sys
 from pathlib import Path
-from common.adapters import files
+from common.adapters.files.store import FileBlobStore
 from common.ports.blob_store import Bucket
 
 def killed(*_):
     os.kill(os.getpid(), signal.SIGKILL)
 
-files.os.fsync = killed
-asyncio.run(files.FileBlobStore(Path(sys.argv[1])).put(Bucket.RAW, "key", Path(sys.argv[2]), "image/png"))
+os.fsync = killed
+asyncio.run(FileBlobStore(Path(sys.argv[1])).put(Bucket.RAW, "key", Path(sys.argv[2]), "image/png"))
 """
 
 
