@@ -16,8 +16,9 @@ from uuid import UUID
 import typer
 from typer.core import TyperGroup
 
-from cli import client_commands, copying, face_models, legacy_commands, webhooks
+from cli import client_commands, face_models, legacy_commands, webhooks
 from cli.client_commands import OUT, PROCESSING
+from cli.copying import command as copying
 from cli.failed import command
 from cli.installation import DATA, configure_logging, quiet_settings, settings_for, signing_settings
 from cli.keys import command as keys
