@@ -15,7 +15,6 @@ import uvloop
 
 from cli.installation import configure_logging
 from cli.messages import FORESEEN
-from common.observability.log_output import log_loop_error
 from common.observability.tracing import exporting
 
 if TYPE_CHECKING:
@@ -63,6 +62,8 @@ def _remove_dead(parent: Path) -> None:
 
 def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awaitable[None]]) -> None:
     """Runs a program to its end. SIGTERM and SIGINT set the event that it gets. `name` is the service's name in traces."""
+    from common.observability.log_output import log_loop_error  # here, because the help needs no library for logs
+
     configure_logging(settings.log_level, settings.log_format)
     gc.freeze()  # what the imports made stays anyway, and searching it for garbage stops everything else
 
