@@ -609,7 +609,7 @@ READ_ONLY = {
 APART = {"jobs.renew", "dispatch.make_all_due", "dispatch.make_waiting_due", "blobs.allow_uploads_from"}
 # If this is lost, the origin is only asked once more.
 APART |= {"keys.mark_checked", "keys.discard_copy"}
-# A first request by path is swept in test_gateway_new_copies.py.
+# A first request by path is swept in test_new_copies.py.
 APART |= {"images.add_copy"}
 # If this is lost, the caller gets no link.
 APART |= {"keys.mark_linked"}
