@@ -8,7 +8,9 @@ import logging
 import os
 import socket
 import sys
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
+from functools import cache
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import hypothesis
@@ -34,9 +36,36 @@ def pytest_configure() -> None:
     os.environ.update(dict.fromkeys(("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "BOTO_CONFIG"), os.devnull))
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Imports make many objects and little garbage, so the garbage collector rests meanwhile."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """A run without the slow tests doesn't import the modules that have no others."""
+    if config.getoption("markexpr") == "not slow" and collection_path.match("test_*.py"):
+        return b"\npytestmark = pytest.mark.slow\n" in collection_path.read_bytes() or None
+    return None
+
+
 def pytest_collection_finish() -> None:
     """Garbage collections pass over what the imports made. That takes a tenth off the time of the unit tests."""
     gc.freeze()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def shared_routes() -> Iterator[None]:
+    """All gateways in this process share their routes, which have no state and take a quarter of a second to build."""
+    from gateway import app
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(app, "ROUTERS", tuple(map(cache, app.ROUTERS)))
+        yield
 
 
 def configure_for_now(level: str, *_: object) -> None:

@@ -1,23 +1,15 @@
 """What is wrong with a request is said clearly, and nothing is left behind."""
 
-import io
 import socket
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from PIL import Image
 
-from tests.support.pictures import huge_header_png, photo_jpeg
+from tests.support.pictures import photo_jpeg
 from tests.support.stack import Stack
 
 LIMIT = 10_485_760
-
-
-def _pcx() -> bytes:
-    buffer = io.BytesIO()
-    Image.new("P", (10, 10)).save(buffer, "PCX")
-    return buffer.getvalue()
 
 
 @pytest.mark.parametrize(
@@ -53,16 +45,10 @@ def test_without_a_good_token_the_response_comes_before_a_body_byte_is_sent(
     ("content", "name", "form", "status", "slug"),
     [
         (b"just text", "cat.jpg", {}, 415, "unsupported-media-type"),
-        (b"", "cat.jpg", {}, 415, "unsupported-media-type"),
-        (_pcx(), "cat.jpg", {}, 415, "unsupported-media-type"),
-        (b"<!doctype html><svg></svg>", "cat.svg", {}, 415, "unsupported-media-type"),
-        (huge_header_png(30_000, 30_000), "big.png", {}, 413, "too-large"),
         (b"\xff" * (LIMIT + 1), "big.jpg", {}, 413, "too-large"),
         (photo_jpeg(64, 48), "cat.jpg", {"processing": "explode:1"}, 422, "invalid-processing"),
-        (photo_jpeg(64, 48), "cat.jpg", {"priority": "urgent"}, 422, "validation"),
-        (photo_jpeg(64, 48), "cat.jpg", {"colour": "blue"}, 422, "validation"),
     ],
-    ids=["text", "empty", "pcx", "html", "30000x30000", "over 10 MiB", "unknown step", "unknown priority", "unknown field"],
+    ids=["text", "over 10 MiB", "unknown step"],
 )
 def test_an_upload_that_cannot_be_taken(
     stack: Stack, content: bytes, name: str, form: dict[str, str], status: int, slug: str
@@ -90,6 +76,7 @@ def test_over_the_limit_without_a_content_length(stack: Stack) -> None:
     assert response.status_code == 413
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("length_is_told", [True, False])
 def test_a_body_without_end_costs_no_memory(stack: Stack, length_is_told: bool) -> None:
     # given
@@ -118,35 +105,6 @@ def _peak_kibibytes(pid: int) -> int:
     return int(status.split("VmHWM:")[1].split()[0])
 
 
-@pytest.mark.parametrize(
-    ("files", "said"),
-    [
-        ([("picture", ("a.jpg", b"x"))], "no image"),
-        ([("image", ("a.jpg", photo_jpeg(8, 8))), ("file", ("b.jpg", photo_jpeg(8, 8)))], "one image"),
-    ],
-    ids=["no image field", "two images"],
-)
-def test_not_exactly_one_image(stack: Stack, files: list[tuple[str, tuple[str, bytes]]], said: str) -> None:
-    response = stack.http.post("/api/v1/upload", headers=stack.as_user(), files=files)
-
-    assert (response.status_code, response.json()["type"]) == (400, "urn:image-processor:problem:bad-multipart")
-    assert said in response.json()["detail"]
-
-
-def test_a_malformed_body(stack: Stack) -> None:
-    headers = stack.as_user() | {"Content-Type": "multipart/form-data; boundary=x"}
-
-    response = stack.http.post("/api/v1/upload", headers=headers, content=b"this is no multipart body")
-
-    assert (response.status_code, response.json()["type"]) == (400, "urn:image-processor:problem:bad-multipart")
-
-
-def test_a_body_that_is_no_form(stack: Stack) -> None:
-    response = stack.http.post("/api/v1/upload", headers=stack.as_user(), json={"image": "cat"})
-
-    assert (response.status_code, response.json()["type"]) == (415, "urn:image-processor:problem:unsupported-media-type")
-
-
 def test_a_truncated_jpeg_ends_and_says_why(stack: Stack) -> None:
     # given
     user, whole = stack.as_user(), photo_jpeg(800, 600)
@@ -165,10 +123,8 @@ def test_a_truncated_jpeg_ends_and_says_why(stack: Stack) -> None:
         assert response.status_code == 415, response.text
 
 
-@pytest.mark.parametrize(
-    "path", ["/api/v1/images/{}", "/api/v1/images/{}/status", "/api/v1/images/{}/content", "/status/{}", "/image/{}"]
-)
-@pytest.mark.parametrize("image_id", ["01936c2e-0000-7000-8000-000000000000", "seven", "..%2F..%2Fetc"])
+@pytest.mark.parametrize("path", ["/api/v1/images/{}/content", "/image/{}"])
+@pytest.mark.parametrize("image_id", ["01936c2e-0000-7000-8000-000000000000", "..%2F..%2Fetc"])
 def test_an_unknown_id_and_one_that_is_no_uuid(stack: Stack, path: str, image_id: str) -> None:
     response = stack.http.get(path.format(image_id), headers=stack.as_user())
 

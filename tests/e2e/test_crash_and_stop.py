@@ -18,7 +18,7 @@ from tests.support.stack import Stack
 LONG = "resize:2000|blur:3|resize:100"
 
 
-@pytest.fixture(scope="module", params=["serve", "services"])
+@pytest.fixture(scope="module", params=["serve", pytest.param("services", marks=pytest.mark.slow)])
 def shared_stack(request, settings, tmp_path_factory):
     with stack_of_its_own(request.param, settings, tmp_path_factory.mktemp(request.param)) as stack:
         yield stack

@@ -100,6 +100,7 @@ def test_many_at_once_are_all_right(stack: Stack) -> None:
         assert stack.http.get(f"/api/v1/images/{image_id}/original", headers=user).content == pictures[size]
 
 
+@pytest.mark.slow
 def test_unread_downloads_do_not_keep_an_image_from_being_deleted(stack: Stack) -> None:
     # given
     user = stack.as_user()
@@ -116,6 +117,7 @@ def test_unread_downloads_do_not_keep_an_image_from_being_deleted(stack: Stack) 
     assert deleted.status_code == 200
 
 
+@pytest.mark.slow
 def test_many_large_downloads_at_once_are_all_right(stack: Stack) -> None:
     # given
     user = stack.as_user()

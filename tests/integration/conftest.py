@@ -9,12 +9,12 @@ import pytest
 from common.adapters.sql.migrate import upgrade
 from common.config.settings import Settings
 from tests.conftest import require_url
-from tests.support.databases import postgres_database
+from tests.support.databases import postgres_database, sqlite_database
 
 
-@pytest.fixture(scope="module")
-async def database(settings: Settings) -> AsyncIterator[str]:
-    """The URL of one on PostgreSQL."""
+@pytest.fixture(scope="session")
+async def postgres_template(settings: Settings) -> AsyncIterator[str]:
+    """The URL of one that is only copied, which is quicker than the migrations."""
     server = settings.postgres_url.get_secret_value()
     require_url("PostgreSQL", server, 5432)
     async with postgres_database(server) as url:
@@ -22,8 +22,13 @@ async def database(settings: Settings) -> AsyncIterator[str]:
         yield url
 
 
+@pytest.fixture(scope="module")
+async def database(settings: Settings, postgres_template: str) -> AsyncIterator[str]:
+    """The URL of one on PostgreSQL."""
+    async with postgres_database(settings.postgres_url.get_secret_value(), postgres_template) as url:
+        yield url
+
+
 @pytest.fixture
-async def sqlite_url(tmp_path: Path) -> str:
-    url = f"sqlite:///{tmp_path / 'images.db'}"
-    await asyncio.to_thread(upgrade, url)
-    return url
+def sqlite_url(tmp_path: Path) -> str:
+    return sqlite_database(tmp_path)

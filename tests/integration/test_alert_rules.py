@@ -20,7 +20,7 @@ def cases() -> dict[str, set[bool]]:
     """For each alert whether there are cases in which it fires, and in which it does not."""
     found: dict[str, set[bool]] = {}
     for path in TESTS:
-        for test in yaml.safe_load(path.read_text(encoding="utf-8"))["tests"]:
+        for test in yaml.load(path.read_text(encoding="utf-8"), yaml.CSafeLoader)["tests"]:
             for check in test["promql_expr_test"]:
                 if alert := FIRING.fullmatch(check["expr"]):
                     found.setdefault(alert[1], set()).add(bool(check["exp_samples"]))

@@ -15,6 +15,8 @@ from common.ports.blob_store import Bucket
 from tests.support.polling import eventually
 from tests.support.sockets import Server, http_response
 
+pytestmark = pytest.mark.slow
+
 ROLES = "/latest/meta-data/iam/security-credentials/"
 
 

@@ -8,6 +8,8 @@ import pytest
 
 from tests.support.compose_secrets import REALM, ROOT, make_secrets, run_secrets
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_password_that_was_removed_is_made_anew_and_the_others_stay(tmp_path: Path) -> None:
     before = make_secrets(tmp_path)

@@ -58,6 +58,7 @@ def mode_of(path):
     return stat.S_IMODE(path.stat().st_mode)
 
 
+@pytest.mark.slow
 def test_only_a_start_with_a_new_database_warns(start, tmp_path):
     assert f"new, empty database in {tmp_path / 'dta'}. If you expected" in start(tmp_path / "dta")
     assert "empty database" not in start(tmp_path / "dta")
@@ -122,6 +123,7 @@ def test_start_refuses_a_plain_copy_that_the_old_log_damages(start, data):
     assert (data.path / "images.db").read_bytes() == plain_copy
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", ["serve", "keys", "backup"])
 def test_folder_from_mkdir_becomes_private(start, data, tmp_path, first):
     folder = tmp_path / "made"
@@ -163,6 +165,7 @@ def test_log_shrinks_after_it_has_grown(tmp_path):
         assert log.stat().st_size <= MAX_IDLE_LOG_BYTES
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not Path("/proc/self/fd").exists(), reason="needs Linux to list open files")
 def test_backup_of_many_copies_needs_no_temporary_file(data):
     data.add_lost_copy(b"copy")

@@ -4,11 +4,14 @@ import asyncio
 from pathlib import Path
 from unittest.mock import patch
 
+import pytest
+
 from cli.gateway import SWITCH_SECONDS
 from cli.standalone import embedded_settings, run_standalone
 from tests.support.sockets import free_port
 
 
+@pytest.mark.slow
 async def test_threads_delay_the_event_loop_no_longer_than_in_a_gateway(tmp_path: Path) -> None:
     with patch("sys.setswitchinterval") as set_interval:
         await run_standalone(embedded_settings(free_port(), tmp_path), [], tmp_path, None, asyncio.Event(), once=True)

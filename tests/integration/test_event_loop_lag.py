@@ -3,9 +3,13 @@
 import asyncio
 import time
 
+import pytest
+
 from common.runtime.http_server import LAG_INTERVAL_SECONDS, listen, serve
 from tests.support.observability import sampled
 from tests.support.polling import eventually
+
+pytestmark = pytest.mark.slow
 
 
 async def test_an_event_loop_that_stood_still_is_seen() -> None:

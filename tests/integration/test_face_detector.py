@@ -45,7 +45,7 @@ def _two_people():
     return picture
 
 
-@pytest.mark.parametrize("mode", ["RGB", "RGBA", "L", "LA"])
+@pytest.mark.parametrize("mode", ["RGB", *(pytest.param(mode, marks=pytest.mark.slow) for mode in ("RGBA", "L", "LA"))])
 def test_it_finds_the_larger_face(detector, mode):
     assert detector.largest(_two_people().convert(mode)) == pytest.approx((380, 140, 90), abs=10)
 
@@ -61,6 +61,7 @@ def test_it_does_not_see_what_is_transparent(detector):
     assert detector.largest(picture) == pytest.approx((80, 200, 45), abs=6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(300, 200), (1, 1), (3000, 1), (1, 3000)])
 def test_it_finds_none_in_a_picture_without_people(detector, size):
     with Image.open(SAMPLE) as sample:
@@ -75,6 +76,7 @@ def test_a_file_that_is_not_the_published_one_is_not_run(tmp_path):
         Detector(tmp_path)
 
 
+@pytest.mark.slow
 async def test_it_zooms_in_the_sandbox(detector, tmp_path):
     (tmp_path / "source").write_bytes(jpeg(_two_people()))
     async with RenderPool(Settings(worker_processes=1)) as pool:

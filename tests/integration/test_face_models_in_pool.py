@@ -13,6 +13,8 @@ from common.runtime.face_models import are_installed
 from tests.support.programs import missing
 from worker.pool.renderer import RenderPool
 
+pytestmark = pytest.mark.slow
+
 SAMPLE = Path(__file__).parents[2] / "samples" / "sample.jpg"
 
 

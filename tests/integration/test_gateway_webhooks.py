@@ -1,6 +1,5 @@
 """The routes of webhooks, with rows in SQLite."""
 
-import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
@@ -9,9 +8,8 @@ from uuid import uuid4
 
 import pytest
 
-from common.adapters.sql.migrate import upgrade
 from common.adapters.web.client import HttpWebClient
-from tests.support.databases import opened
+from tests.support.databases import opened, sqlite_database
 from tests.support.gateway import ADMIN, ALICE, BOB, World, running, slug
 from tests.support.image_stores import completed
 from tests.support.sockets import Server, silence
@@ -39,8 +37,7 @@ class Hooks:
 
 @pytest.fixture
 async def hooks(tmp_path: Path) -> AsyncIterator[Hooks]:
-    url = f"sqlite:///{tmp_path / 'images.db'}"
-    await asyncio.to_thread(upgrade, url)
+    url = sqlite_database(tmp_path)
     async with opened(url, 1) as store, running() as world:
         web = HttpWebClient(["localhost"], 1)
         world.app.state.gateway.ports = replace(world.ports, webhooks=store, web=web)

@@ -48,6 +48,7 @@ def fetch(settings, tmp_path):
     return fetched
 
 
+@pytest.mark.slow
 async def test_a_compressed_file_of_the_largest_size_arrives_whole(fetch):
     for encoding, body in {
         "gzip": gzip.compress(FILE) + b"\n",

@@ -33,7 +33,7 @@ T = TypeVar("T")
 FIRST = "0005"
 
 
-@pytest.fixture(params=["sqlite", "postgres"])
+@pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.slow)])
 async def url(request: pytest.FixtureRequest, tmp_path: Path, settings: Settings) -> AsyncIterator[str]:
     """An empty database."""
     if request.param == "sqlite":
@@ -100,6 +100,7 @@ async def test_the_revisions_make_the_columns_that_the_program_expects(url: str)
     assert await on(url, differences) == []
 
 
+@pytest.mark.slow
 async def test_going_back_a_revision_restores_every_definition_and_again_forward(url: str) -> None:
     await on(url, lambda connection: command.upgrade(config_for(connection), FIRST))
     before = await on(url, _definitions)
@@ -235,6 +236,7 @@ def test_migrating_an_unavailable_database_says_so() -> None:
     assert "secret" not in refusal.value.reason
 
 
+@pytest.mark.slow
 def test_the_revisions_are_found_from_any_folder(tmp_path: Path) -> None:
     program = "import sys; from common.adapters.sql.migrate import upgrade; upgrade(sys.argv[1])"
     root = Path(__file__).parents[2]

@@ -13,6 +13,8 @@ from cli.messages import RequestFailed
 from common.runtime.face_models import are_installed
 from tests.support.face_models import CONTENTS, use_small_models, wheel_with
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def wheel(tmp_path, monkeypatch):

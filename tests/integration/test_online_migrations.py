@@ -17,6 +17,8 @@ from tests.support.databases import execute, poll, postgres_database, transactio
 from tests.support.old_databases import add_images, schema_of, upgrade_to
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.slow
+
 INVALID_INDEXES = "SELECT count(*) FROM pg_index WHERE NOT indisvalid"
 BUILDS_THAT_WAIT = (
     "SELECT count(*) FROM pg_stat_progress_create_index WHERE datname = current_database() AND current_locker_pid > 0"
@@ -143,7 +145,6 @@ async def test_the_build_of_a_killed_run_is_waited_for(url, logs):
     assert await fetch(url, INVALID_INDEXES) == [(0,)]
 
 
-@pytest.mark.slow
 async def test_runs_that_are_interrupted_after_each_commit_give_the_same_database(server, url, monkeypatch):
     async def contents(url):
         folders = await fetch(url, "SELECT * FROM image_folders ORDER BY owner, depth, folder, image_id")

@@ -49,6 +49,7 @@ async def test_css_html_and_pictures_need_no_further_module(tmp_path):
         assert [image.convert("RGB").getpixel((x, 5)) for x in (5, 15, 25)] == [(255, 255, 255), (255, 0, 0), (0, 0, 255)]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux limits the memory")
 async def test_a_filter_that_needs_too_much_memory_fails_for_good(tmp_path):
     content = (

@@ -17,6 +17,8 @@ from tests.support.builders import image, job, several
 from tests.support.databases import opened, postgres_database
 from tests.support.image_stores import HOUR
 
+pytestmark = pytest.mark.slow
+
 LATER = (
     "turn",
     "cost",

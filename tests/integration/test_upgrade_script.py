@@ -7,6 +7,8 @@ import pytest
 
 from tests.support.docker_engine import ROOT
 
+pytestmark = pytest.mark.slow
+
 DOCKER = """#!/bin/sh
 cd "$HERE"
 echo "$*" >> commands

@@ -12,14 +12,13 @@ from uuid import UUID
 import pytest
 from sqlalchemy import delete
 
-from common.adapters.sql.migrate import upgrade
 from common.adapters.sql.tables import CHORES
 from common.adapters.web.client import HttpWebClient
 from common.config.settings import Settings
 from common.domain.cache_tags import key_tag
 from common.domain.event import Event, EventType
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
-from tests.support.databases import opened, postgres_database
+from tests.support.databases import opened, postgres_database, sqlite_database
 from tests.support.gateway import World
 from tests.support.image_stores import completed, failed
 from tests.support.polling import eventually
@@ -38,14 +37,13 @@ QUICKLY = 0.05
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
-async def url(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[str]:
+async def url(request: pytest.FixtureRequest, tmp_path: Path, postgres_template: str) -> AsyncIterator[str]:
     """That of an empty database."""
     async with AsyncExitStack() as stack:
         if request.param == "sqlite":
-            url = f"sqlite:///{tmp_path / 'images.db'}"
+            url = sqlite_database(tmp_path)
         else:
-            url = await stack.enter_async_context(postgres_database(request.getfixturevalue("postgres_url")))
-        await asyncio.to_thread(upgrade, url)
+            url = await stack.enter_async_context(postgres_database(request.getfixturevalue("postgres_url"), postgres_template))
         yield url
 
 

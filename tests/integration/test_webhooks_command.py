@@ -10,9 +10,8 @@ from typer.testing import CliRunner
 
 from cli.main import app
 from cli.messages import RequestFailed
-from common.adapters.sql.migrate import upgrade
 from common.domain.webhook import Webhook
-from tests.support.databases import opened
+from tests.support.databases import opened, sqlite_database
 from tests.support.image_stores import completed
 from tests.support.webhooks import webhook
 
@@ -23,8 +22,7 @@ Run = Callable[..., str]
 def hook(tmp_path: Path) -> Webhook:
     """With one event that couldn't be delivered."""
     new = webhook()
-    url = f"sqlite:///{tmp_path / 'images.db'}"
-    upgrade(url)
+    url = sqlite_database(tmp_path)
 
     async def prepare() -> None:
         async with opened(url, 1) as store:

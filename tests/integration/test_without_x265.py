@@ -9,6 +9,8 @@ from pathlib import Path
 import pillow_heif
 import pytest
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 HEIC = ROOT / "tests/data/pictures/quarters.heic"
 DECODE = "import sys, pillow_heif as h; print(h.libheif_info()['HEIF']); print(bytes(h.open_heif(sys.argv[1]).data).hex())"

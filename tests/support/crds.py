@@ -49,7 +49,7 @@ class CustomResources:
 
 @cache
 def _definition(path: Path) -> Any:
-    return yaml.safe_load(path.read_text())["spec"]
+    return yaml.load(path.read_text(), yaml.CSafeLoader)["spec"]
 
 
 def _closed(properties: dict[str, Any]) -> dict[str, Any]:

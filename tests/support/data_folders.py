@@ -5,34 +5,22 @@ import sqlite3
 from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime
-from functools import cache
-from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from common.adapters.files.store import FileBlobStore
-from common.adapters.sql.migrate import upgrade
 from common.domain.variant import VariantId
 from common.ports.variant_store import VariantUse
 from gateway.images.delete_image import delete_image
-from tests.support.databases import opened
+from tests.support.databases import opened, sqlite_database
 from tests.support.world import ALICE, World
 
 LINK_KEY = "5e" * 32
 
 
-@cache
-def _empty_database():
-    with TemporaryDirectory() as folder:
-        upgrade(f"sqlite:///{folder}/images.db")
-        return Path(folder, "images.db").read_bytes()
-
-
 class DataFolder:
     def __init__(self, path):
         self.path = path
-        self._url = f"sqlite:///{path / 'images.db'}"
         path.mkdir()
-        (path / "images.db").write_bytes(_empty_database())
+        self._url = sqlite_database(path)
         (path / "link.key").write_text(f"{LINK_KEY}\n")
         (path / "serve.json").write_text('{"public_url": "http://localhost", "storage_type": "local"}')
 

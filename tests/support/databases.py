@@ -3,8 +3,11 @@
 import asyncio
 import sqlite3
 from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
-from functools import partial
+from functools import cache, partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 from unittest.mock import patch
 from urllib.parse import urlsplit
@@ -13,6 +16,7 @@ from uuid import uuid4
 import asyncpg
 from sqlalchemy import event
 
+from common.adapters.sql.migrate import upgrade
 from tests.support.stores import SqlStores
 
 # The sessions of a test's store, to select from.
@@ -20,14 +24,29 @@ OTHERS = "FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg
 
 
 @asynccontextmanager
-async def postgres_database(url: str) -> AsyncIterator[str]:
-    """→ the URL of a new and empty database beside that of `url`, gone on exit whoever is connected."""
+async def postgres_database(url: str, copy_of: str | None = None) -> AsyncIterator[str]:
+    """→ the URL of a new database beside that of `url`, gone on exit whoever is connected. It is empty, or a copy of the one at
+    `copy_of`."""
     name = f"test_{uuid4().hex}"
-    await execute(url, f'CREATE DATABASE "{name}"')
+    await execute(url, f'CREATE DATABASE "{name}"' + (f' TEMPLATE "{urlsplit(copy_of).path[1:]}"' if copy_of else ""))
     try:
         yield urlsplit(url)._replace(path=f"/{name}").geturl()
     finally:
         await execute(url, f'DROP DATABASE "{name}" WITH (FORCE)')
+
+
+def sqlite_database(folder: Path) -> str:
+    """Returns the URL of a new, migrated database in the folder. It is a copy, because the migrations take most of a second."""
+    (folder / "images.db").write_bytes(_migrated_sqlite())
+    return f"sqlite:///{folder / 'images.db'}"
+
+
+@cache
+def _migrated_sqlite() -> bytes:
+    # In a thread, because the caller may run an event loop.
+    with TemporaryDirectory() as folder, ThreadPoolExecutor(1) as thread:
+        thread.submit(upgrade, f"sqlite:///{folder}/images.db").result()
+        return Path(folder, "images.db").read_bytes()
 
 
 async def execute(url: str, statement: str) -> None:

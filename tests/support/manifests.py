@@ -49,7 +49,7 @@ def shown(folder: Path) -> subprocess.CompletedProcess[str]:
 def _render(folder: Path) -> list[Document]:
     ran = shown(folder)
     assert ran.returncode == 0, ran.stderr
-    return list(yaml.safe_load_all(ran.stdout))
+    return list(yaml.load_all(ran.stdout, yaml.CSafeLoader))
 
 
 @cache
@@ -210,4 +210,4 @@ def composed(*files: str) -> Iterator[tuple[str, Document]]:
     """Returns the services of compose files with their names."""
     for file in files or sorted(path.name for path in ROOT.glob("docker-compose*.yml")):
         with_default_images = re.sub(r"\$\{\w+_IMAGE:-(.*)\}", r"\1", (ROOT / file).read_text())
-        yield from yaml.safe_load(with_default_images)["services"].items()
+        yield from yaml.load(with_default_images, yaml.CSafeLoader)["services"].items()

@@ -38,7 +38,7 @@ def rules() -> list[Rule]:
     return [
         Rule(path.name, rule)
         for path in sorted((FOLDER / "rules").glob("*.yml"))
-        for group in yaml.safe_load(path.read_text(encoding="utf-8"))["groups"]
+        for group in yaml.load(path.read_text(encoding="utf-8"), yaml.CSafeLoader)["groups"]
         for rule in group["rules"]
     ]
 

@@ -11,7 +11,6 @@ import pytest
 from cli.main import main
 from cli.renditions import add_to_all as module
 from cli.renditions.add_to_all import Totals, add_to_all
-from common.adapters.sql.migrate import upgrade
 from common.domain.image import Priority
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, ImageStatus
@@ -19,7 +18,7 @@ from common.formats import Limits
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.delete_image import delete_image
 from tests.support.builders import image
-from tests.support.databases import opened
+from tests.support.databases import opened, sqlite_database
 from tests.support.world import ALICE, BOB, STALE, World
 
 POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=3, max_stored_bytes=None, stale_after=STALE)
@@ -93,8 +92,7 @@ async def _stored(url: str) -> None:
 
 
 def test_the_command_says_what_it_did(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    url = f"sqlite:///{tmp_path / 'images.db'}"
-    upgrade(url)
+    url = sqlite_database(tmp_path)
     asyncio.run(_stored(url))
 
     assert run(monkeypatch, "thumb", "resize:7", "--data", str(tmp_path)) == 0

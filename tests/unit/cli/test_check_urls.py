@@ -294,6 +294,7 @@ def test_files_that_cannot_be_used(check, tmp_path):
     assert "no picture URLs" in empty.stdout
 
 
+@pytest.mark.slow
 def test_damaged_lines_are_all_counted(check):
     chance = random.Random(1)
     pieces = [*'/:?&=%"\t {}[],@é\0', "%ff", "unsafe/", "plain/", "/s/", "/s/shop/", "null", "9" * 5000]

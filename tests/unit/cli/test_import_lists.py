@@ -125,6 +125,7 @@ def test_tags_may_be_a_list_in_brackets(read):
         assert "line 2: write the tags" in entry(cell).error, cell
 
 
+@pytest.mark.slow
 def test_any_cell_gives_a_picture_or_an_error(read):
     chance = random.Random(1)
     for _ in range(300):
@@ -133,6 +134,7 @@ def test_any_cell_gives_a_picture_or_an_error(read):
         assert A not in url or any(each.error or A in each.address for each in entries), url
 
 
+@pytest.mark.slow
 def test_the_work_grows_with_the_columns_not_with_their_square(read, monkeypatch):
     class Name(str):
         __hash__ = str.__hash__

@@ -33,6 +33,7 @@ async def shown(shop):
     return tuple([await shop.colour(url) if (await shop.http.head(url)).is_success else None for url in (A, B)])
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("same_second")
 @pytest.mark.parametrize("after", [False, True])
 @pytest.mark.parametrize("name", CALLS)

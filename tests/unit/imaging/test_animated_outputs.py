@@ -76,6 +76,7 @@ def test_sixty_frames_a_second_become_fifty_in_a_gif() -> None:
     assert _times(_written(Format.GIF, frames, [17, 16, 17] * 20)) == [20] * 50
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("durations", [(11,), (11, 12, 16, 19), (0, 5, 10, 11, 17, 25), (17, 20, 33, 500)])
 def test_a_gif_that_leaves_out_frames_takes_as_long_and_shows_the_others_whole(durations: tuple[int, ...]) -> None:
     for seed in range(20):

@@ -174,6 +174,7 @@ def test_the_format_is_the_inputs_where_none_is_asked_for(tmp_path: Path) -> Non
         assert render(tmp_path, buffer.getvalue(), "flip")[0].content_type == Format[kind].value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", OUTPUTS)
 def test_nothing_of_a_result_waits_for_the_garbage_collector(tmp_path: Path, kind: str) -> None:
     """It runs only once in dozens of pictures, however large they are."""
