@@ -57,7 +57,7 @@ class JobStore(Protocol):
     async def complete(self, job_id: UUID, fence: int, result: Result) -> EndedJob | None:
         """Stores the result, and sets the status to `completed`. The job is never due again.
 
-        If that completes a replacement, the key passes to it, unless the holder was accepted later (see common/domain/image_keys.py).
+        If that completes a replacement, the key passes to it, unless the holder was accepted later (see domain/image_keys.py).
         The loser gets a new version, and the key as its `former_key`. A copy that loses is marked as deleted instead, due
         now, unless it `stays_without_key`. The job is returned as it is after that.
 

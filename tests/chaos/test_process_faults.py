@@ -27,7 +27,7 @@ def attempts(system: System) -> dict[str, int]:
 
 
 def test_a_gateway_killed_between_any_two_steps_of_an_upload(system: System) -> None:
-    """`tests/unit/images/test_crash_consistency.py` sweeps over every call, with and without a key; this one is on the real services."""
+    """`tests/unit/images/test_crash_consistency.py` sweeps over every call; this one is on the real services."""
     # given gateways of which each dies at one step, and clients that use idempotency keys
     system.start(gateways=[faulty(call, after=True) for call in CALLS_OF_AN_UPLOAD])
     for call, doomed in zip(CALLS_OF_AN_UPLOAD, system.gateways[1:], strict=True):

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 from common.domain.source import Source, SourcePath
-from gateway.sources import fetch_copy, find_image, recent_failures, records
+from gateway.sources import fetch_copy, find_image, purge_path, recent_failures, records
 from gateway.state import Gateway
 from tests.support.gateway import ALICE
 from tests.support.pictures import photo_jpeg
@@ -114,7 +114,7 @@ class Life:
         self.model.now += seconds
 
     async def request(self):
-        memory, version = self.any_gateway(), self.choose(("", "", "1", "2"))
+        memory, version = self.any_gateway(), self.choose(("", "", *"123456"))
         for _ in range(2):
             expected = self.model.request(memory, version)
             response = await self.world.http.get(f"{CAT}?w=32&v={version}")
@@ -126,7 +126,7 @@ class Life:
         self.world.origin.files = {"cat.jpg": self.model.file} if self.model.file else {}
 
     async def switch_origin(self):
-        self.world.origin.failing = self.model.is_failing = self.choose((True, False, False))
+        self.world.origin.failing = self.model.is_failing = self.choose((True, False))
 
     async def purge(self):
         self.model.purge(self.any_gateway())
@@ -160,11 +160,18 @@ async def test_a_path_behaves_as_its_states_say(seed, monkeypatch):
         clock = SimpleNamespace(monotonic=lambda: life.model.now, time=lambda: began + life.model.now)
         for module in (fetch_copy, find_image, recent_failures, records):
             monkeypatch.setattr(module, "time", clock)
-        monkeypatch.setattr(fetch_copy, "datetime", SimpleNamespace(now=lambda zone: datetime.fromtimestamp(clock.time(), zone)))
+        for module in (fetch_copy, purge_path):
+            monkeypatch.setattr(module, "datetime", SimpleNamespace(now=lambda zone: datetime.fromtimestamp(clock.time(), zone)))
         monkeypatch.setattr(find_image, "REVALIDATION_SECONDS", 60)
         monkeypatch.setattr(world.ports.variants, "purge_age", life.purge_age)
-        steps = [*[life.request] * 8, life.wait, life.change_file, life.switch_origin, life.purge, life.pin, life.upload_or_delete]
-        for _ in range(250):
+        steps = [
+            life.wait,
+            life.pin,
+            life.upload_or_delete,
+            *[life.change_file, life.switch_origin, life.purge] * 3,
+            *[life.request] * 12,
+        ]
+        for _ in range(300):
             await life.wait(STEP_SECONDS)
             await choose(steps)()
         for gateway in life.gateways:
