@@ -27,6 +27,7 @@ async def test_a_plugin_loads_outside_the_sandbox_and_draws_inside():
     assert "UnidentifiedImageError" in lines["plugin failed"]["traceback"]
 
 
+@pytest.mark.slow
 async def test_a_plugin_that_cannot_load_stops_the_start():
     with (
         installed("Unloadable"),

@@ -40,6 +40,7 @@ async def three_failures(services):
     return [str(each) for each in ids]
 
 
+@pytest.mark.slow
 def test_dead_lists_shows_purges_and_redrives(settings):
     def listed(options=""):
         return [json.loads(line)["image_id"] for line in does(f"dead list {options}", services).splitlines()]
@@ -91,6 +92,7 @@ def test_accounts_says_which_service_is_unavailable(tmp_path):
     assert (ended.returncode, "Redis: not done" in ended.stderr) == (1, True), ended
 
 
+@pytest.mark.slow
 def test_accounts_makes_accounts_that_work_and_removes_them(settings):
     require_services(settings)
     name, password = f"made{uuid4().hex[:12]}", "it's %s/secret"

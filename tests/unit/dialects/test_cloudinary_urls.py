@@ -344,6 +344,7 @@ async def test_playground_reads_the_url():
         assert (found["image_id"], found["processing"]) == (str(image_id), "resize:32|format:png")
 
 
+@pytest.mark.slow
 def test_any_url_is_refused_or_gives_steps_that_workers_can_parse():
     rng = random.Random(2)
     sizes = ["1", "7", "300", "5000", "16384", "0.001", "0.5", "1.0", "9.9"]

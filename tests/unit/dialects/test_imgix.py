@@ -183,6 +183,7 @@ def test_lengths_and_counts_are_bounded():
         steps("preset=long&w=9&blur=9")
 
 
+@pytest.mark.slow
 def test_any_query_is_refused_or_gives_steps_that_a_worker_reads():
     names = "w h w h dpr ar fit crop fp-x fp-z rect rot bg blur sharp bri sat px corner-radius q fm dl expires steps w64".split()  # noqa: SIM905 (shorter)
     numbers = ("0", "1", "2", "90", ".5", "0.0000001", "1e-99", "333.3", "99999", "999999999999")

@@ -43,6 +43,7 @@ def _round_in_a_browser_ms(content):
     return sum(time if (time := frame.info["duration"]) > 10 else 100 for frame in _frames(content))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("steps", "error"), [("", 1), ("|format:webp", 4), ("|format:png", 0.1), ("|pad:640x480", 1)])
 def test_what_stands_still_in_a_screen_recording_is_written_once(tmp_path, steps, error):
     upload = _reported("screen-recording.gif")

@@ -79,6 +79,7 @@ def test_a_large_drawing_costs_what_is_drawn(steps):
     assert result_bytes(parse(steps), Format.SVG, A4, 1) < 5_000_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("steps", "whole", "part"),
     [
