@@ -136,13 +136,18 @@ class Records:
         yield (record := self.path(path))
         self._with_image.pop(path, None)
         self._others.discard(path)
-        if record.image:
+        if record.image or record.watermark:
             self._with_image[path] = record
         elif record != PathRecord():
-            size_bytes = RECORD_BYTES + sum(map(len, path[1:])) + 40 * len(record.versions + record.target_versions)
-            self._others.put(path, (record, size_bytes + (4096 if record.watermark else 0)))
+            self._put_with_others(path, record)
         if len(self._with_image) > MAX_IMAGES:
-            self.set_image(next(iter(self._with_image)), None)
+            oldest = next(iter(self._with_image))
+            self._put_with_others(oldest, self._with_image.pop(oldest))
+
+    def _put_with_others(self, path: SourcePath, record: PathRecord) -> None:
+        record.drop_image()
+        size_bytes = RECORD_BYTES + sum(map(len, (*path[1:], record.target))) + 40 * len(record.versions + record.target_versions)
+        self._others.put(path, (record, size_bytes + (4096 if record.watermark else 0)))
 
     @contextmanager
     def changing_image(self, image_id: UUID) -> Iterator[ImageRecord]:
@@ -164,11 +169,11 @@ class Records:
         """Forgets these plain paths, in any spelling and with any query, and these images.
 
         Only a link's last target stays, in case its folder is unavailable when it is asked again."""
-        for path in [each for each in (*self._with_image, *self._others) if each.plain in paths]:
-            self.set_image(path, None)
-            target = self.path(path).target
-            self._others.discard(path)
-            with self.changing_path(path) as record:
-                record.target = target
+        names = {each.path for each in paths}
+        for path in [each for each in (*self._with_image, *self._others) if each.path in names and each.plain in paths]:
+            record = self.path(path)
+            record.drop_image()
+            self._with_image.pop(path, None)
+            self._put_with_others(path, PathRecord(target=record.target))
         for image_id in image_ids:
             self._images.discard(image_id)

@@ -191,8 +191,11 @@ async def test_missing_paths_evict_no_image_and_versions_outlast_it(world, monke
 
     known.set_image(paths[0], upload)
     note(paths[0], map(str, range(1000)))
+    with known.changing_path(paths[1]) as record:
+        record.watermark = records.PathImage(paths[1], upload)
     for path in paths[3:]:
         note(path, "1")
+    assert known.path(paths[1]).watermark
     assert (known.path(paths[0]).fresh_image.id, known.path(paths[3]).is_new("1")) == (upload.id, True)
 
     for path in paths[1:3]:
