@@ -57,6 +57,7 @@ async def test_a_folder_follows_a_key_that_moves(images):
     assert await listed("alice") == await listed(None) == ([], [])
 
 
+@pytest.mark.slow
 async def test_pages_and_folders_have_exactly_what_matches(images, stored):
     dice = random.Random(2)
     keys = [each.key for each in stored if each.key]

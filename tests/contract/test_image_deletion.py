@@ -146,6 +146,7 @@ RACES: dict[str, tuple[ImageStatus, Write]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("status", "write"), RACES.values(), ids=RACES.keys())
 async def test_a_write_that_races_a_deletion_comes_before_it_or_not_at_all(
     images: AllStores, status: ImageStatus, write: Write

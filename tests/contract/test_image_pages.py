@@ -50,6 +50,7 @@ async def test_an_image_on_a_page_is_all_of_it(images: AllStores) -> None:
     assert [await images.get(row.id) for row in rows] == as_images(rows)
 
 
+@pytest.mark.slow
 async def test_every_filter_goes_with_every_other(images: AllStores) -> None:
     rows = [
         await EVERY_STATE[status](images, owner=owner)

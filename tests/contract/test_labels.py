@@ -177,6 +177,7 @@ async def test_a_name_is_found_in_capitals_or_not(world):
             assert await listed(world, name=part) == [stored[name]], part
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "spellings", [("İzmir", "izmir", "İZMİR"), ("ΡΟΔΟΣ", "ροδοσ"), ("İi" * 20, "i" * 40, "iİ" * 20)], ids=["i", "sigma", "long"]
 )
