@@ -58,7 +58,8 @@ async def migrated(settings: Settings, tmp_path_factory: pytest.TempPathFactory)
         yield url_of
 
 
-@pytest.fixture(params=["fake", "sqlite", "postgres"])
+# SQLite and PostgreSQL share their classes, and the quick end-to-end tests run on PostgreSQL.
+@pytest.fixture(params=[pytest.param("fake", marks=pytest.mark.slow), "sqlite", pytest.param("postgres", marks=pytest.mark.slow)])
 async def images(
     request: pytest.FixtureRequest, tmp_path: Path, migrated: Callable[[str], Awaitable[str]]
 ) -> AsyncIterator[AllStores]:
