@@ -14,7 +14,7 @@ from importlib.metadata import distributions
 from operator import itemgetter
 from uuid import UUID
 
-from common.domain.encoder_effort import LEVELS, Effort, level_of
+from common.domain.encoder_effort import LEVELS, LOSSLESS_MILLISECONDS, Effort, level_of
 from common.domain.job import Job
 from common.domain.processing import Processing, parse
 from common.domain.quality import FULL_COLOUR_QUALITY, max_retries
@@ -117,9 +117,11 @@ def _milliseconds(processing: Processing, given: Format, size: Size, frames: int
     output_frames = processing.output_frames(given, frames)
     usual = encoding_milliseconds(output, Effort.NORMAL, size, output_frames)
     milliseconds[f"format:{output.label}"] = usual * _weight(size)
+    if processing.lossless and output in LOSSLESS_MILLISECONDS:
+        milliseconds["quality:lossless"] = max(0, LOSSLESS_MILLISECONDS[output] - usual) * _weight(size)
     if processing.effort is Effort.HIGH:
         milliseconds["effort:high"] = (encoding_milliseconds(output, Effort.HIGH, size, output_frames) - usual) * _weight(size)
-    if processing.max_bytes and output.traits.is_lossy:
+    if processing.max_bytes and processing.is_lossy_in(output):
         # A still picture is only encoded again. An animation's frames aren't kept, so they are decoded and drawn again too.
         retry = (
             sum(milliseconds.values())
@@ -138,6 +140,8 @@ def result_bytes(processing: Processing, given: Format, size: Size, frames: int)
     """Returns about how large the result's file may become. `size`, in pixels, and `frames` are the upload's."""
     width, height = [size, *(after for _, after in _largest_sizes(_estimated(processing.applied_to(given), size), size))][-1]
     output = processing.output_format(given)
+    if processing.lossless and output.traits.is_lossy:
+        output = Format.PNG  # its file is at most about as large
     per_pixel = output.traits.bytes_per_pixel
     if output.traits.is_cleaned:
         return min(int(width * height * per_pixel), _MAX_CLEANED_BYTES)

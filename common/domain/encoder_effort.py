@@ -37,6 +37,8 @@ LEVELS = {
     (Format.JXL, Effort.NORMAL): [Level(inf, 4, 60)],
     (Format.JXL, Effort.HIGH): [Level(8, 7, 550), Level(inf, 4, 60)],
 }
+# What a megapixel costs with `quality:lossless`.
+LOSSLESS_MILLISECONDS = {Format.WEBP: 800, Format.JXL: 400}
 
 
 def level_of(kind: Format, effort: Effort, size: Size) -> Level:

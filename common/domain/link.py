@@ -8,7 +8,7 @@ import hmac
 import time
 from base64 import urlsafe_b64encode
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import lru_cache
 from uuid import UUID
@@ -16,6 +16,7 @@ from uuid import UUID
 from common.domain.processing import MAX_STEPS, Processing, parse
 from common.domain.step_arguments import code_quoted, words_of
 from common.errors import InvalidProcessing, LinkExpired
+from common.formats import Format
 
 PREFIX = "/i/"
 EXPIRES = "expires"
@@ -83,6 +84,11 @@ def parse_linked(text: str, *, keeps_unknown: bool = False) -> tuple[Processing,
     if processing.format:
         raise InvalidProcessing(f"{AUTO}: the format may be given once.")
     return processing, True
+
+
+def checkable(processing: Processing, *, picks_format: bool) -> Processing:
+    """Returns what to check of a link before a client has picked its format. A lossless picture never becomes a JPEG or an AVIF."""
+    return replace(processing, format=Format.PNG) if picks_format and processing.lossless else processing
 
 
 def with_bars(steps: str) -> str:

@@ -26,7 +26,7 @@ from common.domain.steps import (
     Trim,
     Watermark,
 )
-from common.domain.steps.output import OUTPUT
+from common.domain.steps.output import LOSSLESS, OUTPUT
 from common.domain.steps.plugin import AbsentStep, PluginStep
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
@@ -52,7 +52,9 @@ class Processing:
 
     `background` is the colour under transparent parts, as RRGGBB; without it they stay transparent, or become white if the
     format can't keep them. `first_frame`: an animation becomes a still picture. `max_bytes`: a lossy format's quality is lowered
-    until the file is no larger, as far as that is possible. `page`: that of a PDF, counted from 1."""
+    until the file is no larger, as far as that is possible. `page`: that of a PDF, counted from 1.
+
+    `lossless`: the quality is `lossless`, and `quality` is None. `keeps_gamut`: a picture with colours beyond sRGB becomes Display P3."""
 
     steps: tuple[Step, ...] = ()
     page: int | None = None
@@ -62,14 +64,17 @@ class Processing:
     effort: Effort = Effort.NORMAL
     first_frame: bool = False
     max_bytes: int | None = None
+    lossless: bool = False
+    keeps_gamut: bool = False
 
     @property
     def canonical(self) -> str:
         page = [f"page:{self.page}"] if self.page else []
         output = ["frame:1"] if self.first_frame else []
         output += [f"background:{self.background}"] if self.background else []
+        output += ["gamut:p3"] if self.keeps_gamut else []
         output += [f"format:{self.format.label}"] if self.format else []
-        output += [f"quality:{self.quality}"] if self.quality else []
+        output += [f"quality:{LOSSLESS if self.lossless else self.quality}"] if self.lossless or self.quality else []
         output += [f"max-bytes:{self.max_bytes}"] if self.max_bytes else []
         # The default is left out, so that both forms share a rendition. But an empty text would mean DEFAULT.
         if self.effort is not Effort.NORMAL or not (page or self.steps or output):
@@ -150,6 +155,10 @@ class Processing:
     def output_quality(self, output: Format) -> int:
         return self.quality or output.traits.default_quality
 
+    def is_lossy_in(self, output: Format) -> bool:
+        """Returns whether `quality` and `max-bytes` count in that format."""
+        return output.traits.is_lossy and not self.lossless
+
     def output_frames(self, given: Format, frames: int) -> int:
         """Returns how many frames are rendered, for an upload of the given format and number of frames."""
         return frames if self.output_format(given).keeps_frames_of(given) and not self.first_frame else 1
@@ -208,7 +217,7 @@ def parse(text: str | None, *, keeps_unknown: bool = False) -> Processing:
     if len(marks := found.marks) > MAX_MARKS:
         raise InvalidProcessing(f"watermark: a processing may have {MAX_MARKS} different marks.")
     # Workers parse the canonical text. It may be longer than what was written, and `format:auto` adds to it.
-    counted = Processing(steps=found.steps, page=found.page, first_frame=found.first_frame, max_bytes=found.max_bytes)
+    counted = replace(found, background=None, format=None, quality=None, lossless=False, effort=Effort.NORMAL)
     has_texts = found.max_text > MAX_TEXT
     if (marks or has_texts) and len(counted.canonical) > found.max_text - _OUTPUT_TEXT:
         raise InvalidProcessing(
@@ -231,7 +240,8 @@ def _with_step(found: Processing, text: str, before: list[str], *, keeps_unknown
         if any(words_of(part)[0] == name for part in before):
             raise InvalidProcessing(f"the {name} may be given once.")
         field, read = OUTPUT[name]
-        return replace(found, **{field: read(arguments)})
+        found = replace(found, **{field: read(arguments)})
+        return replace(found, lossless=True) if arguments == [LOSSLESS] else found
     if not name:
         raise InvalidProcessing("is empty; steps are parted by one | each.")
     if name == "fill":

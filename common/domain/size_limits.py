@@ -19,6 +19,8 @@ def check_size(processing: Processing, given: Format, size: Size, frames: int, l
         if given is not output:
             raise InvalidProcessing(f"format:svg: works for an SVG only, not for {given.name}. Choose another format.")
         return size
+    if processing.lossless and output in (Format.JPEG, Format.AVIF):
+        raise InvalidProcessing(f"quality:lossless: {output.name} always loses something. Add format:webp or format:png.")
     output_frames = processing.output_frames(given, frames)
     applied = processing.applied_to(given)
     size = (

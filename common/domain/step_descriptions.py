@@ -84,7 +84,13 @@ _OF_OUTPUT = (
         ("format:webp",),
         _choice("format", "auto", *OUTPUTS),
     ),
-    StepFacts("quality", "Trades detail for a smaller file.", ("quality:75",), _integer("quality", 1, 100)),
+    StepFacts(
+        "quality",
+        "Trades detail for a smaller file. With lossless, WebP and JPEG XL lose nothing.",
+        ("quality:75", "quality:lossless"),
+        _integer("quality", 1, 100),
+    ),
+    StepFacts("gamut", "Keeps colours beyond sRGB, in Display P3.", ("gamut:p3",), _choice("space", "p3")),
     StepFacts(
         "max-bytes", "Lowers the quality until the file is no larger.", ("max-bytes:50000",), _integer("bytes", 1, MAX_BYTES)
     ),

@@ -60,8 +60,8 @@ def choices(steps: Processing, upload: Upload, accept: str, policy: RenditionPol
         for_photo = translated(photo_fallback) if output is fallback and output is not photo_fallback else None
         return Choice(usual, for_photo, legacy) if for_photo or legacy not in (None, usual) else usual
 
-    legacy = next((_in_format(steps, kind, own) for kind in ranked(own)), None)
-    return tuple(map(choice, ranked(fallback, with_jxl=policy.auto_jxl) or [fallback]))
+    legacy = None if steps.lossless else next((_in_format(steps, kind, own) for kind in ranked(own)), None)
+    return tuple(map(choice, ranked(fallback, with_jxl=policy.auto_jxl and not steps.lossless) or [fallback]))
 
 
 @lru_cache(maxsize=512)
@@ -83,6 +83,8 @@ async def is_photo(ports: Ports, upload: Upload) -> bool:
 
 def _fallbacks(steps: Processing, upload: Upload, accept: str, own: Format) -> tuple[Format, Format]:
     """Returns the formats for a client that names neither AVIF nor WebP: the usual one, and the one for a photo."""
+    if steps.lossless and not _moves(steps, upload):
+        return Format.PNG, Format.PNG
     if own in SHOWN_EVERYWHERE:
         return own, own
     if _moves(steps, upload):

@@ -97,7 +97,7 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
         return with_credit(content, kind, (width, height), credit)
 
     processed, quality = map(process, _decoded(frames)), requested.output_quality(kind)
-    if requested.max_bytes and kind.traits.is_lossy:
+    if requested.max_bytes and requested.is_lossy_in(kind):
         passes = _passes(processed, count, lambda: map(process, _decoded(again())))
         content = fitted(lambda lower: write(next(passes), lower), quality, requested.max_bytes)
     else:

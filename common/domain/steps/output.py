@@ -12,6 +12,7 @@ from common.formats import OUTPUTS, Format
 # The largest argument of `max-bytes`.
 MAX_BYTES = 9_999_999_999
 MAX_PAGE = 999_999
+LOSSLESS = "lossless"
 
 
 def _format(arguments: list[str]) -> Format:
@@ -21,9 +22,11 @@ def _format(arguments: list[str]) -> Format:
     raise InvalidProcessing(f"takes one of {', '.join(OUTPUTS)}, as in format:webp.{hint}")
 
 
-def _quality(arguments: list[str]) -> int:
+def _quality(arguments: list[str]) -> int | None:
+    if arguments == [LOSSLESS]:
+        return None
     if len(arguments) != 1 or not re.fullmatch("[0-9]{1,9}", arguments[0]):
-        raise InvalidProcessing("takes a number from 1 to 100, as in quality:80.")
+        raise InvalidProcessing("takes a number from 1 to 100, as in quality:80, or lossless.")
     return within(int(arguments[0]), "the quality", 1, 100)
 
 
@@ -38,6 +41,12 @@ def _effort(arguments: list[str]) -> Effort:
         if arguments == [effort]:
             return effort
     raise InvalidProcessing("takes normal or high, as in effort:high.")
+
+
+def _gamut(arguments: list[str]) -> bool:
+    if arguments not in (["p3"], ["display-p3"], ["srgb"]):
+        raise InvalidProcessing("takes p3, as in gamut:p3. Without this step, the result is in sRGB.")
+    return arguments != ["srgb"]
 
 
 def _frame(arguments: list[str]) -> bool:
@@ -64,6 +73,7 @@ OUTPUT: dict[str, tuple[str, Callable[[list[str]], Any]]] = {
     "format": ("format", _format),
     "quality": ("quality", _quality),
     "effort": ("effort", _effort),
+    "gamut": ("keeps_gamut", _gamut),
     "frame": ("first_frame", _frame),
     "max-bytes": ("max_bytes", _max_bytes),
     "page": ("page", _page),
