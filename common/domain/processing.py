@@ -54,7 +54,7 @@ class Processing:
     format can't keep them. `first_frame`: an animation becomes a still picture. `max_bytes`: a lossy format's quality is lowered
     until the file is no larger, as far as that is possible. `page`: that of a PDF, counted from 1.
 
-    `lossless`: the quality is `lossless`, and `quality` is None. `keeps_gamut`: a picture with colours beyond sRGB becomes Display P3."""
+    `lossless`: the quality is `lossless`, and `quality` is None. `keeps_gamut`: colours beyond sRGB stay, in Display P3."""
 
     steps: tuple[Step, ...] = ()
     page: int | None = None

@@ -3,7 +3,7 @@
 from functools import lru_cache
 
 from common.domain.image import Image
-from common.domain.link import PREFIX, Link, is_signed, parse_linked, seconds_left, without_end
+from common.domain.link import PREFIX, Link, checkable, is_signed, parse_linked, seconds_left, without_end
 from common.domain.principal import Principal
 from common.errors import ImageNotFound, ImageTrashed, InvalidLink
 from common.ports import Ports
@@ -22,7 +22,8 @@ async def check_link(
     A stored picture needs no watermark any more, so it can still be linked after that was deleted."""
     if image.is_trashed:
         raise ImageTrashed
-    steps, _ = parse_linked(processing)
+    steps, picks_format = parse_linked(processing)
+    steps = checkable(steps, picks_format=picks_format)
     check_models(steps, policy)
     expected_bytes_of(image, steps, policy)
     if steps.marks:

@@ -70,7 +70,7 @@ class UrlTranslator:
         It is signed only if it has to be, and never for a reader. Raises InvalidProcessing if the picture can't be made."""
         steps, picks_format = link.parse_linked(processing)
         async with self._limits.reads.slot(caller.subject):
-            await check_with_marks(self._ports, upload, steps, self._policy)
+            await check_with_marks(self._ports, upload, link.checkable(steps, picks_format=picks_format), self._policy)
         if not (paths := [*_paths_of(parser, upload)]):
             return None
         original = Original.of(await self._facts.at_page(upload, steps.page or 1, Visitor(paths[0][0], True)))

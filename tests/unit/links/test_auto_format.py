@@ -10,7 +10,7 @@ import pytest
 from common.domain.quality import same_look
 from common.formats import Format
 from common.formats.photo_detection import is_opaque_and_lossy
-from tests.support.gateway import running
+from tests.support.gateway import ALICE, running
 from tests.support.links import CHROME, SMALL, made, signed
 from tests.support.pictures import linear_profile, photo
 
@@ -50,6 +50,10 @@ def file(kind, alpha=None, **options):
         ("JPEG", {}, "quality:80|effort:high", "image/webp", "format:webp|quality:82|effort:high"),
         ("JPEG", {}, "quality:80", "*/*", "quality:80"),
         ("AVIF", {}, "quality:80", CHROME, "quality:62"),
+        ("JPEG", {}, "quality:lossless", CHROME, "format:webp|quality:lossless"),
+        ("JPEG", {}, "quality:lossless", "image/avif,*/*", "format:png|quality:lossless"),
+        ("AVIF", {}, "quality:lossless", "image/jpeg", "format:png|quality:lossless"),
+        ("GIF", {"save_all": True, "append_images": [photo(40, 30, 2)]}, "quality:lossless", "*/*", "quality:lossless"),
     ],
 )
 async def test_a_client_gets_what_it_can_show(world, kind, options, steps, accept, shown):
@@ -108,3 +112,17 @@ def test_no_beginning_of_a_transparent_picture_passes_for_a_photo(kind):
     for end in range(len(content)):
         assert not is_opaque_and_lossy(content[:end])
         assert not is_opaque_and_lossy(content[: end % 32] + dice.randbytes(40))
+
+
+@pytest.mark.parametrize(
+    ("more", "is_taken"), [("|format:auto", True), ("|format:webp", True), ("", False), ("|format:avif", False)]
+)
+async def test_lossless_is_refused_only_for_a_format_that_always_loses(world, more, is_taken):
+    image_id, processing = await world.completed(), f"quality:LOSSLESS{more}"
+    responses = [
+        await world.http.post(f"/api/v1/images/{image_id}/links", json={"processing": processing}, headers=ALICE),
+        await world.http.get("/api/v1/processing", params={"processing": processing, "image": str(image_id)}, headers=ALICE),
+    ]
+
+    assert [each.is_success for each in responses] == [is_taken] * 2
+    assert is_taken or all("always loses" in each.text for each in responses)
