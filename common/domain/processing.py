@@ -19,6 +19,7 @@ from common.domain.steps import (
     Flip,
     Grayscale,
     Mirror,
+    Recolor,
     Resize,
     Rotate,
     Saturation,
@@ -41,7 +42,7 @@ MAX_STEPS = 20
 # Each is in the worker's memory, or a file in its folder for temporary files, which may be small.
 MAX_MARKS = 5
 # These change each pixel by itself, so they may wait until a vector is drawn.
-_OF_COLOURS = (Grayscale, Brightness, Contrast, Saturation)
+_OF_COLOURS = (Grayscale, Brightness, Contrast, Saturation, Recolor)
 _BEFORE_DRAWING = (Resize, Crop, Flip, Mirror, Rotate, *_OF_COLOURS)
 
 

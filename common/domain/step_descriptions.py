@@ -58,6 +58,7 @@ _OF_PIXELS = (
     StepFacts("brightness", "Makes the picture lighter or darker.", ("brightness:20",), _amount("brightness", "percent")),
     StepFacts("contrast", "Raises or lowers the contrast.", ("contrast:20",), _amount("contrast", "percent")),
     StepFacts("saturation", "Makes the colours stronger or paler.", ("saturation:50",), _amount("saturation", "percent")),
+    StepFacts("recolor", "Tints or inverts the colours, or changes their hue or gamma.", STEPS["recolor"].examples),
     StepFacts("sharpen", "Makes edges crisper.", ("sharpen:2",), _amount("sharpen", "amount")),
     StepFacts("blur", "Blurs the picture.", ("blur:5",), _amount("blur", "sigma")),
     StepFacts("pixelate", "Turns the picture into blocks of one colour each.", ("pixelate:8",), _integer("side", 2, 1000)),

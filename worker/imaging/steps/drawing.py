@@ -26,6 +26,7 @@ from common.domain.steps import (
     Mirror,
     Pad,
     Pixelate,
+    Recolor,
     Resize,
     Rotate,
     Saturation,
@@ -36,6 +37,7 @@ from common.domain.steps.plugin import PluginStep
 from common.formats import Size
 from worker.imaging.faces.framing import closeness, framed
 from worker.imaging.steps.plugins import draw_with_plugin
+from worker.imaging.steps.recolor import LUMA, recolored, with_levels, with_matrix
 from worker.imaging.steps.resampling import covered, resampled
 from worker.imaging.steps.watermark import LoadedMark, marked
 from worker.imaging.subject.focus import focus_of
@@ -50,8 +52,6 @@ _CLOCKWISE = {90: Image.Transpose.ROTATE_270, 180: Image.Transpose.ROTATE_180, 2
 _WEIGHED = {"LA": "La", "RGBA": "RGBa"}
 # The sigma of the blur that `sharpen` undoes, in pixels.
 _SHARPENED_SIGMA = 1
-# The shares of red, green and blue in BT.601 luma.
-_LUMA = (0.299, 0.587, 0.114)
 _MID_GRAY = 127.5
 # So many rows of a corner are computed at once. All rows of a large one would take four bytes a pixel, several times.
 _ROWS_AT_ONCE = 64
@@ -126,13 +126,13 @@ def saturation(image: Image.Image, step: Saturation, size: Size) -> Image.Image:
     if image.mode in ("L", "LA"):
         return image
     factor = 1 + float(step.amount) / 100
-    # A row for each channel: what it takes from red, green and blue, and a constant.
-    rows = [[*((1 - factor) * share + factor * (given == made) for given, share in enumerate(_LUMA)), 0] for made in range(3)]
-    colours = image if image.mode == "RGB" else image.convert("RGB")
-    result = colours.convert("RGB", tuple(number for row in rows for number in row))
-    if image.mode == "RGBA":
-        result.putalpha(image.getchannel("A"))
-    return result
+    rows = [[*((1 - factor) * share + factor * (given == made) for given, share in enumerate(LUMA)), 0] for made in range(3)]
+    return with_matrix(image, np.array(rows))
+
+
+@_is_a_step
+def recolor(image: Image.Image, step: Recolor, size: Size) -> Image.Image:
+    return recolored(image, step)
 
 
 @_is_a_step
@@ -193,8 +193,7 @@ def _on_canvas(image: Image.Image, size: Size, offset: tuple[int, int]) -> Image
 
 def _with_levels(image: Image.Image, factor: float, added: float) -> Image.Image:
     """Multiplies each colour channel by `factor`, and then adds to it. Doesn't change alpha."""
-    levels = [min(max(int(level * factor + added + 0.5), 0), 255) for level in range(256)]
-    return image.point([level for band in image.getbands() for level in (range(256) if band == "A" else levels)])
+    return with_levels(image, [min(max(int(level * factor + added + 0.5), 0), 255) for level in range(256)])
 
 
 def _blurred(image: Image.Image, sigma: float) -> Image.Image:
