@@ -70,6 +70,7 @@ processings = st.builds(
     background=st.none() | st.sampled_from(["ffffff", "0a0b0c"]),
     first_frame=st.booleans(),
     max_bytes=st.none() | st.integers(1, MAX_BYTES),
+    keeps_gamut=st.booleans(),
 )
 
 
