@@ -1,11 +1,12 @@
 """Renders a picture: one file in, one file out. Runs in a render process, under its limits (see worker/pool/render_process.py).
 
-The output has the format and exactly the size that the processing computes, and no metadata but a credit. An animation's frames
-pass through one by one, so memory depends on their size, and hardly on their number.
+The output has the format and exactly the size that the processing computes, and no metadata but a credit and a gamut. An
+animation's frames pass through one by one, so memory depends on their size, and hardly on their number.
 """
 
 import io
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -14,7 +15,7 @@ from PIL import Image
 
 from common.domain import processing
 from common.domain.encoder_effort import Effort
-from common.domain.quality import fitted
+from common.domain.quality import fitted, max_retries
 from common.domain.rendition import FailureCode, Rendered
 from common.domain.size_limits import check_size
 from common.errors import PictureRefused, readable_size
@@ -27,6 +28,8 @@ from worker.imaging.credit.writing import avif_metadata, with_credit
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import colour_below, encode
+from worker.imaging.encoding.profile_tag import with_p3_profile
+from worker.imaging.gamut import resolve_gamut, with_colours_in_p3
 from worker.imaging.placeholder import placeholder_of
 from worker.imaging.shared_decode import decode_or_share
 from worker.imaging.svg.cleaning import cleaned
@@ -60,6 +63,7 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
     data = files.read_source()
     opened = partial(decode_or_share, files.shared, data, limits=limits, is_quick=is_quick)
     with damage_is_refused():
+        requested = resolve_gamut(requested, data, limits)
         header, frames = opened(requested)
         requested = with_marks(requested.applied_to(header.kind), header.upright_size, files.marks, limits)
     kind = requested.output_format(header.kind)
@@ -70,19 +74,25 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
         requested = with_texts_kept(requested)
     with damage_is_refused():  # what is left after a trim may become too large
         again = partial(_decoded_again, partial(opened, requested), count)
-        requested = with_cuts(requested, header.upright_size, again, count, limits)
+        in_srgb = partial(_decoded_again, partial(opened, replace(requested, keeps_gamut=False)), count)
+        requested = with_cuts(requested, header.upright_size, in_srgb, count, limits)
         width, height = check_size(requested, header.kind, header.upright_size, header.frames, limits)
     placeholders: list[tuple[str, str]] = []
+    below, is_p3 = colour_below(kind, requested.background), requested.keeps_gamut
+    if is_p3:
+        requested = with_colours_in_p3(requested)
 
     def process(frame: Frame) -> Frame:
         image = frame.after(requested, header.upright_size)
+        if is_p3 and image.mode in ("L", "LA"):  # a gray file can't have the profile
+            image = image.convert(image.mode.replace("L", "RGB"))
         if not placeholders:
-            placeholders.append(placeholder_of(image, colour_below(kind, requested.background)))
+            placeholders.append(placeholder_of(image, below, is_p3=is_p3))
         return Frame(image=image, duration_ms=frame.duration_ms)
 
     credit = read_credit(data, header.kind) if keeps_credit else Credit()
 
-    def write(processed: Iterator[Frame], quality: int) -> bytes:
+    def write(processed: Iterator[Frame], quality: int, passes: int = 1) -> bytes:
         content = encode(
             processed,
             kind,
@@ -92,14 +102,17 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
             background=requested.background,
             effort=requested.effort,
             is_quick=is_quick,
+            is_lossless=requested.lossless,
+            is_p3=is_p3,
+            passes=passes,
             avif_metadata=avif_metadata(credit),
         )
-        return with_credit(content, kind, (width, height), credit)
+        return with_credit(with_p3_profile(content, kind, (width, height)) if is_p3 else content, kind, (width, height), credit)
 
     processed, quality = map(process, _decoded(frames)), requested.output_quality(kind)
     if requested.max_bytes and requested.is_lossy_in(kind):
         passes = _passes(processed, count, lambda: map(process, _decoded(again())))
-        content = fitted(lambda lower: write(next(passes), lower), quality, requested.max_bytes)
+        content = fitted(lambda lower: write(next(passes), lower, 1 + max_retries(quality)), quality, requested.max_bytes)
     else:
         content = write(processed, quality)
     _check_length(content, limits)

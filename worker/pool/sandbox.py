@@ -18,7 +18,7 @@ _ALLOWED = """
     brk mmap mmap2 mremap munmap mprotect madvise
     futex futex_time64 rseq set_robust_list membarrier sched_yield sched_getaffinity
     rt_sigaction rt_sigprocmask rt_sigreturn sigreturn sigaltstack restart_syscall exit exit_group
-    clock_gettime clock_gettime64 gettimeofday clock_nanosleep clock_nanosleep_time64 nanosleep setitimer
+    clock_gettime clock_gettime64 gettimeofday clock_nanosleep clock_nanosleep_time64 nanosleep getitimer setitimer
     getpid gettid getrandom getrusage getrlimit ugetrlimit setrlimit
 """
 

@@ -12,6 +12,7 @@ from common.domain.encoder_effort import Effort, level_of
 from common.domain.quality import FULL_COLOUR_QUALITY
 from common.formats import Format
 from worker.imaging.decoding.damage import check_memory
+from worker.imaging.encoding.graphics import Demand, has_memory, suits_graphics_encoder
 from worker.imaging.encoding.preparation import has_alpha
 
 # For each channel of a JPEG (luma, blue, red): the quantization step of a block's mean, that of its lowest frequencies, and
@@ -26,6 +27,13 @@ _AVIF_BYTES_PER_PIXEL = 24
 # An AVIF with colours at full resolution is smaller for the same look, but takes up to 46 bytes a pixel to write.
 _AVIF_FULL_COLOUR_PIXELS, _AVIF_FULL_COLOUR_BYTES = 13_000_000, 56
 _QUICK_AVIF_SPEED = 9
+# At faster speeds, libaom leaves out its tools for graphics: palettes, and copies of blocks such as letters.
+_GRAPHICS_AVIF_SPEED, _GRAPHICS_AVIF_PIXELS = 7, 3_000_000
+# Without and with transparency, which has an encoder of its own.
+_GRAPHICS_AVIF = {False: Demand(1, 8, 100), True: Demand(2, 12, 120)}
+_GRAPHICS_WEBP = Demand(0.6, 2, 60)
+# Without loss, libwebp's quality is a measure of effort.
+_LOSSLESS_WEBP = {Effort.NORMAL: {"method": 2, "quality": 40}, Effort.HIGH: {"method": 4, "quality": 60}}
 # Qualities on AVIF's scale.
 _AVIF_HALF_BOOST_UP_TO, _AVIF_FULL_BOOST_FROM = 56, 70
 
@@ -66,18 +74,35 @@ def _optimized_jpeg(image: Image.Image, **options: Any) -> bytes:
     return output.getvalue()
 
 
-def write_webp(output: io.BytesIO, image: Image.Image, quality: int, effort: Effort) -> None:
+def write_webp(output: io.BytesIO, image: Image.Image, quality: int, effort: Effort, passes: int) -> None:
+    """Writes a graphic without loss if that is smaller."""
     method = level_of(Format.WEBP, effort, image.size).setting
     method = min(method, _WEBP_METHOD_WITH_ALPHA) if has_alpha(image) else method
     # Without `exact`, libwebp replaces the colours that were spread under transparent pixels.
-    image.save(output, "WEBP", quality=quality, method=method, exact=True)
+    content = _webp(image, quality=quality, method=method, exact=True)
+    if suits_graphics_encoder(image, _GRAPHICS_WEBP, passes):
+        content = min(_webp(image, lossless=True, **_LOSSLESS_WEBP[effort]), content, key=len)
+    output.write(content)
+
+
+def write_lossless_webp(output: io.BytesIO, image: Image.Image, effort: Effort) -> None:
+    output.write(_webp(image, lossless=True, **_LOSSLESS_WEBP[effort]))
+
+
+def _webp(image: Image.Image, **options: Any) -> bytes:
+    output = io.BytesIO()
+    image.save(output, "WEBP", **options)
+    return output.getvalue()
 
 
 def write_avif(
-    output: io.BytesIO, image: Image.Image, quality: int, effort: Effort, *, is_quick: bool = False, **metadata: bytes
+    output: io.BytesIO, image: Image.Image, quality: int, effort: Effort, passes: int, *, is_quick: bool = False, **metadata: bytes
 ) -> None:
     pixels = image.width * image.height
     speed = _QUICK_AVIF_SPEED if is_quick else level_of(Format.AVIF, effort, image.size).setting
+    may_slow_down = speed > _GRAPHICS_AVIF_SPEED and pixels <= _GRAPHICS_AVIF_PIXELS
+    if may_slow_down and suits_graphics_encoder(image, _GRAPHICS_AVIF[has_alpha(image)], passes):
+        speed = _GRAPHICS_AVIF_SPEED
     subsampling = "4:0:0" if image.mode in ("L", "LA") else "4:4:4" if _fits_in_full_colour(pixels) else "4:2:0"
     check_memory(_AVIF_BYTES_PER_PIXEL * pixels)
     advanced = {"color:deltaq-strength": str(_smooth_area_boost(quality))}
@@ -95,8 +120,4 @@ def _smooth_area_boost(quality: int) -> int:
 
 
 def _fits_in_full_colour(pixels: int) -> bool:
-    try:
-        check_memory(_AVIF_FULL_COLOUR_BYTES * pixels)
-    except MemoryError:
-        return False
-    return pixels <= _AVIF_FULL_COLOUR_PIXELS
+    return pixels <= _AVIF_FULL_COLOUR_PIXELS and has_memory(_AVIF_FULL_COLOUR_BYTES * pixels)

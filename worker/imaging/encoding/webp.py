@@ -49,7 +49,10 @@ class _Patch:
         return riff_chunk(b"ANMF", numbers, bytes([0 if self.has_holes else _REPLACES]), self.chunks)
 
 
-def write_animated_webp(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int, quality: int, effort: Effort) -> None:
+def write_animated_webp(
+    output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int, quality: int | None, effort: Effort
+) -> None:
+    """Without a quality, nothing is lost."""
     patches: list[_Patch] = []
     sent: Image.Image | None = None
     flags, checksum = _MOVES, 0
@@ -74,9 +77,9 @@ def write_animated_webp(output: io.BytesIO, frames: Iterator[Frame], count: int,
     output.write(riff_chunk(b"RIFF", b"WEBP", canvas, animation, *(patch.written() for patch in patches)))
 
 
-def _changes(sent: Image.Image, image: Image.Image, quality: int, effort: Effort) -> _Patch | None:
+def _changes(sent: Image.Image, image: Image.Image, quality: int | None, effort: Effort) -> _Patch | None:
     """Returns the blocks in which the picture differs visibly from what was sent so far, if any, and draws them on `sent`."""
-    found = _changed_blocks(sent, image, tolerance=min(6, (100 - quality) // 5))
+    found = _changed_blocks(sent, image, tolerance=0 if quality is None else min(6, (100 - quality) // 5))
     if found is None:
         return None
     box, blocks = found
@@ -109,7 +112,9 @@ def _changed_blocks(sent: Image.Image, image: Image.Image, tolerance: int) -> tu
     return (left + inner[0], top + inner[1], left + inner[2], top + inner[3]), blocks.crop(inner)
 
 
-def _smallest(image: Image.Image, quality: int, effort: Effort) -> bytes:
+def _smallest(image: Image.Image, quality: int | None, effort: Effort) -> bytes:
+    if quality is None:
+        return _coded(image, lossless=True, **_LOSSLESS[effort])
     lossy = _coded(with_colours_spread(image), quality=quality, method=_METHODS[effort], exact=True)
     # A gray photo has few colours, too.
     if (effort is Effort.NORMAL and image.mode in ("L", "LA")) or not image.getcolors(_FEW_COLOURS[effort]):
