@@ -12,6 +12,7 @@ import numpy as np
 from PIL import Image
 
 from common.formats import Size
+from worker.imaging.decoding.colour import p3_to_srgb
 
 # The format is made for pictures of up to so many pixels a side.
 _LARGEST = 100
@@ -24,11 +25,12 @@ _ENOUGH = 50
 _NOTHING = 1e-9
 
 
-def placeholder_of(image: Image.Image, background: str | None = None) -> tuple[str, str]:
+def placeholder_of(image: Image.Image, background: str | None = None, *, is_p3: bool = False) -> tuple[str, str]:
     """Returns the mean colour as `#rrggbb`, and the ThumbHash in base64.
 
-    `background`: the colour under transparent parts, as RRGGBB; by default they stay transparent."""
-    small = _small(image)
+    `background`: the colour under transparent parts, as RRGGBB; by default they stay transparent. `is_p3`: the picture is
+    in Display P3. The background and the placeholder are always in sRGB."""
+    small = p3_to_srgb(_small(image)) if is_p3 else _small(image)
     if small.mode == "LA":
         small = small.convert("RGBA")
     levels = np.frombuffer(small.tobytes(), np.uint8).reshape(small.height, small.width, -1)

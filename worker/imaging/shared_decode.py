@@ -8,16 +8,18 @@ the file itself, and so do all if there is none.
 import mmap
 import struct
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import BinaryIO
 
 from PIL import Image
 
 from common.domain import processing
 from common.domain.processing import Processing
-from common.formats import Limits
+from common.formats import Format, Limits
 from common.formats.header import Header
 from worker.imaging.decoding import checked_header, damage_is_refused
 from worker.imaging.decoding.picture import Frame, mapped
+from worker.imaging.gamut import resolve_gamut
 from worker.imaging.opening import open_picture
 from worker.imaging.steps import drawing as steps
 from worker.pool.files import Files, size_of
@@ -25,8 +27,8 @@ from worker.pool.shared_size import needed_size
 
 # So many rows stay in the processor's cache while they are copied. All at once would take twice as long.
 _ROWS_AT_ONCE = 16
-# The mode, width and height.
-_HEAD = struct.Struct("<4s2I4x")
+# The mode, width and height, and whether the colours are Display P3.
+_HEAD = struct.Struct("<4s2I?3x")
 
 
 def share(files: Files, text: str, limits: Limits) -> None:
@@ -34,14 +36,17 @@ def share(files: Files, text: str, limits: Limits) -> None:
 
     Writes nothing for an animation, nor for a transparent picture: each resize rounds its colours and its transparency, and two
     would show."""
-    requested = processing.parse(text)
+    requested, data = processing.parse(text), files.read_source()
     with damage_is_refused():
-        header, frames = open_picture(files.read_source(), requested, limits)
+        # The shared picture has no format of its own. PNG stands for those that keep wide colours.
+        is_p3 = resolve_gamut(replace(requested, format=Format.PNG), data, limits).keeps_gamut
+        header, frames = open_picture(data, replace(requested, keeps_gamut=is_p3), limits)
+        del data
         image = next(frames).image
     if image.mode in ("LA", "RGBA") or header.frames > 1:
         return
     image = steps.carried_out(requested, image, header.upright_size)
-    files.target.write(_HEAD.pack(image.mode.encode(), *image.size))
+    files.target.write(_HEAD.pack(image.mode.encode(), *image.size, is_p3))
     # As Pillow has them in memory, so that nothing needs to be converted.
     layout = "RGBX" if image.mode == "RGB" else image.mode
     for top in range(0, image.height, _ROWS_AT_ONCE):
@@ -51,18 +56,19 @@ def share(files: Files, text: str, limits: Limits) -> None:
 def decode_or_share(
     shared: BinaryIO | None, data: bytes, requested: Processing, limits: Limits, *, is_quick: bool = False
 ) -> tuple[Header, Iterator[Frame]]:
-    """Opens a picture like `open_picture`, but uses the shared picture if there is one that is large enough."""
+    """Opens a picture like `open_picture`, but uses the shared picture if it is large enough and has the right gamut."""
     if shared and size_of(shared):
         header = checked_header(data, requested, limits)
-        resize, whole, image = requested.leading_resize, needed_size(header.upright_size, requested), _read(shared)
-        if resize and whole and whole[0] <= image.width and whole[1] <= image.height:
+        resize, whole = requested.leading_resize, needed_size(header.upright_size, requested)
+        image, is_p3 = _read(shared)
+        if is_p3 == requested.keeps_gamut and resize and whole and whole[0] <= image.width and whole[1] <= image.height:
             resized = steps.resize(image, resize, resize.size_after(header.upright_size))
             return header, iter([Frame(image=resized)])
     return open_picture(data, requested, limits, is_quick=is_quick)
 
 
-def _read(shared: BinaryIO) -> Image.Image:
-    """Returns a picture that uses the file's memory."""
+def _read(shared: BinaryIO) -> tuple[Image.Image, bool]:
+    """Returns a picture that uses the file's memory, and whether it is in Display P3."""
     content = mmap.mmap(shared.fileno(), size_of(shared), access=mmap.ACCESS_READ)
-    name, width, height = _HEAD.unpack_from(content)
-    return mapped(name.rstrip(b"\0").decode(), (width, height), content, _HEAD.size)
+    name, width, height, is_p3 = _HEAD.unpack_from(content)
+    return mapped(name.rstrip(b"\0").decode(), (width, height), content, _HEAD.size), is_p3

@@ -26,7 +26,9 @@ def shared_processing(size: Size, requested: Sequence[Processing]) -> Processing
     width, height = max(whole for whole, _ in sizes)
     resize = Resize(width=width, height=height, fit=Fit.STRETCH)
     needs_colours = any(each.needs_colours for _, each in sizes)
-    return Processing(steps=(resize,) if needs_colours else (resize, Grayscale()))
+    # The majority decides the gamut. The others decode the file themselves if its colours are wide.
+    keeps_gamut = 2 * sum(each.keeps_gamut and each.needs_colours for _, each in sizes) > len(sizes)
+    return Processing(steps=(resize,) if needs_colours else (resize, Grayscale()), keeps_gamut=keeps_gamut)
 
 
 def needed_size(size: Size, requested: Processing) -> Size | None:

@@ -23,7 +23,7 @@ from worker.imaging.credit.fields import credit_of
 from worker.imaging.credit.reading import read_credit
 from worker.imaging.credit.writing import with_credit
 from worker.imaging.decoding import decode
-from worker.imaging.decoding.jxl import _libjxl
+from worker.imaging.decoding.jxl import libjxl
 
 DATA = Path(__file__).parents[2] / "data"
 QUARTERS = quarters(48, 32)
@@ -136,7 +136,7 @@ def test_the_credit_is_written_and_read():
 def test_without_the_extra_the_failure_names_it(tmp_path, monkeypatch):
     content = jxl(QUARTERS)
     monkeypatch.setitem(sys.modules, "imagecodecs._jpegxl", None)
-    _libjxl.cache_clear()
+    libjxl.cache_clear()
 
     for refused in (refusal(tmp_path, content, "format:png"), refusal(tmp_path, png(QUARTERS), "format:jxl")):
         assert (refused.failure_code, "image-processor[jxl]" in refused.detail) == (FailureCode.LIMIT_EXCEEDED, True)

@@ -84,7 +84,7 @@ def test_colours_are_nearly_those_of_littlecms(profile, is_exact, monkeypatch):
     picture = photo(300, 200)
     exact = ImageCms.profileToProfile(picture, io.BytesIO(profile), ImageCms.createProfile("sRGB"))
 
-    usual, quick = (colour.to_srgb(picture.copy(), colour.profile_in(profile), is_quick=each) for each in (False, True))
+    usual, quick = (colour.to_target(picture.copy(), colour.profile_in(profile), is_quick=each) for each in (False, True))
 
     assert usual.tobytes() == exact.tobytes()
     assert max(difference(exact, quick).mean) < 0.6

@@ -1,6 +1,6 @@
 """Puts a credit into an encoded file: as XMP, which search engines read, and as EXIF, which file managers show.
 
-EXIF's texts are in UTF-8. reading.py names the sources.
+EXIF has only authors and notice, in UTF-8. reading.py names the sources.
 """
 
 import struct
@@ -10,13 +10,14 @@ from common.formats import Format, Size, jxl
 from common.formats.exif import PREFIX
 from common.formats.png import chunk_of
 from common.formats.webp import riff_chunk
-from worker.imaging.credit.fields import ARTIST, COPYRIGHT, DUBLIN_CORE, RDF, XMP_TAG, Credit
+from worker.imaging.credit.fields import ARTIST, COPYRIGHT, DUBLIN_CORE, RDF, XMP_TAG, XMP_TEXTS, Credit
 from worker.imaging.credit.reading import XMP_IN_GIF, XMP_IN_JPEG, XMP_IN_PNG
+from worker.imaging.encoding.profile_tag import extended_webp, split_webp
 
 _EMPTY_TIFF = b"MM\0*\0\0\0\x08" + bytes(6)
 _BYTES, _TEXT = 1, 2
 _PNG_HEADER_BYTES = 33
-_WEBP_HAS_ALPHA, _WEBP_HAS_EXIF_AND_XMP = 0x10, 0x0C
+_WEBP_HAS_EXIF, _WEBP_HAS_XMP = 0x08, 0x04
 # Readers take the XMP's bytes for lengths of blocks. Wherever they land in this, it leads them to its end.
 _GIF_RAMP = bytes([1, *range(255, -1, -1), 0])
 
@@ -51,23 +52,30 @@ def _in_jxl(content: bytes, credit: Credit) -> bytes:
 
     if content.startswith(jxl.CODESTREAM):
         content = jxl.CONTAINER + box(b"ftyp", b"jxl \0\0\0\0jxl ") + box(b"jxlc", content)
-    return content + box(b"Exif", bytes(4) + _exif(credit)) + box(b"xml ", _xmp(credit))
+    return content + ((exif := _exif(credit)) and box(b"Exif", bytes(4) + exif)) + box(b"xml ", _xmp(credit))
 
 
 def _xmp(credit: Credit) -> bytes:
     authors = "".join(f"<rdf:li>{escape(name, quote=False)}</rdf:li>" for name in credit.authors)
     notice = credit.notice and f'<rdf:li xml:lang="x-default">{escape(credit.notice, quote=False)}</rdf:li>'
+    texts = "".join(
+        f'<{prefix}:{name} xmlns:{prefix}="{namespace}">{escape(text, quote=False)}</{prefix}:{name}>'
+        for field, (prefix, namespace, name) in XMP_TEXTS.items()
+        if (text := getattr(credit, field))
+    )
     return (
         '<?xpacket begin="\ufeff" id="W5M0MpCehiHzreSzNTczkc9d"?><x:xmpmeta xmlns:x="adobe:ns:meta/">'
         f'<rdf:RDF xmlns:rdf="{RDF}"><rdf:Description rdf:about="" xmlns:dc="{DUBLIN_CORE}">'
         + (authors and f"<dc:creator><rdf:Seq>{authors}</rdf:Seq></dc:creator>")
         + (notice and f"<dc:rights><rdf:Alt>{notice}</rdf:Alt></dc:rights>")
+        + texts
         + '</rdf:Description></rdf:RDF></x:xmpmeta><?xpacket end="r"?>'
     ).encode()
 
 
 def _exif(credit: Credit) -> bytes:
-    return _with_fields(_EMPTY_TIFF, _fields(credit))
+    """Returns nothing for a credit without authors and notice, because a directory must have a field."""
+    return _with_fields(_EMPTY_TIFF, fields) if (fields := _fields(credit)) else b""
 
 
 def _fields(credit: Credit) -> dict[int, bytes]:
@@ -98,22 +106,21 @@ def _even(data: bytes) -> bytes:
 def _in_jpeg(content: bytes, credit: Credit) -> bytes:
     # JFIF's segment has to be the first.
     at = 4 + int.from_bytes(content[4:6]) if content[2:4] == b"\xff\xe0" else 2
-    segments = (b"\xff\xe1" + (len(each) + 2).to_bytes(2) + each for each in (PREFIX + _exif(credit), XMP_IN_JPEG + _xmp(credit)))
+    blocks = [start + block for start, block in ((PREFIX, _exif(credit)), (XMP_IN_JPEG, _xmp(credit))) if block]
+    segments = (b"\xff\xe1" + (len(each) + 2).to_bytes(2) + each for each in blocks)
     return b"".join((content[:at], *segments, content[at:]))
 
 
 def _in_png(content: bytes, credit: Credit) -> bytes:
     texts = {XMP_IN_PNG: _xmp(credit), b"Author": "; ".join(credit.authors).encode(), b"Copyright": credit.notice.encode()}
     chunks = [chunk_of(b"iTXt", keyword, bytes(5), text) for keyword, text in texts.items() if text]
-    return b"".join((content[:_PNG_HEADER_BYTES], chunk_of(b"eXIf", _exif(credit)), *chunks, content[_PNG_HEADER_BYTES:]))
+    exif = _exif(credit)
+    return b"".join((content[:_PNG_HEADER_BYTES], exif and chunk_of(b"eXIf", exif), *chunks, content[_PNG_HEADER_BYTES:]))
 
 
 def _in_webp(content: bytes, size: Size, credit: Credit) -> bytes:
-    if content[12:16] == b"VP8X":
-        flags, pixels = content[20], content[30:]
-    else:
-        # A lossless picture's header has its alpha in the same bit of its fifth byte.
-        flags, pixels = content[24] & _WEBP_HAS_ALPHA if content[12:16] == b"VP8L" else 0, content[12:]
-    header = bytes([flags | _WEBP_HAS_EXIF_AND_XMP, 0, 0, 0]) + b"".join((side - 1).to_bytes(3, "little") for side in size)
-    metadata = riff_chunk(b"EXIF", _exif(credit)), riff_chunk(b"XMP ", _xmp(credit))
-    return riff_chunk(b"RIFF", b"WEBP", riff_chunk(b"VP8X", header), pixels, *metadata)
+    flags, pixels = split_webp(content)
+    exif = _exif(credit)
+    flags |= _WEBP_HAS_XMP | (_WEBP_HAS_EXIF if exif else 0)
+    metadata = exif and riff_chunk(b"EXIF", exif), riff_chunk(b"XMP ", _xmp(credit))
+    return extended_webp(flags, size, pixels, *metadata)

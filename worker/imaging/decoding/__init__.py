@@ -41,7 +41,8 @@ DECODERS: dict[Format, Callable[[bytes, Any, Processing], Iterator[Frame]]] = {
     Format.AVIF: decode_heif,
     Format.JXL: decode_jxl,
 }
-"""Each takes the file, its header, and the processing, so that it decodes no more than the processing needs."""
+"""Each takes the file, its header, and the processing, so that it decodes no more than the processing needs. If that
+`keeps_gamut`, the frames are in Display P3; worker/imaging/gamut.py leaves it set only for files with wide colours."""
 
 
 def decode(data: bytes, processing: Processing, limits: Limits) -> tuple[Header, Iterator[Frame]]:

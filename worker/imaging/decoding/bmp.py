@@ -14,8 +14,9 @@ from PIL.BmpImagePlugin import BmpImageFile
 from common.domain.processing import Processing
 from common.formats import Size
 from common.formats.bmp import BmpHeader
-from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.colour import to_target
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
+from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.picture import Frame, still
 
 _PIXELS_AT, _COMPRESSION_AT = 10, 30
@@ -27,7 +28,7 @@ def decode_bmp(data: bytes, header: BmpHeader, processing: Processing) -> Iterat
     with errors_as_damage():
         picture = BmpImageFile(io.BytesIO(data if header.runs_at is None else _without_runs(data, header.runs_at, header.size)))
         picture.load()
-    image = to_srgb(picture, profile_in(data[slice(*header.profile)] if header.profile else None))
+    image = to_target(picture, profile_for(data, header, processing))
     if image.mode == "RGBA" and image.getchannel("A").getextrema() == (0, 0):
         image = image.convert("RGB")  # many programs leave alpha unset, and nobody means a picture to be invisible
     return still(image, header.orientation)

@@ -1,4 +1,7 @@
-"""Turns what decoders return into 8-bit sRGB of mode L, LA, RGB or RGBA, whatever depth, palette, key colour or profile it has."""
+"""Turns what decoders return into 8-bit sRGB of mode L, LA, RGB or RGBA, whatever depth, palette, key colour or profile it has.
+
+For `gamut:p3`, the profile leads to Display P3 instead (see worker/imaging/gamut.py).
+"""
 
 import io
 from functools import cached_property, lru_cache
@@ -7,6 +10,7 @@ from typing import Any
 import numpy as np
 from PIL import Image, ImageChops, ImageCms, ImageFilter
 
+from worker.imaging.decoding.icc_profiles import display_p3, numbered
 from worker.imaging.steps.lanczos import IS_PILLOW_SIMD
 
 # The colour spaces of profiles, and the modes that each can describe. Gray pixels lie on the gray axis of an RGB profile.
@@ -18,6 +22,8 @@ _SAMPLE = bytes(level for gray in range(256) for level in (gray,) * 3) + bytes(
 # The largest difference that counts as the same level, because the tables in profiles are rounded.
 _SAME = 1
 _NEARLY_SAME = 2
+# A colour space is wider than sRGB if that changes one of its colours by more levels than this.
+_WIDER = 16
 _TAGS_AT, _TAG_BYTES = 132, 12
 # Profiles of cameras and screens have a few hundred bytes, or a few thousand.
 _MAX_PLAIN_BYTES = 1 << 14
@@ -27,12 +33,18 @@ _GRID_POINTS = 33
 _LEAST_GRID_PIXELS = 30_000
 
 
-class _PlainProfile(ImageCms.ImageCmsProfile):
+class Profile(ImageCms.ImageCmsProfile):
+    """A picture's profile, with the `target` to which its colours are converted."""
+
+    target: ImageCms.ImageCmsProfile
+
+
+class _PlainProfile(Profile):
     """A profile with only curves and a matrix. Its transform is small enough to cache for the next picture."""
 
     @cached_property
     def transform(self) -> ImageCms.ImageCmsTransform:
-        return ImageCms.buildTransform(self, ImageCms.createProfile("sRGB"), "RGB", "RGB")
+        return ImageCms.buildTransform(self, self.target, "RGB", "RGB")
 
     @cached_property
     def grid(self) -> ImageFilter.Color3DLUT | None:
@@ -44,53 +56,75 @@ class _PlainProfile(ImageCms.ImageCmsProfile):
         converted = self.transform.apply(Image.frombytes("RGB", (_GRID_POINTS**3, 1), colours.tobytes()))
         table: Any = np.frombuffer(converted.tobytes(), np.uint8) / np.float32(255)
         grid, grays = ImageFilter.Color3DLUT(_GRID_POINTS, table), Image.frombytes("RGB", (256, 1), _SAMPLE[: 3 * 256])
-        difference = ImageChops.difference(grays.filter(grid), self.transform.apply(grays))
-        return grid if max(difference.tobytes()) <= _NEARLY_SAME else None
+        return grid if _distance(grays.filter(grid), self.transform.apply(grays)) <= _NEARLY_SAME else None
 
 
-def profile_in(data: bytes | None) -> ImageCms.ImageCmsProfile | None:
-    """Reads an embedded ICC profile. Returns None if there is none, if it is broken, or if it changes nothing, whatever its name
-    is."""
-    if not data or not _is_needed(data):
+def profile_in(data: bytes | None, *, to_p3: bool = False) -> Profile | None:
+    """Reads an embedded ICC profile, for converting to sRGB or to Display P3. Returns None if there is none, if it is broken, or if
+    it changes nothing, whatever its name is."""
+    if not data or not _is_needed(data, to_p3):
         return None
-    return _read_plain(data) if len(data) <= _MAX_PLAIN_BYTES and b"A2B" not in data else _read(data)
+    return _read_plain(data, to_p3) if len(data) <= _MAX_PLAIN_BYTES and b"A2B" not in data else _read(data, to_p3)
 
 
-@lru_cache(maxsize=4)
-def _read_plain(data: bytes) -> ImageCms.ImageCmsProfile:
-    return _read(data, _PlainProfile)
+@lru_cache(maxsize=8)
+def _read_plain(data: bytes, to_p3: bool) -> Profile:
+    return _read(data, to_p3, _PlainProfile)
 
 
-def _read(data: bytes, kind: type[ImageCms.ImageCmsProfile] = ImageCms.ImageCmsProfile) -> ImageCms.ImageCmsProfile:
+def _read(data: bytes, to_p3: bool, kind: type[Profile] = Profile) -> Profile:
     """Hides the optional tables of floats (D2B0 to D2B3), because LittleCMS can be made to read beyond them.
 
     Source: ICC.1:2022, 7.3 (the list of tags) and 9.2.9."""
     end = _TAGS_AT + _TAG_BYTES * int.from_bytes(data[_TAGS_AT - 4 : _TAGS_AT])
-    return kind(io.BytesIO(data[:_TAGS_AT] + data[_TAGS_AT:end].replace(b"D2B", b"d2b") + data[end:]))
+    profile = kind(io.BytesIO(data[:_TAGS_AT] + data[_TAGS_AT:end].replace(b"D2B", b"d2b") + data[end:]))
+    profile.target = ImageCms.ImageCmsProfile(io.BytesIO(display_p3()) if to_p3 else ImageCms.createProfile("sRGB"))
+    return profile
 
 
-@lru_cache(maxsize=4)  # nearly all photos have one of a few profiles
-def _is_needed(data: bytes) -> bool:
+@lru_cache(maxsize=8)  # nearly all photos have one of a few profiles
+def _is_needed(data: bytes, to_p3: bool) -> bool:
     """Whether the profile makes a conversion necessary.
 
     For a profile with tables, only this result is cached. Once used, such a profile can take a thousand times its size in
     memory."""
     try:
-        profile = _read(data)
+        profile = _read(data, to_p3)
         space = profile.profile.xcolor_space.strip()
     except (OSError, ValueError, ImportError):  # no profile, or a Pillow built without LittleCMS
         return False
-    return space in _MODES and not (space == "RGB" and _changes_nothing(profile))
+    return space in _MODES and not (space == "RGB" and _distance(_sample(), _converted(_sample(), profile)) <= _SAME)
 
 
-def _changes_nothing(profile: ImageCms.ImageCmsProfile) -> bool:
-    sample = Image.frombytes("RGB", (len(_SAMPLE) // 3, 1), _SAMPLE)
-    difference = ImageChops.difference(sample, _converted(sample.copy(), profile))
-    return max(difference.tobytes()) <= _SAME
+@lru_cache(maxsize=4)
+def is_wide(data: bytes | None) -> bool:
+    """Whether this is an RGB profile with colours that sRGB lacks and Display P3 has."""
+    if not data or (profile := profile_in(data)) is None or profile.profile.xcolor_space.strip() != "RGB":
+        return False
+    cut_down = srgb_to_p3(_converted(_sample(), profile))
+    return _distance(cut_down, _converted(_sample(), _read(data, to_p3=True))) > _WIDER
 
 
-def to_srgb(picture: Image.Image, profile: ImageCms.ImageCmsProfile | None, *, is_quick: bool = False) -> Image.Image:
-    """Converts the pixels to 8 bits and from the profile's colours to sRGB. Without a profile, they are sRGB already.
+def srgb_to_p3(image: Image.Image) -> Image.Image:
+    """Returns a copy that looks the same in Display P3."""
+    return image if image.mode in ("L", "LA") else _converted(image.copy(), _read_plain(numbered(1, 13), True))
+
+
+def p3_to_srgb(image: Image.Image) -> Image.Image:
+    """Returns a copy in sRGB."""
+    return _converted(image.copy(), _read_plain(display_p3(), False))
+
+
+def _sample() -> Image.Image:
+    return Image.frombytes("RGB", (len(_SAMPLE) // 3, 1), _SAMPLE)
+
+
+def _distance(one: Image.Image, other: Image.Image) -> int:
+    return max(ImageChops.difference(one, other).tobytes())
+
+
+def to_target(picture: Image.Image, profile: Profile | None, *, is_quick: bool = False) -> Image.Image:
+    """Converts the pixels to 8 bits and from the profile's colours to its target. Without a profile, the colours stay.
 
     `is_quick`: colours may be off by a level or two, and the weakest channel of a very saturated one by more."""
     image = _eight_bit(picture)
@@ -125,8 +159,8 @@ def _from_sixteen_bit(picture: Image.Image, key: int | None) -> Image.Image:
     return Image.merge("LA", (gray, wide.point([0 if level == key else 255 for level in range(65536)], "L")))
 
 
-def _converted(image: Image.Image, profile: ImageCms.ImageCmsProfile, *, is_quick: bool = False) -> Image.Image:
-    """Converts the colours to sRGB. Ignores a profile that doesn't fit the pixels. Gray stays gray, and alpha stays as it is."""
+def _converted(image: Image.Image, profile: Profile, *, is_quick: bool = False) -> Image.Image:
+    """Converts the colours. Ignores a profile that doesn't fit the pixels. Gray stays gray, and alpha stays as it is."""
     alpha = image.getchannel("A") if image.mode in ("LA", "RGBA") else None
     colours = image if alpha is None else image.convert(image.mode.removesuffix("A"))
     space = profile.profile.xcolor_space.strip()
@@ -137,7 +171,7 @@ def _converted(image: Image.Image, profile: ImageCms.ImageCmsProfile, *, is_quic
         if colours.mode == mode == "RGB":
             converted: Image.Image | None = _converted_rgb(colours, profile, is_quick=is_quick)
         else:
-            converted = ImageCms.profileToProfile(colours.convert(mode), profile, ImageCms.createProfile("sRGB"), outputMode="RGB")
+            converted = ImageCms.profileToProfile(colours.convert(mode), profile, profile.target, outputMode="RGB")
     except ImageCms.PyCMSError:
         return image
     if converted is None:
@@ -149,10 +183,10 @@ def _converted(image: Image.Image, profile: ImageCms.ImageCmsProfile, *, is_quic
     return converted
 
 
-def _converted_rgb(image: Image.Image, profile: ImageCms.ImageCmsProfile, *, is_quick: bool) -> Image.Image:
-    """Converts an RGB picture to sRGB. It may do so in place, because large photos have this mode."""
+def _converted_rgb(image: Image.Image, profile: Profile, *, is_quick: bool) -> Image.Image:
+    """Converts an RGB picture. It may do so in place, because large photos have this mode."""
     if not isinstance(profile, _PlainProfile):
-        ImageCms.profileToProfile(image, profile, ImageCms.createProfile("sRGB"), inPlace=True)
+        ImageCms.profileToProfile(image, profile, profile.target, inPlace=True)
     elif is_quick and IS_PILLOW_SIMD and image.width * image.height >= _LEAST_GRID_PIXELS and profile.grid is not None:
         return image.filter(profile.grid)
     else:

@@ -13,7 +13,7 @@ from PIL.GifImagePlugin import GifImageFile
 
 from common.domain.processing import Processing
 from common.formats.gif import GifFrame, GifHeader
-from worker.imaging.decoding.colour import to_srgb
+from worker.imaging.decoding.colour import to_target
 from worker.imaging.decoding.damage import errors_as_damage
 from worker.imaging.decoding.frame_compositing import composed
 from worker.imaging.decoding.picture import Frame
@@ -38,4 +38,4 @@ def _decoded(data: bytes, frame: GifFrame) -> Image.Image:
     with errors_as_damage():
         picture = GifImageFile(io.BytesIO(b"".join((screen, colours, control, descriptor, data[slice(*frame.pixels[0])], _END))))
         picture.load()
-    return to_srgb(picture, None)
+    return to_target(picture, None)

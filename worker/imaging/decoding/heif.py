@@ -22,9 +22,9 @@ from common.domain.processing import Processing
 from common.errors import UnsupportedMedia
 from common.formats import Size
 from common.formats.heif import HeifHeader, Layer, Tile
-from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.colour import to_target
 from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
-from worker.imaging.decoding.icc_profiles import numbered
+from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.picture import Frame, still, turned_upright
 
 # By words in the libraries' errors.
@@ -97,13 +97,13 @@ def _cause(data: bytes, header: HeifHeader, said: str) -> str | None:
 
 
 def decode_heif(data: bytes, header: HeifHeader, processing: Processing) -> Iterator[Frame]:
-    profile = profile_in(header.profile or (numbered(*header.colours) if header.colours else None))
+    profile = profile_for(data, header, processing)
     if header.layers:
         with _causes_are_named(data, header):
-            return still(to_srgb(_decoded_heic(data, header), profile), 1)
+            return still(to_target(_decoded_heic(data, header), profile), 1)
 
     def finished(frame: Frame) -> Frame:
-        return replace(frame, image=turned_upright(to_srgb(frame.image, profile), header.orientation))
+        return replace(frame, image=turned_upright(to_target(frame.image, profile), header.orientation))
 
     frames = map(finished, _decoded_by_libavif(data, header))
     # A still picture is decoded at once, which frees the decoder's memory.

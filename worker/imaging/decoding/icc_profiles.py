@@ -1,14 +1,16 @@
-"""Makes ICC profiles for files that describe their colours by a few numbers and have no profile.
+"""Makes ICC profiles for files that describe their colours by a few numbers and have no profile, and for results in Display P3.
 
 Light that is brighter than white is compressed: white surfaces stay nearly white, and lights keep some of their shape.
 Sources: ITU-T H.273 (numbers of primaries and transfer characteristics); ITU-R BT.2100, tables 4 and 5 (PQ, HLG), and BT.2408 (203
-cd/m² is white); ICC.1:2022, sections 7 (file), 10.6 (curves) and annex E (adaptation); Adobe RGB (1998), 4.3.
+cd/m² is white); ICC.1:2022, sections 7 (file), 10.6 and 10.18 (curves), 10.15 (texts) and annex E (adaptation);
+Adobe RGB (1998), 4.3.
 """
 
 import struct
 import zlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
+from typing import Any
 
 import numpy as np
 
@@ -37,6 +39,10 @@ _CURVE_POINTS = 4 * 255 + 1
 _LONGEST_PROFILE = 4 << 20
 # A PNG's gamma beyond these limits makes no sense, and is ignored.
 _LEAST_GAMMA, _MAX_GAMMA = 0.1, 10
+# sRGB's curve as a profile's function of type 3: the exponent, and a to d.
+_SRGB_CURVE = (2.4, 1 / 1.055, 0.055 / 1.055, 1 / 12.92, 0.04045)
+# A profile needs a date. It is fixed, so that the same picture gives the same bytes.
+_CREATED = (2026, 1, 1, 0, 0, 0)
 _D50 = (0.9642, 1.0, 0.8249)
 _BRADFORD = ((0.8951, 0.2664, -0.1614), (-0.7502, 1.7135, 0.0367), (0.0389, -0.0685, 1.0296))
 
@@ -59,6 +65,18 @@ def with_gamma(gamma: float, points: tuple[Point, ...] = SRGB) -> bytes:
 @lru_cache(maxsize=1)
 def adobe_rgb() -> bytes:
     return _profile(_ADOBE_RGB, _power(_ADOBE_GAMMA))
+
+
+@lru_cache(maxsize=1)
+def display_p3() -> bytes:
+    """Returns the profile that results carry. It is small, and has all the tags that ICC.1 requires."""
+    return _file(
+        _PRIMARIES[12],
+        b"para" + struct.pack(">4xH2x", 3) + _fixed(_SRGB_CURVE),
+        (b"desc", _text("Display P3")),
+        (b"cprt", _text("None")),
+        (b"chad", b"sf32" + bytes(4) + _fixed(_adaptation(_D65).flat)),
+    )
 
 
 def profile_of_png(chunks: Mapping[bytes, bytes]) -> bytes | None:
@@ -126,33 +144,54 @@ def _below_white(luminance: float) -> float:
 def _profile(points: Sequence[Point], curve: Callable[[float], float]) -> bytes:
     """Returns a profile of a screen whose three curves are the same."""
     levels = [round(65535 * min(1.0, curve(step / (_CURVE_POINTS - 1)))) for step in range(_CURVE_POINTS)]
-    tags = [(name, _xyz(column)) for name, column in zip((b"rXYZ", b"gXYZ", b"bXYZ"), _columns(points), strict=True)]
-    tags += [(b"wtpt", _xyz(_D50)), (b"rTRC", b"curv" + struct.pack(f">II{_CURVE_POINTS}H", 0, _CURVE_POINTS, *levels))]
+    return _file(points, b"curv" + struct.pack(f">II{_CURVE_POINTS}H", 0, _CURVE_POINTS, *levels))
+
+
+def _file(points: Sequence[Point], curve: bytes, *more_tags: tuple[bytes, bytes]) -> bytes:
+    tags = [*more_tags, *((name, _xyz(column)) for name, column in zip((b"rXYZ", b"gXYZ", b"bXYZ"), _columns(points), strict=True))]
+    tags += [(b"wtpt", _xyz(_D50)), (b"rTRC", curve)]
     at, table = 132 + 12 * (len(tags) + 2), []
     for name, content in tags:
         table += [(name, at, len(content))]
         at += len(content)
     table += [(name, *table[-1][1:]) for name in (b"gTRC", b"bTRC")]
     directory = struct.pack(">I", len(table)) + b"".join(struct.pack(">4sII", *entry) for entry in table)
-    head = struct.pack(">I4xI4s4s4s12x4s28x12s", at, 0x04300000, b"mntr", b"RGB ", b"XYZ ", b"acsp", _xyz(_D50)[8:]).ljust(
-        128, b"\0"
-    )
-    return head + directory + b"".join(content for _, content in tags)
+    head = struct.pack(">I4xI4s4s4s6H4s28x12s", at, 0x04300000, b"mntr", b"RGB ", b"XYZ ", *_CREATED, b"acsp", _fixed(_D50))
+    return head.ljust(128, b"\0") + directory + b"".join(content for _, content in tags)
+
+
+def _text(text: str) -> bytes:
+    """`text` has an even length, because the next tag must begin at a multiple of four bytes."""
+    return struct.pack(">4s4xII4sII", b"mluc", 1, 12, b"enUS", 2 * len(text), 28) + text.encode("utf-16-be")
+
+
+def _fixed(values: Iterable[float]) -> bytes:
+    return b"".join(struct.pack(">i", round(value * 65536)) for value in values)
 
 
 def _xyz(values: Sequence[float]) -> bytes:
-    return b"XYZ " + struct.pack(">I3i", 0, *(round(value * 65536) for value in values))
+    return b"XYZ " + bytes(4) + _fixed(values)
+
+
+def _light(point: Point) -> Any:
+    x, y = point
+    return np.array((x / y, 1, (1 - x - y) / y))
+
+
+def _adaptation(white: Point) -> Any:
+    """Returns the matrix that takes XYZ from this white to D50."""
+    bradford = np.array(_BRADFORD)
+    return np.linalg.inv(bradford) @ np.diag((bradford @ np.array(_D50)) / (bradford @ _light(white))) @ bradford
 
 
 def _columns(points: Sequence[Point]) -> Sequence[Sequence[float]]:
     """Returns the light of full red, green and blue, as XYZ with a white of D50. Raises ValueError if they make no triangle."""
     if any(y <= 0 for _, y in points):
         raise ValueError("no colours")
-    *primaries, white = (np.array((x / y, 1, (1 - x - y) / y)) for x, y in points)
-    bradford, columns = np.array(_BRADFORD), np.array(primaries).T
+    *primaries, white = map(_light, points)
+    columns = np.array(primaries).T
     try:
-        adaptation = np.linalg.inv(bradford) @ np.diag((bradford @ np.array(_D50)) / (bradford @ white)) @ bradford
-        found = adaptation @ (columns * np.linalg.solve(columns, white))
+        found = _adaptation(points[-1]) @ (columns * np.linalg.solve(columns, white))
     except np.linalg.LinAlgError as error:
         raise ValueError("no triangle") from error
     if not (abs(found) < 100).all():

@@ -5,17 +5,16 @@ from dataclasses import dataclass, replace
 from math import ceil
 from typing import Any
 
-from PIL import Image, ImageCms
+from PIL import Image
 
 from common.domain.processing import Processing
 from common.domain.steps import Fit, Resize
 from common.formats import Size
-from common.formats.exif import is_adobe_rgb
 from common.formats.header import upright
 from common.formats.jpeg import JpegHeader
-from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.colour import to_target
 from worker.imaging.decoding.damage import Damaged, check_memory
-from worker.imaging.decoding.icc_profiles import adobe_rgb
+from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.jpeg_scans import Scans, ceil_div, coefficient_bytes
 from worker.imaging.decoding.picture import Frame, as_stored, blank, pillows_decoder, still, turned_upright
 from worker.imaging.faces.framing import Closeup, closeness, framed
@@ -54,7 +53,7 @@ def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing, *, is_q
     and resizing and converting colours are a little less exact."""
     if (resize := processing.leading_resize) and resize.needs_faces:
         return iter([_around_face(data, header, processing, resize, is_quick=is_quick)])
-    profile = _colour_profile(data, header)
+    profile = profile_for(data, header, processing)
     mode, raw_mode = _MODES[len(header.samplings)]
     if mode == "RGB" and not processing.needs_colours and profile is None:
         mode = raw_mode = "L"  # libjpeg leaves the colours out; converting a profile would need them
@@ -70,9 +69,9 @@ def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing, *, is_q
         draw_jpeg(data, header, image, raw_mode, reduction)
         if mode == "RGB" and target[0] * target[1] < size[0] * size[1]:
             # Converting a profile takes longer than all else, so it gets the fewer pixels.
-            image = to_srgb(shrunk(image, target, part), profile, is_quick=is_quick)
+            image = to_target(shrunk(image, target, part), profile, is_quick=is_quick)
         else:
-            image = to_srgb(image, profile, is_quick=is_quick)
+            image = to_target(image, profile, is_quick=is_quick)
             if reduction > 1 or (is_quick and target[0] * target[1] < size[0] * size[1]):
                 image = shrunk(image, target, part)
     return still(image, header.orientation)
@@ -85,7 +84,7 @@ def _around_face(data: bytes, header: JpegHeader, processing: Processing, resize
     mode, raw_mode = _MODES[len(header.samplings)]
     image = blank(mode, (ceil_div(header.size[0], reduction), ceil_div(header.size[1], reduction)))
     draw_jpeg(data, header, image, raw_mode, reduction)
-    image = turned_upright(to_srgb(image, _colour_profile(data, header)), header.orientation)
+    image = turned_upright(to_target(image, profile_for(data, header, processing)), header.orientation)
     found = framed(resize, image, header.upright_size)
     # Without a face, the result must be that of `fill:auto`, which has its own reduction.
     if found.focus is None or _plan(header, found, margin=1 if is_quick else 2)[0] < reduction:
@@ -116,18 +115,6 @@ def _plan(header: JpegHeader, resize: Resize | None, margin: int) -> tuple[int, 
     part = covered(header.size, target, as_stored(resize.focus, header.orientation)) if resize.fit is Fit.FILL else whole
     left, top, right, bottom = (side / reduction for side in part)
     return reduction, (left, top, right, bottom), target
-
-
-def _colour_profile(data: bytes, header: JpegHeader) -> ImageCms.ImageCmsProfile | None:
-    return profile_in(_profile(data, header) or (adobe_rgb() if is_adobe_rgb(header.exif) else None))
-
-
-def _profile(data: bytes, header: JpegHeader) -> bytes | None:
-    """Profiles come in numbered pieces. Source: ICC.1:2022, annex B.4."""
-    pieces = sorted(data[start:end] for start, end in header.profile_pieces)
-    if not pieces or [piece[:2] for piece in pieces] != [bytes((number, len(pieces))) for number in range(1, len(pieces) + 1)]:
-        return None
-    return b"".join(piece[2:] for piece in pieces)
 
 
 def _reduction(stored: Size, target: Size, resize: Resize, margin: int) -> int:

@@ -5,7 +5,7 @@ Source: libjxl's `jxl/decode.h`, `jxl/codestream_header.h` and `jxl/color_encodi
 """
 
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from ctypes import CDLL, Structure, byref, c_double, c_int, c_size_t, c_uint32, c_void_p, create_string_buffer
 from functools import cache
 from importlib import import_module
@@ -19,14 +19,14 @@ from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Size
 from common.formats.header import Header
-from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.colour import profile_in, to_target
 from worker.imaging.decoding.damage import Damaged, check_memory
 from worker.imaging.decoding.icc_profiles import numbered
 from worker.imaging.decoding.picture import Frame, still
 
 _NEEDS_BUFFER, _COLOURS_KNOWN, _FRAME_DONE = 5, 0x100, 0x1000
-_OF_PIXELS = 1  # which profile: not the original's
-_UINT8, _UINT16 = 2, 3
+_OF_ORIGINAL, _OF_PIXELS = 0, 1  # which profile
+UINT8, UINT16 = 2, 3
 _BLACK = 4  # a kind of extra channel
 # Primaries, white points and curves, mostly as ITU-T H.273 numbers them.
 _CUSTOM, _P3, _DISPLAY_P3, _D65 = 2, 11, 12, 1
@@ -36,7 +36,7 @@ _BYTES_PER_PIXEL = 32
 _LONGEST_PROFILE = 4 << 20
 
 
-class _Info(Structure):
+class Info(Structure):
     _fields_ = (
         ("container", c_int),
         ("size", c_uint32 * 2),
@@ -63,14 +63,14 @@ class _Colours(Structure):
     )
 
 
-class _Layout(Structure):
+class Layout(Structure):
     _fields_ = (("channels", c_uint32), ("type", c_int), ("endianness", c_int), ("align", c_size_t))
 
 
 def load() -> None:
     """Loads what is installed. A fork server does this at its start, because the sandbox allows no file to be opened."""
     with suppress(PictureRefused):
-        _libjxl()
+        libjxl()
 
 
 def codec() -> Any:
@@ -87,24 +87,37 @@ def codec() -> Any:
 
 
 @cache
-def _libjxl() -> CDLL:
+def libjxl() -> CDLL:
     library = CDLL(codec().__file__)
     library.JxlDecoderCreate.restype = c_void_p
     return library
 
 
-def decode_jxl(data: bytes, header: Header, _processing: Processing) -> Iterator[Frame]:
-    decoder = _Decoder(header.size)
-    try:
-        image = decoder.picture(data)
-    finally:
-        decoder.call("Destroy")
+def decode_jxl(data: bytes, header: Header, processing: Processing) -> Iterator[Frame]:
+    with closing(_Decoder(header.size)) as decoder:
+        image = decoder.picture(data, to_p3=processing.keeps_gamut)
     return still(image, header.orientation)
+
+
+def original_profile(data: bytes, header: Header) -> bytes | None:
+    """Returns the profile of the picture from which the file was made. Decodes no pixels."""
+    with closing(_Decoder(header.size)) as decoder:
+        decoder.read_header(data)
+        return decoder.profile(_OF_ORIGINAL)
+
+
+def standard_colours(*, is_gray: bool = False, is_p3: bool = False) -> Structure:
+    """Returns libjxl's description of sRGB or Display P3."""
+    colours = _Colours()
+    libjxl().JxlColorEncodingSetToSRGB(byref(colours), is_gray)
+    if is_p3:
+        colours.primaries = _P3
+    return colours
 
 
 class _Decoder:
     def __init__(self, size: Size) -> None:
-        self._size, self._library = size, _libjxl()
+        self._size, self._library = size, libjxl()
         self._handle = c_void_p(self._library.JxlDecoderCreate(None))
         if not self._handle:
             raise MemoryError
@@ -113,18 +126,24 @@ class _Decoder:
         """Returns the status, which is 0 for success."""
         return int(getattr(self._library, f"JxlDecoder{name}")(self._handle, *arguments))
 
-    def picture(self, data: bytes) -> Image.Image:
-        """Returns the picture as it is stored, in sRGB."""
+    def close(self) -> None:
+        self.call("Destroy")
+
+    def read_header(self, data: bytes) -> None:
         self._expect(0, "SubscribeEvents", _COLOURS_KNOWN | _FRAME_DONE)
         self._expect(0, "SetKeepOrientation", 1)
         self._expect(0, "SetUnpremultiplyAlpha", 1)
         self._expect(0, "SetInput", data, c_size_t(len(data)))
         self._expect(_COLOURS_KNOWN, "ProcessInput")
-        info = _Info()
+
+    def picture(self, data: bytes, *, to_p3: bool) -> Image.Image:
+        """Returns the picture as it is stored, in sRGB or Display P3."""
+        self.read_header(data)
+        info = Info()
         self._expect(0, "GetBasicInfo", byref(info))
         if tuple(info.size) != self._size:
             raise Damaged("its parts do not agree on its size")
-        profile, is_linear = self._choose_colours(info)
+        profile, is_linear = self._choose_colours(info, to_p3=to_p3)
         self._expect(_NEEDS_BUFFER, "ProcessInput")
         mode = ("L" if info.colour_channels == 1 else "RGB") + ("A" if info.alpha_bits else "")
         pixels = self._buffer("SetImageOutBuffer", len(mode), is_deep=is_linear)
@@ -135,15 +154,15 @@ class _Decoder:
         image = Image.frombytes(mode, self._size, _with_srgb_curve(pixels, mode) if is_linear else pixels)
         del pixels
         if black is None or info.colour_channels == 1:
-            return to_srgb(image, profile_in(profile))
+            return to_target(image, profile_in(profile, to_p3=to_p3))
         # Full ink is stored as 0.
         inks = ImageChops.invert(Image.merge("CMYK", (*image.split()[:3], Image.frombytes("L", self._size, black))))
-        converted = to_srgb(inks, profile_in(profile))
+        converted = to_target(inks, profile_in(profile))
         if info.alpha_bits:
             converted.putalpha(image.getchannel("A"))
         return converted
 
-    def _choose_colours(self, info: _Info) -> tuple[bytes | None, bool]:
+    def _choose_colours(self, info: Info, *, to_p3: bool) -> tuple[bytes | None, bool]:
         """Returns the pixels' profile, and whether they need sRGB's curve first: 8 bits of linear light would show bands."""
         colours = _Colours()
         is_numbered = not self.call("GetColorAsEncodedProfile", _OF_PIXELS, byref(colours))
@@ -151,17 +170,19 @@ class _Decoder:
         if is_numbered and colours.transfer in (_PQ, _HLG):
             return numbered(primaries, colours.transfer), False
         if not info.uses_original_profile:  # stored in libjxl's own colours, which it converts to any others
-            self._library.JxlColorEncodingSetToSRGB(byref(colours), info.colour_channels == 1)
-            self._expect(0, "SetPreferredColorProfile", byref(colours))
+            self._expect(0, "SetPreferredColorProfile", byref(standard_colours(is_gray=info.colour_channels == 1, is_p3=to_p3)))
             return None, False
         if is_numbered and colours.transfer in (_LINEAR, _SRGB) and colours.white == _D65 and primaries != _CUSTOM:
             return numbered(primaries, _SRGB), colours.transfer == _LINEAR
+        return self.profile(_OF_PIXELS), False
+
+    def profile(self, which: int) -> bytes | None:
         length = c_size_t()
-        if self.call("GetICCProfileSize", _OF_PIXELS, byref(length)) or length.value > _LONGEST_PROFILE:
-            return None, False
+        if self.call("GetICCProfileSize", which, byref(length)) or length.value > _LONGEST_PROFILE:
+            return None
         profile = create_string_buffer(length.value)
-        self._expect(0, "GetColorAsICCProfile", _OF_PIXELS, profile, length)
-        return profile.raw, False
+        self._expect(0, "GetColorAsICCProfile", which, profile, length)
+        return profile.raw
 
     def _kind_of_channel(self, index: int) -> int:
         fields = (c_uint32 * 32)()
@@ -170,7 +191,7 @@ class _Decoder:
 
     def _buffer(self, setter: str, channels: int, *index: int, is_deep: bool = False) -> Any:
         pixels = np.zeros((self._size[1], self._size[0], channels), np.uint16 if is_deep else np.uint8)
-        layout = _Layout(channels, _UINT16 if is_deep else _UINT8)
+        layout = Layout(channels, UINT16 if is_deep else UINT8)
         self._expect(0, setter, byref(layout), c_void_p(pixels.ctypes.data), c_size_t(pixels.nbytes), *index)
         return pixels
 

@@ -21,10 +21,10 @@ from common.domain.processing import Processing
 from common.formats import Size, png
 from common.formats.header import StoredFrame
 from common.formats.png import PngHeader, chunk_of
-from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.colour import Profile, to_target
 from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
+from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.frame_compositing import composed
-from worker.imaging.decoding.icc_profiles import profile_of_png
 from worker.imaging.decoding.picture import Frame, still, turned_upright
 
 # Pillow's raw modes of gray PNGs with 2 and 4 bits, and the distance between their levels in 8 bits.
@@ -38,7 +38,7 @@ _PASSES = ((0, 0, 8, 8), (4, 0, 8, 8), (0, 4, 4, 8), (2, 0, 4, 4), (0, 2, 2, 4),
 
 
 def decode_png(data: bytes, header: PngHeader, processing: Processing) -> Iterator[Frame]:
-    decode = partial(_decoded, data, header)
+    decode = partial(_decoded, data, header, profile_for(data, header, processing))
     first = header.stored_frames[0]
     if header.frames == 1 and first.box == (0, 0, *header.size):
         return still(decode(first), header.orientation)
@@ -46,22 +46,21 @@ def decode_png(data: bytes, header: PngHeader, processing: Processing) -> Iterat
     return (replace(frame, image=turned_upright(frame.image, header.orientation)) for frame in frames)
 
 
-def _decoded(data: bytes, header: PngHeader, frame: StoredFrame) -> Image.Image:
+def _decoded(data: bytes, header: PngHeader, profile: Profile | None, frame: StoredFrame) -> Image.Image:
     left, top, right, bottom = frame.box
     size = right - left, bottom - top
     pixels = [data[start:end] for start, end in frame.pixels]
     content = _without_metadata(data, header, size, pixels)
-    profile = profile_in(profile_of_png({name: data[start:end] for name, (start, end) in header.chunks.items()}))
     is_common = header.depth == 8 and header.colour_type in _COMMON and not header.is_interlaced and b"tRNS" not in header.chunks
     if is_common and load_crate():
-        return to_srgb(_common_pixels(content, size, header.colour_type), profile)
+        return to_target(_common_pixels(content, size, header.colour_type), profile)
     with errors_as_damage():
         picture = PngImageFile(io.BytesIO(content))
         raw_mode = str(picture.tile[0].args)
         picture.load()
     _check_filled(picture, header, pixels)
     _scale_key(picture, raw_mode)
-    return to_srgb(picture, profile)
+    return to_target(picture, profile)
 
 
 def load_crate() -> bool:

@@ -20,8 +20,9 @@ from common.formats import Limits, tiff
 from common.formats.header import FileBytes
 from common.formats.jpeg import read_jpeg
 from common.formats.tiff import TiffHeader
-from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.colour import Profile, to_target
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
+from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.fax import decode_fax
 from worker.imaging.decoding.jpeg import check_whole_jpeg
 from worker.imaging.decoding.picture import Frame, still
@@ -41,7 +42,7 @@ _FIELDS_OF_SAMPLES = (tiff.BITS, tiff.SAMPLE_FORMAT)
 # Pillow's raw modes for 32 bits in this machine's order of bytes.
 _NATIVE = {"I": "I;32NS", "F": "F;32NF"}
 _LONG = 4
-_LONGEST_PROFILE, _LONGEST_TABLES = 4 << 20, 1 << 16
+_LONGEST_TABLES = 1 << 16
 _FROM_THE_LOWEST_BIT = 2
 _HAS_TAGS = 1
 _REVERSED = bytes(int(f"{byte:08b}"[::-1], 2) for byte in range(256))
@@ -58,7 +59,7 @@ def decode_tiff(data: bytes, header: TiffHeader, processing: Processing) -> Iter
         if picture.mode in _NATIVE and header.compression != tiff.PLAIN:
             _expect_native_order(picture)
         picture.load()
-    return still(_in_srgb(picture, header), header.orientation)
+    return still(_converted(picture, header, profile_for(data, header, processing)), header.orientation)
 
 
 def _expect_native_order(picture: TiffImageFile) -> None:
@@ -67,19 +68,18 @@ def _expect_native_order(picture: TiffImageFile) -> None:
     picture.tile = [picture.tile[0]._replace(args=(_NATIVE[picture.mode], *arguments[1:]))]
 
 
-def _in_srgb(picture: Image.Image, header: TiffHeader) -> Image.Image:
+def _converted(picture: Image.Image, header: TiffHeader, profile: Profile | None) -> Image.Image:
     if picture.mode == "LAB":
         return _from_lab(picture)
     if picture.mode in _NATIVE:
         picture = _from_32_bits(picture)
     if _is_deep_negative(header):
-        picture = ImageChops.invert(to_srgb(picture, None))
+        picture = ImageChops.invert(to_target(picture, None))
     if picture.mode == "P":
         levels = header.directory.numbers(tiff.COLOUR_MAP, 3 * 256)
         if max(levels) < 256:  # some writers give 8 bits of each colour in place of 16
             picture.putpalette(bytes(levels), "RGB;L")
-    profile = profile_in(header.directory.content(tiff.PROFILE, _LONGEST_PROFILE))
-    return to_srgb(picture, profile)
+    return to_target(picture, profile)
 
 
 def _is_deep_negative(header: TiffHeader) -> bool:

@@ -15,8 +15,9 @@ from PIL import Image, _webp, features
 from common.domain.processing import Processing
 from common.formats import Size
 from common.formats.webp import WebpHeader, riff_chunk
-from worker.imaging.decoding.colour import profile_in, to_srgb
+from worker.imaging.decoding.colour import to_target
 from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
+from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.picture import Frame, mapped, still, turned_upright
 from worker.imaging.steps.resampling import unfilled
 
@@ -63,12 +64,12 @@ def _first_plane(decode: Any, webp: bytes, *sizes: Size) -> Any:
 
 
 def decode_webp(data: bytes, header: WebpHeader, processing: Processing) -> Iterator[Frame]:
-    profile = profile_in(data[header.profile[1] : header.profile[2]] if header.profile else None)
+    profile = profile_for(data, header, processing)
     if header.photo and (library := load_libwebp()):
         _, start, end = header.photo
         in_colour = processing.needs_colours or profile is not None
         photo = _decode_photo(library, _file_of(data[start - 8 : end]), header.size, in_colour=in_colour)
-        return still(to_srgb(photo, profile), header.orientation)
+        return still(to_target(photo, profile), header.orientation)
     memory = _BYTES_PER_PIXEL * header.size[0] * header.size[1]
     check_memory(memory)
     with errors_as_damage():
@@ -79,7 +80,7 @@ def decode_webp(data: bytes, header: WebpHeader, processing: Processing) -> Iter
         raise Damaged("its parts do not agree")
     check_memory(memory)
     return (
-        Frame(image=turned_upright(to_srgb(image, profile), header.orientation), duration_ms=duration_ms)
+        Frame(image=turned_upright(to_target(image, profile), header.orientation), duration_ms=duration_ms)
         for image, duration_ms in _composed(decoder, header, mode == "RGBA" or header.has_holes)
     )
 

@@ -28,7 +28,7 @@ _DURATIONS = {(b"moov", b"mvhd"): 24, (b"moov", b"trak", b"tkhd"): 28}
 def write_animated_avif(
     output: io.BytesIO, frames: Iterator[Frame], loops: int, quality: int, effort: Effort, **metadata: bytes
 ) -> None:
-    """`metadata`: `exif` and `xmp`."""
+    """`metadata`: `exif`, `xmp` and `icc_profile`."""
     encoder: Any = None
     round_ms = 0
     for frame in frames:
@@ -52,7 +52,9 @@ def write_animated_avif(
             output.write(bytes(16))
 
 
-def _libavifs_encoder(image: Image.Image, quality: int, speed: int, exif: bytes = b"", xmp: bytes = b"") -> Any:
+def _libavifs_encoder(
+    image: Image.Image, quality: int, speed: int, exif: bytes = b"", xmp: bytes = b"", icc_profile: bytes = b""
+) -> Any:
     check_memory(_BYTES_PER_PIXEL * image.width * image.height * (3 if image.mode == "RGBA" else 1))
     # It takes its arguments by position only.
     arguments = {
@@ -68,7 +70,7 @@ def _libavifs_encoder(image: Image.Image, quality: int, speed: int, exif: bytes 
         "tile_cols": 0,
         "alpha_premultiplied": False,
         "autotiling": False,
-        "icc_profile": b"",
+        "icc_profile": icc_profile,
         "exif": exif,
         "orientation": 1,
         "xmp": xmp,

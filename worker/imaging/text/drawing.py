@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, fields, replace
 from importlib import import_module
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import uharfbuzz as hb
 from PIL import Image
@@ -38,18 +38,21 @@ class _Strip(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _KeptText(Text):
-    """A text step that caches its drawing for each picture size."""
+class _PreparedText(Text):
+    """`strips`, if given, caches the drawing for each picture size. `convert` changes the drawing's colours from sRGB."""
 
-    strips: dict[Size, list[_Strip]] = field(default_factory=dict, compare=False)
+    strips: dict[Size, list[_Strip]] | None = field(default=None, compare=False)
+    convert: Callable[[Image.Image], Image.Image] | None = None
+
+
+def prepared_text(step: Text, **changes: Any) -> Text:
+    """Returns the step with these fields of _PreparedText."""
+    return _PreparedText(**{each.name: getattr(step, each.name) for each in fields(step)} | changes)
 
 
 def with_texts_kept(processing: Processing) -> Processing:
     """Returns a processing that draws each text once, for all frames of an animation."""
-    steps = (
-        _KeptText(**{each.name: getattr(step, each.name) for each in fields(Text)}) if isinstance(step, Text) else step
-        for step in processing.steps
-    )
+    steps = (prepared_text(step, strips={}) if isinstance(step, Text) else step for step in processing.steps)
     return replace(processing, steps=tuple(steps))
 
 
@@ -58,8 +61,10 @@ def lettered(image: Image.Image, step: Text) -> Image.Image:
 
     The result has alpha if `image` has. It is in colour if `image` or the text is."""
     strips: Iterable[_Strip] = _strips(step, image.size)
-    if isinstance(step, _KeptText):
+    if isinstance(step, _PreparedText) and step.strips is not None:
         strips = step.strips[image.size] = step.strips.get(image.size) or list(strips)
+    if isinstance(step, _PreparedText) and (convert := step.convert):
+        strips = (strip._replace(pixels=convert(strip.pixels)) for strip in strips)
     result = image
     for pixels, left, top in strips:
         if result is image:
