@@ -147,7 +147,7 @@
 ## refuse every processing that is not a preset; uploads may still name none
 # presets_only: false
 
-## new results keep the original's author and copyright, but no other metadata
+## new results keep only these metadata: author, copyright, credit line, licence and a generated picture's label
 # keep_copyright: false
 
 # ---- Links ----

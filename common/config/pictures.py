@@ -30,7 +30,10 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     max_renditions: int = Field(100, ge=1, le=1000, description="maximum pictures that are made from one upload")
     presets: dict[str, str] = Field({}, description="names for processings, as in thumb=resize:200x200; clients write @name")
     presets_only: bool = Field(False, description="refuse every processing that is not a preset; uploads may still name none")
-    keep_copyright: bool = Field(False, description="new results keep the original's author and copyright, but no other metadata")
+    keep_copyright: bool = Field(
+        False,
+        description="new results keep only these metadata: author, copyright, credit line, licence and a generated picture's label",
+    )
 
     @model_validator(mode="before")
     @classmethod

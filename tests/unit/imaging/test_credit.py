@@ -1,15 +1,17 @@
-"""KEEP_COPYRIGHT: authors and copyright reach the result, and nothing else does."""
+"""KEEP_COPYRIGHT: authors, copyright, credit line, licence and label reach the result, and nothing else does."""
 
 import io
 import random
+import re
 import zlib
+from html import escape
 from xml.etree import ElementTree
 
 import pytest
 from PIL import Image, ImageSequence, PngImagePlugin
 
 from common.formats import Format, sniff
-from tests.support.credited_files import NAME, NOTICE, PICTURE, XMP, exif, saved, sources, xmp
+from tests.support.credited_files import IPTC, NAME, NOTICE, PICTURE, XMP, exif, saved, sources, xmp
 from tests.support.rendering import BLUE, LIMITS
 from worker.imaging.credit.fields import Credit
 from worker.imaging.credit.reading import read_credit
@@ -17,6 +19,11 @@ from worker.imaging.rendering import render, render_with_credit
 from worker.pool.files import Files
 
 CREDIT = Credit((NAME,), NOTICE)
+LINE, LICENCE = "Zoë / A&P", "https://example.com/terms?a=1&b=2"
+GENERATED = "http://cv.iptc.org/newscodes/digitalsourcetype/trainedAlgorithmicMedia"
+PHOTOSHOP, RIGHTS = "http://ns.adobe.com/photoshop/1.0/", "http://ns.adobe.com/xap/1.0/rights/"
+EXTENSION = "http://iptc.org/std/Iptc4xmpExt/2008-02-29/"
+NAMESPACES = f'xmlns:p="{PHOTOSHOP}" xmlns:w="{RIGHTS}" xmlns:i="{EXTENSION}"'
 
 
 def result(content, steps, function=render_with_credit):
@@ -48,6 +55,46 @@ def test_every_format_gets_it_and_keeps_its_pixels(kind, frames, steps):
         with Image.open(io.BytesIO(made)) as picture:
             assert picture.getexif()[315].encode("latin-1").decode() == NAME
             assert [*ElementTree.fromstring(picture.info["xmp"]).itertext()] == [NAME, NOTICE]  # noqa: S314 - our own
+
+
+@pytest.mark.parametrize("kind", ["jpeg", "png", "webp", "avif", "tiff", "gif", "jxl"])
+def test_credit_line_licence_and_label_need_no_author_and_go_into_xmp_alone(kind):
+    # An attribute, an element and a resource: programs write all three.
+    fields = (
+        f'<w:WebStatement>{escape(LICENCE)}</w:WebStatement><i:DigitalSourceType r:resource="{GENERATED}"/><p:City>secret</p:City>'
+    )
+    source = saved("JPEG", xmp=xmp(fields, f'{NAMESPACES} p:Credit="{escape(LINE)}"'))
+
+    made = result(source, f"format:{kind}")
+
+    packet = ElementTree.fromstring(re.search(rb"<x:xmpmeta.*</x:xmpmeta>", made)[0])  # noqa: S314 - our own
+    assert {field.tag: field.text for field in packet[0][0]} == {
+        f"{{{PHOTOSHOP}}}Credit": LINE,
+        f"{{{RIGHTS}}}WebStatement": LICENCE,
+        f"{{{EXTENSION}}}DigitalSourceType": GENERATED,
+    }
+    assert read_credit(made, sniff(made)) == Credit(line=LINE, licence=LICENCE, source_type=GENERATED)
+    assert not re.search(b"secret|exif", made, re.IGNORECASE)
+    if kind != "jxl":  # Pillow doesn't read it
+        assert pixels(made) == pixels(result(source, f"format:{kind}", render))
+
+
+@pytest.mark.parametrize(("in_xmp", "line"), [("", "Agency"), ("Newer", "Newer")])
+def test_the_credit_line_of_iptc_counts_if_xmp_has_none(in_xmp, line):
+    source = saved("TIFF", tiffinfo={33723: IPTC + b"\x1c\2\x6e\0\6Agency", 700: xmp("", f'{NAMESPACES} p:Credit="{in_xmp}"')})
+    assert read_credit(result(source, "format:jpeg"), Format.JPEG) == Credit((NAME,), NOTICE, line)
+
+
+@pytest.mark.parametrize(("length", "address"), [(1000, "&" * 1000), (1001, "")], ids=["longest", "too long"])
+def test_the_longest_credit_fits_into_a_jpeg_and_no_address_is_cut(length, address):
+    names = tuple(letter + "&" * 299 for letter in "abcdefghijklmnopqrst")
+    authors = "".join(f"<r:li>{escape(name)}</r:li>" for name in names)
+    lengths = {"d:rights": 3000, "p:Credit": 3000, "w:WebStatement": length, "i:DigitalSourceType": length}
+    fields = "".join(f"<{name}>{'&amp;' * count}</{name}>" for name, count in lengths.items())
+
+    made = result(with_xmp(xmp(f"<d:creator><r:Seq>{authors}</r:Seq></d:creator>{fields}", NAMESPACES)), "format:jpeg")
+
+    assert read_credit(made, Format.JPEG) == Credit(names, "&" * 2000, "&" * 1000, address, address)
 
 
 def pixels(content):

@@ -1,6 +1,6 @@
-"""Reads authors and copyright in EXIF, XMP and IPTC. An XMP packet's size is checked before a tree is built from it.
+"""Reads a credit in EXIF, XMP and IPTC. An XMP packet's size is checked before a tree is built from it.
 
-Sources: TIFF 6.0, section 8; XMP, part 1, 8.3 (Dublin Core); IPTC IIM 4.2, chapter 6.
+Sources: TIFF 6.0, section 8; XMP, part 1, 8.3 (Dublin Core); IPTC IIM 4.2, chapter 6; IPTC Photo Metadata Standard.
 """
 
 import codecs
@@ -28,11 +28,17 @@ _LONGEST_NAMESPACE_BYTES = 200
 _TO_ASCII = bytes(range(128)) + (ascii_letters * 3)[:128].encode()
 ARTIST, COPYRIGHT, XMP_TAG = 315, 33432, 700
 DUBLIN_CORE, RDF = "http://purl.org/dc/elements/1.1/", "http://www.w3.org/1999/02/22-rdf-syntax-ns#"
+# The prefix, namespace and name of each simple text in XMP, by its field in Credit.
+XMP_TEXTS = {
+    "line": ("photoshop", "http://ns.adobe.com/photoshop/1.0/", "Credit"),
+    "licence": ("xmpRights", "http://ns.adobe.com/xap/1.0/rights/", "WebStatement"),
+    "source_type": ("Iptc4xmpExt", "http://iptc.org/std/Iptc4xmpExt/2008-02-29/", "DigitalSourceType"),
+}
 # With these, each block of metadata fits into one segment of a JPEG.
-_MAX_AUTHORS, _LONGEST_NAME, _LONGEST_NOTICE = 20, 300, 2000
+_MAX_AUTHORS, _LONGEST_NAME, _LONGEST_NOTICE, _LONGEST_TEXT = 20, 300, 2000, 1000
 _LONGEST_FIELD_BYTES = 4 * _LONGEST_NOTICE
 _WINDOWS_AUTHOR = 0x9C9D
-_BY_LINE, _NOTICE = (2, 80), (2, 116)
+_BY_LINE, _CREDIT_LINE, _NOTICE = (2, 80), (2, 110), (2, 116)
 _LANGUAGE = "{http://www.w3.org/XML/1998/namespace}lang"
 _NO_TEXT = re.compile("[\x00-\x09\x0b-\x1f\x7f-\x9f\ufeff\ufffe\uffff]+")
 
@@ -78,19 +84,43 @@ def _refuse_doctype(*declaration: object) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Credit:
-    """False if it says nothing."""
+    """False if it says nothing. `licence` is an address. So is `source_type`, which labels a generated picture."""
 
     authors: tuple[str, ...] = ()
     notice: str = ""
+    line: str = ""
+    licence: str = ""
+    source_type: str = ""
 
     def __bool__(self) -> bool:
-        return bool(self.authors or self.notice)
+        return self != Credit()
 
 
-def credit_of(authors: Iterable[str], notices: Iterable[str]) -> Credit:
-    """Takes all authors, and the first notice. Cameras fill unused fields with spaces or zeros, which count as nothing."""
+def credit_of(
+    authors: Iterable[str],
+    notices: Iterable[str],
+    line: Iterable[str] = (),
+    licence: Iterable[str] = (),
+    source_type: Iterable[str] = (),
+) -> Credit:
+    """Takes all authors, and the first of the others. Cameras fill unused fields with spaces or zeros, which count as nothing."""
     names = dict.fromkeys(filter(None, (_tidy(name, _LONGEST_NAME) for name in authors)))
-    return Credit(tuple(names)[:_MAX_AUTHORS], next(filter(None, (_tidy(each, _LONGEST_NOTICE) for each in notices)), ""))
+    return Credit(
+        tuple(names)[:_MAX_AUTHORS],
+        _first(notices, _LONGEST_NOTICE),
+        _first(line, _LONGEST_TEXT),
+        _address(licence),
+        _address(source_type),
+    )
+
+
+def _first(texts: Iterable[str], longest: int) -> str:
+    return next(filter(None, (_tidy(text, longest) for text in texts)), "")
+
+
+def _address(texts: Iterable[str]) -> str:
+    """An address that was cut would lead somewhere else, so a long one is left out."""
+    return _first((text for text in texts if len(text.strip()) <= _LONGEST_TEXT), _LONGEST_TEXT)
 
 
 def _tidy(text: str, longest: int) -> str:
@@ -120,7 +150,8 @@ def in_xmp(xmp: bytes) -> Credit:
     text = text_of(_xml_of(xmp), errors="replace")
     root = ElementTree.fromstring(text)  # noqa: S314 # nosec B314  # without a DOCTYPE, there are no entities
     own = _own_descriptions(root)
-    return credit_of(_values(own, f"{{{DUBLIN_CORE}}}creator"), _values(own, f"{{{DUBLIN_CORE}}}rights"))
+    texts = {field: _values(own, f"{{{namespace}}}{name}") for field, (_, namespace, name) in XMP_TEXTS.items()}
+    return credit_of(_values(own, f"{{{DUBLIN_CORE}}}creator"), _values(own, f"{{{DUBLIN_CORE}}}rights"), **texts)
 
 
 def _own_descriptions(element: ElementTree.Element) -> list[ElementTree.Element]:
@@ -135,7 +166,7 @@ def _values(descriptions: list[ElementTree.Element], name: str) -> Iterable[str]
         yield description.get(name, "")
         for field in (each for each in description if each.tag == name):
             items = sorted(field.iter(f"{{{RDF}}}li"), key=lambda item: item.get(_LANGUAGE) != "x-default")
-            yield from (item.text or "" for item in items or [field])
+            yield from (item.get(f"{{{RDF}}}resource") or item.text or "" for item in items or [field])
 
 
 def in_iptc(iptc: bytes) -> Credit:
@@ -144,10 +175,10 @@ def in_iptc(iptc: bytes) -> Credit:
     if not iptc.startswith(b"\x1c") and (resource := re.search(rb"8BIM\x04\x04(.)", iptc, re.DOTALL)):
         # Its name, filled up to an even length, and its size come first.
         at = resource.end() + (resource[1][0] | 1) + 4
-    found: dict[tuple[int, int], list[str]] = {_BY_LINE: [], _NOTICE: []}
+    found: dict[tuple[int, int], list[str]] = {_BY_LINE: [], _NOTICE: [], _CREDIT_LINE: []}
     while iptc.startswith(b"\x1c", at) and at + 5 <= len(iptc):
         record, number, length = struct.unpack_from(">BBH", iptc, at + 1)
         at += 5 + length
         if (record, number) in found and at <= len(iptc):
             found[record, number].append(text_of(iptc[at - length : at]))
-    return credit_of(found[_BY_LINE], found[_NOTICE])
+    return credit_of(found[_BY_LINE], found[_NOTICE], found[_CREDIT_LINE])

@@ -18,7 +18,7 @@ from common.formats.header import FileBytes
 from common.formats.heif_boxes import Span, inside_meta, item_extents, kinds
 from common.formats.jpeg import SCAN, find_marker
 from common.formats.tiff_directory import Directory
-from worker.imaging.credit.fields import XMP_TAG, Credit, credit_of, in_exif, in_iptc, in_xmp, text_of
+from worker.imaging.credit.fields import XMP_TAG, XMP_TEXTS, Credit, credit_of, in_exif, in_iptc, in_xmp, text_of
 
 XMP_IN_JPEG, XMP_IN_PNG, XMP_IN_GIF = b"http://ns.adobe.com/xap/1.0/\0", b"XML:com.adobe.xmp", b"!\xff\x0bXMP DataXMP"
 _MAX_BLOCKS, _LONGEST_BLOCK_BYTES = 16, 4 << 20
@@ -32,7 +32,7 @@ Blocks = Iterator[tuple[Reader, bytes]]
 
 
 def read_credit(data: bytes, kind: Format) -> Credit:
-    """Returns what a file says of its authors and copyright. Damaged metadata say nothing, and never fail a picture."""
+    """Returns a file's credit. Damaged metadata say nothing, and never fail a picture."""
     # XMP comes first, because programs often replace letters outside ASCII in the others.
     found: dict[Reader, list[Credit]] = {in_xmp: [], in_exif: [], in_iptc: [], _author: [], _notice: []}
     had_long_block: set[Reader] = set()
@@ -45,7 +45,8 @@ def read_credit(data: bytes, kind: Format) -> Credit:
             with suppress(*_DAMAGE):
                 found[reader].append(reader(block))
     ranked = [credit for each in found.values() for credit in each]
-    return credit_of(next((each.authors for each in ranked if each.authors), ()), (each.notice for each in ranked))
+    texts = {field: [getattr(each, field) for each in ranked] for field in XMP_TEXTS}
+    return credit_of(next((each.authors for each in ranked if each.authors), ()), (each.notice for each in ranked), **texts)
 
 
 def _author(text: bytes) -> Credit:
