@@ -21,6 +21,7 @@ from common.domain.steps import (
     Margin,
     Mirror,
     Pad,
+    Recolor,
     Resize,
     Rotate,
     Saturation,
@@ -31,6 +32,8 @@ from common.formats import Format, Size
 
 _MIDDLE = CENTER[0]
 _WHITE = "ffffff"
+_TO_GRAY = Recolor(effect="duotone", colours=("000000", _WHITE))
+_WITH_GAMUT = (Format.JPEG, Format.PNG, Format.WEBP, Format.AVIF, Format.JXL)
 
 
 def canonical(processing: Processing, original: Original, *, picks_format: bool = False) -> Processing:
@@ -47,17 +50,20 @@ def canonical(processing: Processing, original: Original, *, picks_format: bool 
         background=processing.background if shows_background else None,
         format=None if output is Processing().output_format(original.kind) else output,
         first_frame=processing.first_frame and original.frames > 1,
+        keeps_gamut=processing.keeps_gamut and not original.kind.is_drawn,
     )
     return plain if picks_format else _for_format(plain, output, original.kind)
 
 
 def _for_format(processing: Processing, output: Format, given: Format) -> Processing:
-    is_lossy, is_white_anyway = output.traits.is_lossy, not output.traits.has_alpha
+    is_lossy, is_white_anyway = processing.is_lossy_in(output), not output.traits.has_alpha
     return replace(
         processing,
         background=None if is_white_anyway and processing.background == _WHITE else processing.background,
         quality=processing.quality if is_lossy and processing.quality != Processing().output_quality(output) else None,
         max_bytes=processing.max_bytes if is_lossy else None,
+        lossless=processing.lossless and output.traits.is_lossy,
+        keeps_gamut=processing.keeps_gamut and output in _WITH_GAMUT,
         first_frame=processing.first_frame and output.keeps_frames_of(given),
     )
 
@@ -82,6 +88,8 @@ def _does_nothing(step: Step, before: Size, after: Size) -> bool:
             return after == before
         case Brightness() | Contrast() | Saturation():
             return not step.amount
+        case Recolor():
+            return step.is_neutral
         case Corners():
             return not step.adds_alpha
     return False
@@ -95,7 +103,7 @@ def _canonical_step(step: Step, before: Size, after: Size) -> Step:
             return _canvas(before, after, *step.offset(before))
         case Margin():
             return _canvas(before, after, step.left, step.top)
-    return step
+    return Grayscale() if step == _TO_GRAY else step
 
 
 def _resize(step: Resize, before: Size, after: Size) -> Resize:

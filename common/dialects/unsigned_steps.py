@@ -9,7 +9,7 @@ from common.dialects.imgix.names import OPT_IN
 from common.dialects.imgproxy import option_names as imgproxy_names
 from common.domain.encoder_effort import Effort
 from common.domain.processing import Processing
-from common.domain.steps import STEPS, Crop, Margin, Pad, Resize, Watermark
+from common.domain.steps import STEPS, Crop, Margin, Pad, Recolor, Resize, Watermark
 from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
 
@@ -22,7 +22,9 @@ FURTHER_STEPS = tuple(
     )
 )
 # One option of a dialect leads to either step.
-_IMPLIED = {"mirror": "flip", "grayscale": "saturation"}
+_IMPLIED = {"mirror": "flip", "grayscale": "saturation", "quality:lossless": "quality"}
+# imgix has this many parameters that lead to `recolor`.
+_MAX_RECOLORS = 6
 _SAMPLE = Original(Format.PNG, (1200, 800), frames=2)
 
 
@@ -43,8 +45,10 @@ def signed_only(processing: Processing, allowed: Collection[str]) -> list[str]:
     """Returns the steps that need a signature. A further step may come once, or a URL could multiply its cost."""
     names = [step.name for step in processing.steps if not isinstance(step, SIZING)]
     names += ["max-bytes"] * bool(processing.max_bytes) + ["effort"] * (processing.effort is not Effort.NORMAL)
-    refused = [name for name in names if not _is_allowed(name, allowed)]
-    return refused or [f"{name} more than once" for name, count in Counter(names).items() if count > 1]
+    names += ["quality:lossless"] * processing.lossless
+    refused, counts = [name for name in names if not _is_allowed(name, allowed)], Counter(names)
+    repeated = [f"{Recolor.name} more than {_MAX_RECOLORS} times"] * (counts.pop(Recolor.name, 0) > _MAX_RECOLORS)
+    return refused or repeated + [f"{name} more than once" for name, count in counts.items() if count > 1]
 
 
 def _is_allowed(name: str, allowed: Collection[str]) -> bool:

@@ -6,6 +6,7 @@ from fractions import Fraction
 from typing import NamedTuple
 
 from common.domain.step_arguments import plain
+from common.domain.steps import Recolor
 
 # Browsers compute these numbers, so they may look like 0.30000000000000004 or 1e-7.
 _NUMBER = re.compile(r"[+-]?([0-9]{1,12}(\.[0-9]{0,24})?|\.[0-9]{1,24})(e-[0-9]{1,2})?")
@@ -13,6 +14,19 @@ _NUMBER = re.compile(r"[+-]?([0-9]{1,12}(\.[0-9]{0,24})?|\.[0-9]{1,24})(e-[0-9]{
 
 def number_in(text: str) -> Fraction | None:
     return Fraction(text) if _NUMBER.fullmatch(text) else None
+
+
+def clamped(number: Fraction, minimum: int, maximum: int) -> Fraction:
+    return Fraction(min(max(number, minimum), maximum))
+
+
+def tint(colour: str, strength: Fraction) -> Recolor:
+    """Returns the step for a monochrome picture. `colour`: RRGGBB. `strength`: from 0 to 1.
+
+    The colour is made as light as it can be, so that any gray gives a plain gray picture and not a dark one."""
+    levels = bytes.fromhex(colour)
+    light = bytes(round(255 * level / max(levels)) if any(levels) else 255 for level in levels)
+    return Recolor(effect="duotone", colours=("000000", light.hex()), amount=thousandths(100 * strength))
 
 
 def on_white(rgba: str) -> str | None:

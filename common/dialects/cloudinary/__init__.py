@@ -50,7 +50,8 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
         as_stored = False
         ignored.append("a_ignore, unless the source's `unsigned` has auto-rotate")
     ignored += ["dpr_auto"] * (dpr == "auto") + ["d with image/fetch"] * bool(fallback and url.is_fetch)
-    reading = _Reading(presets, Fraction(1) if dpr in (None, "auto") else checked_number("dpr", dpr or "", 0, 10) or Fraction(1))
+    density = Fraction(1) if dpr in (None, "auto") else checked_number("dpr", dpr or "", 0, 10) or Fraction(1)
+    reading = _Reading(presets, density, may_recolor=bounds is None or "recolor" in bounds.unsigned)
     for given in _with_layers_joined(chain):
         reading.add(given)
     if reading.unsupported:
@@ -87,8 +88,8 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
 class _Reading:
     """Collects what the transformations ask for, in their order."""
 
-    def __init__(self, presets: Mapping[str, Processing], dpr: Fraction) -> None:
-        self._presets, self._dpr = presets, dpr
+    def __init__(self, presets: Mapping[str, Processing], dpr: Fraction, *, may_recolor: bool) -> None:
+        self._presets, self._dpr, self._may_recolor = presets, dpr, may_recolor
         # Until a resize has applied the `dpr`, lengths count the original's pixels.
         self._applied_dpr = Fraction(1)
         self.actions: list[Action] = []
@@ -124,7 +125,7 @@ class _Reading:
                 raise UnsupportedOptions(["e_trim before a size that depends on it"])
             self.actions.append(sizing)
             self._applied_dpr = sizing.dpr if sizing.width or sizing.height else self._applied_dpr
-        self.actions += read_effects(given, self._applied_dpr)
+        self.actions += read_effects(given, self._applied_dpr, may_recolor=self._may_recolor)
         if given.rest.get("o") == "100":
             given.text("o")
         if given.rest.get("b", "").startswith(("auto", "blurred", "gen_fill")):

@@ -3,7 +3,7 @@
 from fractions import Fraction
 
 from common.dialects.cloudinary.parameters import Parameters, checked_number, rgba
-from common.dialects.values import number_in, thousandths
+from common.dialects.values import clamped, number_in, thousandths
 from common.domain.step_arguments import MAX_SIDE, four_sides
 from common.domain.steps import (
     Blur,
@@ -14,6 +14,7 @@ from common.domain.steps import (
     Grayscale,
     Mirror,
     Pixelate,
+    Recolor,
     Rotate,
     Saturation,
     Sharpen,
@@ -35,13 +36,14 @@ _EFFECTS = {
     "e_saturation": (-100, 100, 80),
     "e_trim": (0, 100, 10),
 }
+_RECOLORS = {"e_sepia": (0, 100, 80), "e_negate": (0, 0, 0), "e_hue": (-100, 100, 80), "e_gamma": (-50, 150, 0)}
 _FLIPS = {"hflip": Mirror(), "vflip": Flip()}
 _LEAST = Fraction(1, 10)
 
 
-def read_effects(given: Parameters, dpr: Fraction) -> list[Step]:
+def read_effects(given: Parameters, dpr: Fraction, *, may_recolor: bool) -> list[Step]:
     """Returns the steps that follow the transformation's resize. `dpr`: the factor for pixels. Raises InvalidParameter."""
-    return [*_turns(given.text("a")), *_effect(given), *_corners(given.text("r"), dpr)]
+    return [*_turns(given.text("a")), *_effect(given), *_recolor(given, may_recolor), *_corners(given.text("r"), dpr)]
 
 
 def _turns(text: str) -> list[Step]:
@@ -76,6 +78,28 @@ def _effect(given: Parameters) -> list[Step]:
         case "e_pixelate":
             return [Pixelate(side=round(level))] if round(level) > 1 else []
     return [{"e_brightness": Brightness, "e_contrast": Contrast, "e_saturation": Saturation}[name](amount=thousandths(level))]
+
+
+def _recolor(given: Parameters, is_allowed: bool) -> list[Step]:
+    """A level that isn't a number stays in `given`, so the effect is ignored."""
+    if not (name := next((name for name in _RECOLORS if name in given.rest), None)):
+        return []
+    least, greatest, usual = _RECOLORS[name]
+    if (number := number_in(given.rest[name].removeprefix("level_") or str(usual))) is None:
+        return []
+    given.text(name)
+    if not is_allowed:
+        given.ignored.append(f"{name}, unless the source's `unsigned` has recolor")
+        return []
+    level = clamped(number, least, greatest)
+    # The scales are estimates: the hue's range is a whole turn, and the gamma's level is in percent.
+    step = {
+        "e_sepia": Recolor(effect="sepia", amount=thousandths(level)),
+        "e_negate": Recolor(effect="invert"),
+        "e_hue": Recolor(effect="hue", amount=thousandths(level * 180 / 100 % 360) % 360),
+        "e_gamma": Recolor(effect="gamma", amount=thousandths(1 + level / 100)),
+    }[name]
+    return [] if step.is_neutral else [step]
 
 
 def _corners(text: str, dpr: Fraction) -> list[Step]:

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from functools import partial
 
 from common.dialects import Original, UrlOptions
+from common.dialects.imgix.colours import read_recolors
 from common.dialects.imgix.description import AS_JSON
 from common.dialects.imgix.layout import read_edges, read_face_zoom, read_layout
 from common.dialects.imgix.names import is_ignored, is_refused
@@ -21,7 +22,7 @@ from common.domain.encoder_effort import Effort
 from common.domain.link import parse_linked
 from common.domain.processing import MAX_STEPS, Processing, resolve
 from common.domain.step_arguments import printable
-from common.domain.steps import Step, Trim
+from common.domain.steps import Recolor, Step, Trim
 from common.domain.steps.output import MAX_PAGE
 from common.domain.steps.plugin import PluginStep
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
@@ -38,6 +39,7 @@ _FORMATS = OUTPUTS | {
     "tif": Format.TIFF,
 }
 _OTHER_FORMATS = ("jp2", "jxr", "mp4", "webm", "blurhash", "spritesheet")
+_ALWAYS_LOSSY = (Format.JPEG, Format.AVIF)
 _ENLARGING_FITS = {"max": "clip", "min": "crop", "fillmax": "fill"}
 
 
@@ -60,9 +62,10 @@ def parse(
     marks, texts = read_marks(given), read_text_steps(given)
     _refuse_unsupported(given.rest)
     edges = read_edges(given)
-    face_zoom = read_face_zoom(given)
+    face_zoom, recolors = read_face_zoom(given), read_recolors(given)
+    keeps_gamut, prefers_lossless = given.switch("cs", ("origin",)), given.switch("lossless")
     ignored = [name for name, value in (given.rest | dropped).items() if value and is_ignored(name, value)]
-    layout = read_layout(given, edges, face_zoom, ignored)
+    layout = read_layout(given, edges, face_zoom, recolors, ignored)
     ignored += ["fit=facearea without a shape"] if face_zoom and not (layout.ratio or (layout.width and layout.height)) else []
     ignored += ["trim with a size that depends on it"] if edges.trim and not layout.can_trim else []
     auto = given.words("auto")
@@ -77,12 +80,15 @@ def parse(
     output = replace(
         output,
         format=None if picks_format else output.format,
-        quality=output.quality or (COMPRESSED_QUALITY if "compress" in auto else None),
+        quality=output.quality or (COMPRESSED_QUALITY if "compress" in auto and not output.lossless else None),
+        keeps_gamut=output.keeps_gamut or keeps_gamut,
     )
+    ignored += ["lossless"] * (prefers_lossless and output.format in _ALWAYS_LOSSY)
     page = _page(given, ignored)
     adds_steps = layout.needs_size or layout.flips or layout.degrees or layout.filters or steps or edges.trim or any(edges.padding)
+    make = partial(_processing, before.steps, layout, (*texts, *after.steps), output, page)
     return UrlOptions(
-        processing=partial(_processing, before.steps, layout, (*texts, *after.steps), output, page),
+        processing=(lambda original: _lossless(make(original), original, picks_format)) if prefers_lossless else make,
         auto_formats=frozenset((Format.AVIF, Format.WEBP) if picks_format else ()),
         expires_at=_expiry(given),
         is_attachment="dl" in given.rest,
@@ -112,10 +118,20 @@ def _processing(
     size = Processing(steps=before).size_after(original.size)
     processing = replace(output, steps=(*before, *steps_for(layout, size, None if before else original.focus), *after))
     # Workers parse the text, with a format that may be picked later.
-    text = replace(processing, format=Format.AVIF).canonical if before or after else ""
+    may_be_long = before or after or output.keeps_gamut or any(isinstance(step, Recolor) for step in layout.filters)
+    text = replace(processing, format=Format.AVIF).canonical if may_be_long else ""
     if len(text) > processing.max_text or text.count("|") >= MAX_STEPS:
+        if not (before or after):
+            raise InvalidParameter("query", f"may make {MAX_STEPS} steps; use fewer parameters")
         raise InvalidParameter("steps" if after else "preset", f"may make {MAX_STEPS} steps with the other parameters; use fewer")
     return processing
+
+
+def _lossless(processing: Processing, original: Original, picks_format: bool) -> Processing:
+    """Applies `lossless=1`, unless the result's format can't do that."""
+    if not picks_format and processing.output_format(original.kind) in _ALWAYS_LOSSY:
+        return processing
+    return replace(processing, lossless=True, quality=None)
 
 
 def _refuse_unsupported(given: Mapping[str, str]) -> None:
@@ -185,7 +201,9 @@ def merged(first: Processing, second: Processing) -> Processing:
         page=second.page or first.page,
         background=second.background or first.background,
         format=second.format or first.format,
-        quality=second.quality or first.quality,
+        quality=None if second.lossless else second.quality or first.quality,
+        lossless=second.lossless or (first.lossless and not second.quality),
+        keeps_gamut=second.keeps_gamut or first.keeps_gamut,
         effort=first.effort if second.effort is Effort.NORMAL else second.effort,
         first_frame=second.first_frame or first.first_frame,
         max_bytes=second.max_bytes or first.max_bytes,

@@ -3,8 +3,10 @@
 Parameters have a fixed order of steps, and fewer options. So a result is only a proposal: parse it, and compare the processings.
 """
 
+import math
 from decimal import Decimal
 
+from common.dialects.imgix.colours import GAM_PER_DOUBLING
 from common.dialects.imgix.layout import BLUR_PER_SIGMA, SHARP_PER_AMOUNT
 from common.domain.processing import Processing
 from common.domain.step_arguments import CENTER, POSITIONS, plain
@@ -21,6 +23,7 @@ from common.domain.steps import (
     Mirror,
     Pad,
     Pixelate,
+    Recolor,
     Resize,
     Rotate,
     Saturation,
@@ -52,6 +55,8 @@ def proposed_parameters(processing: Processing, *, picks_format: bool, has_focus
         "bg": processing.background,
         "fm": processing.format and format_word(processing.format),
         "q": processing.quality,
+        "lossless": int(processing.lossless),
+        "cs": processing.keeps_gamut and "origin",
         "auto": picks_format and "format",
     }
     return found | {name: str(value) for name, value in output.items() if value}
@@ -80,6 +85,17 @@ def _resize(step: Resize, has_focus: bool) -> Parameters:
     return box | {"crop": "focalpoint", "fp-x": plain(step.focus[0]), "fp-y": plain(step.focus[1])}
 
 
+def _recolor(step: Recolor) -> Parameters:
+    match step.effect:
+        case "invert":
+            return {"invert": "true"}
+        case "gamma":
+            return {"gam": plain(round(Decimal(GAM_PER_DOUBLING * math.log2(step.amount)), 3))}
+        case "duotone":
+            return {"duotone": ",".join(step.colours)} | ({"duotone-alpha": plain(step.amount)} if step.amount < 100 else {})
+    return {step.effect: plain(step.amount)}
+
+
 def _step(step: Step, before: Parameters) -> Parameters:
     """`w` and `h` are the sides of the result, so a turn, a canvas and a margin change those that came before."""
     match step:
@@ -99,6 +115,8 @@ def _step(step: Step, before: Parameters) -> Parameters:
         case Brightness() | Contrast() | Saturation() | Sharpen() | Blur():
             name, factor = _AMOUNTS[type(step)]
             return {name: plain(Decimal(step.amount * factor))}
+        case Recolor():
+            return _recolor(step)
         case Pixelate():
             return {"px": str(step.side)}
         case Pad():

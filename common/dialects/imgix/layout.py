@@ -1,7 +1,7 @@
 """Reads imgix's parameters that cut, size, turn, filter and pad a picture. steps.py turns the result into steps."""
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from decimal import Decimal
 from fractions import Fraction
 
@@ -23,7 +23,7 @@ _STARTS = {"left": 0, "center": 1, "right": 2}, {"top": 0, "middle": 1, "center"
 _USUAL_RADIUS = Length(Fraction(1, 5), is_relative=True)
 
 
-def read_layout(given: Query, edges: Edges, face_zoom: Decimal | None, ignored: list[str]) -> Layout:
+def read_layout(given: Query, edges: Edges, face_zoom: Decimal | None, recolors: Sequence[Step], ignored: list[str]) -> Layout:
     """Adds to `ignored` what is only approximated."""
     # A second word is imgix's fallback for `facearea`.
     fit, *_ = _known_words(given, "fit", (*_FITS, *_NEAREST_FITS), ignored) or ["clip"]
@@ -45,7 +45,7 @@ def read_layout(given: Query, edges: Edges, face_zoom: Decimal | None, ignored: 
         flips=_FLIPS.get(given.choice("flip", _FLIPS), ()),
         degrees=_degrees(given),
         pivots=given.choice("rot-type", ("straighten", "pivot")) == "pivot",
-        filters=_filters(given),
+        filters=_filters(given, recolors),
         radii=_radii(given),
         edges=edges,
     )
@@ -121,11 +121,12 @@ def _degrees(given: Query) -> int:
     return int(-angle % 360)
 
 
-def _filters(given: Query) -> tuple[Step, ...]:
+def _filters(given: Query, recolors: Sequence[Step]) -> tuple[Step, ...]:
     steps: list[Step] = []
     for name, step in ("bri", Brightness), ("con", Contrast), ("sat", Saturation):
         if amount := thousandths(given.number(name, -100, 100, "20") or Fraction(0)):
             steps.append(Grayscale() if step is Saturation and amount == -100 else step(amount=amount))
+    steps += recolors
     minimum = Fraction(1, 10)
     if sharp := given.number("sharp", 0, 100, "20"):
         steps.append(Sharpen(amount=thousandths(max(minimum, sharp / SHARP_PER_AMOUNT))))

@@ -23,6 +23,8 @@ ALIASES = {
     "txt-clr": "txt-color",
     **{f"t{name[0]}": f"txt-{name}" for name in ("align", "color", "font", "pad")},
     **{f"txt{name}": f"txt-{name}" for name in ("align", "color", "font", "pad", "size", "width")},
+    "inv": "invert",
+    "mono": "monochrome",
     "max-width": "max-w",
     "max-height": "max-h",
     "trimcolor": "trim-color",
@@ -37,6 +39,8 @@ OPT_IN = {
     **dict.fromkeys(("pad", "pad-top", "pad-right", "pad-bottom", "pad-left"), "pad"),
     "max-w": "max-w",
     "max-h": "max-h",
+    **dict.fromkeys(("gam", "hue", "invert", "duotone", "duotone-alpha", "monochrome", "sepia"), "recolor"),
+    "lossless": "quality",
 }
 _OF_MARK = re.compile(r"mark(-.*|align|alpha|base|fit|h|pad|scale|tile|w|x|y)?|m(a|alph|b|f|h|p|s|tile|w|x|y)?", re.DOTALL)
 
@@ -51,10 +55,10 @@ _REFUSED = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
-# These change the look or the file, and the picture is still right without them.
+# These change the look or the file, and the picture is still right without them. Some count here only with a value that isn't read.
 _IGNORED = re.compile(
     r"""
-      exp | gam | high | hue | inv(ert)? | shad | usm(rad)? | vib | nrs? | duotone(-alpha)? | htn | mono(chrome)? | sepia
+      exp | gam | high | hue | invert | shad | usm(rad)? | vib | nrs? | duotone(-alpha)? | htn | monochrome | sepia
     | or(ient)? | (min|max)-(w|h|width|height) | pad(-(left|right|top|bottom))? | trim(-?(alpha|color|md|pad|sd|tol))?
     | fill-(gen|generative|gradient|max)(-.*)? | grid-(colors|size) | transparency | faces | face(index|pad) | upscale(-fallback)?
     | ch | chromasub | colorquant | cs | dpi | iptc | jpe?g-progressive | lossless | palette | colors | prefix

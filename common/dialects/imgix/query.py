@@ -59,6 +59,10 @@ class Query:
         """Returns the items of a list with commas, in lower case."""
         return [word for item in self.text(name).lower().split(",") if (word := item.strip())]
 
+    def switch(self, name: str, words: Collection[str] = ("1", "true")) -> bool:
+        """Returns whether the parameter has one of the words. Any other value stays in `rest`."""
+        return self.rest.get(name, "").lower() in words and bool(self.text(name))
+
     def choice(self, name: str, allowed: Collection[str]) -> str:
         if (word := self.text(name).lower()) and word not in allowed:
             raise InvalidParameter(name, f"takes one of {', '.join(allowed)}")
@@ -77,9 +81,12 @@ class Query:
 
     def rgba(self, name: str) -> str | None:
         """Returns a colour as RRGGBBAA."""
-        text = self.text(name).lower()
-        if text in ("", "transparent"):
-            return "00000000" if text else None
+        return self.read_rgba(name, text) if (text := self.text(name)) else None
+
+    @staticmethod
+    def read_rgba(name: str, text: str) -> str:
+        if (text := text.lower()) == "transparent":
+            return "00000000"
         if not (found := _COLOUR.fullmatch(NAMED_COLOURS.get(text, text))):
             raise InvalidParameter(
                 name, f"takes a colour's name, or RGB, ARGB, RRGGBB or AARRGGBB, as in {name}=white or {name}=ff8800"

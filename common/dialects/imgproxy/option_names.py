@@ -12,16 +12,17 @@ SUPPORTED = _by_alias(
     *("quality q", "format_quality fq", "max_bytes mb", "format f ext", "max_animation_frames maf", "max_result_dimension mrd"),
     *("preset pr", "cachebuster cb", "expires exp", "filename fn", "return_attachment att"),
     *("auto_rotate ar", "adjust a", "brightness br", "contrast co", "saturation sa", "page pg"),
+    *("monochrome mc", "duotone dt", "strip_color_profile scp"),
 )
 # In an unsigned URL these do nothing, unless the source's `unsigned` has the name beside them.
 OPT_IN = {"auto_rotate": "auto-rotate", "brightness": "brightness", "contrast": "contrast", "saturation": "saturation"}
+OPT_IN |= {"monochrome": "recolor", "duotone": "recolor"}
 # The service always does what these do when they are on.
-ALWAYS_ON = _by_alias("strip_metadata sm", "strip_color_profile scp")
+ALWAYS_ON = _by_alias("strip_metadata sm")
 IGNORED = _by_alias(
     *("keep_copyright kcr", "preserve_hdr ph", "enforce_thumbnail eth", "dpi", "color_profile cp icc"),
     *("max_src_resolution msr", "max_src_file_size msfs", "max_animation_frame_resolution mafr"),
     *("resizing_algorithm ra", "unsharp_masking ush", "background_alpha bga", "disable_animation da"),
-    *("monochrome mc", "duotone dt"),
     *("autoquality aq", "jpeg_options jpgo", "png_options pngo", "webp_options webpo", "avif_options avifo"),
     *("fallback_image_url fiu", "bypass_cache bc", "cache_tags ct"),
 )

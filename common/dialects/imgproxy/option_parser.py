@@ -29,7 +29,7 @@ _LACKING_FORMATS = ("heic", "best", "mp4")
 _OFF = re.compile(r"(0+(\.0*)?|f|F|false|False|FALSE)?")
 _ADJUSTED = ("brightness", "contrast", "saturation")
 _ONE = re.compile(r"1(\.0*)?|t|T|true|True|TRUE")
-_NEUTRAL = {"auto_rotate": _ONE, "brightness": _OFF, "contrast": _ONE, "saturation": _ONE}
+_NEUTRAL = {"auto_rotate": _ONE, "brightness": _OFF, "contrast": _ONE, "saturation": _ONE, "monochrome": _OFF, "duotone": _OFF}
 # A URL that adds only these to its presets can't ask for pictures without end.
 _BESIDE_PRESETS = ("preset", "format", "page", "cachebuster", "expires", "filename", "return_attachment")
 
@@ -257,6 +257,17 @@ def _background(options: Options, arguments: list[str]) -> None:
         raise ValueError("takes a colour as RRGGBB, or as R:G:B")
 
 
+def _tones(name: str, options: Options, arguments: list[str]) -> None:
+    """Reads `monochrome` or `duotone`. With a wrong argument, the option is ignored."""
+    _, earlier = getattr(options, name)
+    try:
+        intensity, *given = padded(arguments, 1 + len(earlier))
+        colours = tuple(colour(text) if text else usual for text, usual in zip(given, earlier, strict=True))
+        setattr(options, name, (0 if _OFF.fullmatch(intensity) else min(number(intensity), 1), colours))
+    except ValueError:
+        options.ignored[name] = name
+
+
 def _read_format(text: str) -> Format | None:
     """Returns None for a format that only imgproxy writes."""
     if text.lower() not in (*_FORMATS, *_LACKING_FORMATS):
@@ -309,6 +320,9 @@ _READERS: dict[str, Reader] = {
     # imgproxy has no contrast of 0, so it counts as not asked for.
     "contrast": _one("contrast", lambda text: number(text or "1") or 1),
     "saturation": _one("saturation", lambda text: number(text or "1")),
+    "monochrome": partial(_tones, "monochrome"),
+    "duotone": partial(_tones, "duotone"),
+    "strip_color_profile": _one("keeps_gamut", lambda text: not flag(text)),
     "background": _background,
     "watermark": read_mark,
     "blur": _one("blur", number),

@@ -50,6 +50,9 @@ class Options:
     brightness: int = 0
     contrast: float = 1
     saturation: float = 1
+    # Each has an intensity from 0 to 1, and its colours.
+    monochrome: tuple[float, tuple[str, ...]] = (0, ("b3b3b3",))
+    duotone: tuple[float, tuple[str, ...]] = (0, ("000000", "ffffff"))
 
     mark_opacity: float = 0
     mark_position: str = "ce"
@@ -64,6 +67,7 @@ class Options:
     quality: int = 0
     format_qualities: dict[Format, int] = field(default_factory=dict)
     max_bytes: int = 0
+    keeps_gamut: bool = False
     max_animation_frames: int = 1
     # Counted from 0.
     page: int = 0

@@ -1,11 +1,13 @@
 """Writes the steps that make what imgproxy would make of a picture."""
 
 from dataclasses import replace
+from fractions import Fraction
 
 from common.dialects import Original
 from common.dialects.imgproxy.geometry import Layout, Margins, box_of, layout_of, padding_of
 from common.dialects.imgproxy.gravity import Anchor, Axis, Gravity
 from common.dialects.imgproxy.options import LEAST_BLUR, LEAST_SHARPEN, Options
+from common.dialects.values import tint
 from common.domain.processing import Processing, parse
 from common.domain.steps.output import MAX_BYTES
 from common.formats import Format, Size
@@ -123,6 +125,7 @@ def _turns(options: Options) -> list[str]:
 
 
 def _filters(options: Options) -> list[str]:
+    (tinted, (colour,)), (toned, (dark, light)) = options.monochrome, options.duotone
     used = {
         f"blur:{min(100, options.blur):.3f}": options.blur >= LEAST_BLUR,
         # imgproxy takes a sigma. This amount comes nearest to its results on a photo.
@@ -132,7 +135,9 @@ def _filters(options: Options) -> list[str]:
         f"contrast:{min(300, 100 * (options.contrast - 1)):.3f}": options.contrast != 1,
         f"saturation:{min(900, 100 * (options.saturation - 1)):.3f}": options.saturation != 1,
     }
-    return [step for step, is_used in used.items() if is_used]
+    recolors = [tint(colour, Fraction(tinted)).canonical] if tinted else []
+    recolors += [f"recolor:duotone:{dark}:{light}:{100 * toned:.3f}"] if toned else []
+    return [step for step, is_used in used.items() if is_used] + recolors
 
 
 def _margin(margins: Margins) -> list[str]:
@@ -150,6 +155,7 @@ def _output(options: Options, original: Original, usual_quality: int, picks_form
         f"background:{options.background}": options.background,
         f"format:{kind.label}": kind is not Format.SVG and (options.format or not is_usual),
         f"quality:{quality}": True,
+        "gamut:p3": options.keeps_gamut,
         f"page:{options.page + 1}": options.page,
         "frame:1": original.frames > 1 and not moves,
         f"max-bytes:{options.max_bytes}": 0 < options.max_bytes <= MAX_BYTES,

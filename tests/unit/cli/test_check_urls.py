@@ -150,7 +150,7 @@ In the way, most frequent first:
                      /a.jpg?blur=9
 
 Ignored or only approximated, so the picture may look different:
-        1  12.5 %  sepia
+        1  12.5 %  sepia, unless the source's `unsigned` has recolor
                      /a.jpg?sepia=9
 
 The addresses begin with these, so your sources must cover them:
@@ -159,6 +159,7 @@ The addresses begin with these, so your sources must cover them:
 
 Not counted: 1 line without a picture URL.
 Not counted: 1 picture URL that got an error in the log.
+imgproxy keeps a picture's copyright by default. To keep it here too, set KEEP_COPYRIGHT=true.
 Origins weren't judged, because SOURCES isn't set.
 imgproxy's signatures weren't judged, because IMGPROXY_KEY isn't set.
 thumbor's signatures weren't judged, because THUMBOR_SECURITY_KEY isn't set.
@@ -166,6 +167,14 @@ imgix's signatures weren't judged, because a source's imgix_token isn't set.
 """,
         "",
     )
+
+
+@pytest.mark.parametrize(
+    ("url", "is_set", "is_advised"), [(IMGPROXY, "false", True), (IMGPROXY, "true", False), (THUMBOR, "false", False)]
+)
+def test_keep_copyright_is_advised_for_imgproxy_until_it_is_set(check, url, is_set, is_advised):
+    ended = check([url], settings=KEYS | SOURCES | {"KEEP_COPYRIGHT": is_set})
+    assert ("set KEEP_COPYRIGHT=true" in ended.stdout) == is_advised
 
 
 def test_everything_is_judged_with_sources_and_keys(check):
@@ -224,7 +233,7 @@ def test_prefix_of_a_proxy_is_named(check):
 
 
 def test_prefix_that_is_set_needs_no_proxy(check):
-    ended = check([f"/media{IMGPROXY}"], settings=KEYS | SOURCES | {"IMGPROXY_PATH_PREFIX": "/media"})
+    ended = check([f"/media{IMGPROXY}"], settings=KEYS | SOURCES | {"IMGPROXY_PATH_PREFIX": "/media", "KEEP_COPYRIGHT": "true"})
 
     assert ended.stdout == "1 of 1 picture URL can be served (100 %).\n  imgproxy: 1 of 1\n"
 

@@ -197,7 +197,7 @@ def test_delivery_path_takes_only_transformations(transformation):
         ("e_blur:200/e_sharpen/e_grayscale/e_pixelate:8", "blur:5|sharpen:1|grayscale|pixelate:8"),
         ("e_brightness:-20/e_contrast:level_30/e_saturation", "brightness:-20|contrast:30|saturation:80"),
         ("e_trim:20:white/c_pad,w_90,h_90", "trim:51:ffffff|resize:90x90|pad:90x90"),
-        ("q_auto:eco,f_webp,fl_lossy.progressive,e_sepia", "format:webp|quality:65"),
+        ("q_auto:eco,f_webp,fl_lossy.progressive,e_improve", "format:webp|quality:65"),
         ("t_large/w_100", "resize:3000|blur:2|resize:100|format:webp"),
         ("l_logos:white,w_50,o_40,g_south_east,x_5,y_0.1/w_600", "mark:end+5:end+10p:50:0:0.4|resize:600"),
         ("l_logo/w_0.5/fl_layer_apply,g_north/w_600", "mark:middle+0:start+0:100:0:1|resize:600"),
@@ -385,3 +385,24 @@ def test_any_url_is_refused_or_gives_steps_that_workers_can_parse():
         # A larger picture is refused before a worker gets it.
         assert longest > 16384 or parse(processing.canonical).canonical == processing.canonical, rest
     assert served > 400
+
+
+@pytest.mark.parametrize(
+    ("effect", "expected"),
+    [
+        ("e_sepia", "recolor:sepia:80"),
+        ("e_sepia:500", "recolor:sepia"),
+        ("e_negate", "recolor:invert"),
+        ("e_hue", "recolor:hue:144"),
+        ("e_hue:-50", "recolor:hue:270"),
+        ("e_gamma:level_50", "recolor:gamma:1.5"),
+        ("e_gamma", ""),
+        ("e_hue:red", ""),
+    ],
+)
+def test_colour_effect_is_ignored_without_a_signature_unless_named(effect, expected):
+    path = f"image/upload/{effect}/a.jpg"
+
+    assert steps(signed(f"{effect}/a.jpg")) == steps(path, unsigned=("recolor",)) == expected
+    assert steps(path) == ""
+    assert read(path).options.ignored[0].startswith(effect.partition(":")[0])
