@@ -65,6 +65,7 @@ def fill_folder(photos: Path, wheel: Path) -> None:
     with Image.open(photos / "coffee.png") as coffee, Image.open(photos / "chelsea.png") as cat:
         cut_out_cup(coffee).save(photos / "cup.png")
         draw_document(cat).save(photos / "manual.pdf", quality=95)
+    shutil.copy(DOCS / "images/prometheus-backlog.png", photos / "screenshot.png")
     draw_logo().save(photos / "logo.png", optimize=True)
     shutil.copy(photos / "logo.png", DOCS / "images/recipes")
 
