@@ -24,6 +24,7 @@ MAX_COUNTED, MAX_SHOWN = 10_000, 30
 _LONGEST_NAME, _LONGEST_EXAMPLE = 150, 300
 # Longer URLs are judged each time, so that the cache stays small.
 _CACHED_VERDICTS, _CACHED_CHARACTERS = 2_000, 1_000
+_KEEP_COPYRIGHT = "imgproxy keeps a picture's copyright by default. To keep it here too, set KEEP_COPYRIGHT=true."
 
 
 @dataclass(slots=True)
@@ -82,7 +83,8 @@ class UrlReport:
                 self.origins.add(verdict.origins)
                 self.routes.add(verdict.routes)
 
-    def lines(self, parser: UrlParser) -> Iterator[str]:
+    def lines(self, settings: Settings) -> Iterator[str]:
+        parser = settings.url_parser
         total, served = self.urls.total(), self.served.total()
         if total:
             yield f"{served} of {counted(total, 'picture URL')} can be served ({_share(served, total)})."
@@ -98,6 +100,7 @@ class UrlReport:
         notes = [
             *[f"Not counted: {counted(self.other, 'line')} without a picture URL."] * bool(self.other),
             *[f"Not counted: {counted(self.failed, 'picture URL')} that got an error in the log."] * bool(self.failed),
+            *[_KEEP_COPYRIGHT] * bool(self.urls["imgproxy"] and not settings.keep_copyright),
             *(self._unjudged(parser) if total and not parser.sources else ()),
         ]
         yield from ["", *notes] if notes else ()
@@ -124,7 +127,7 @@ def run_check_urls(settings: Settings, files: Sequence[Path], dialect: str | Non
             except (OSError, EOFError, zlib.error) as error:
                 typer.echo(printable(f"image-processor: {path} is damaged, so only its beginning is counted: {error}"), err=True)
                 is_whole = False
-    for line in report.lines(settings.url_parser):
+    for line in report.lines(settings):
         typer.echo(line)
     return is_whole and report.urls.total() > 0
 

@@ -35,6 +35,7 @@ _INSTEAD = {
     "imgproxy_format_quality": f"{_AS_A_PRESET}fq:jpeg:70:webp:60.",
     "imgproxy_max_result_dimension": f"{_AS_A_PRESET}mrd:2000.",
     "imgproxy_return_attachment": f"{_AS_A_PRESET}att:1.",
+    "imgproxy_keep_copyright": "Set KEEP_COPYRIGHT instead.",
     "imgproxy_presets_path": "Put the file's lines into IMGPROXY_PRESETS, separated by commas.",
     "imgproxy_watermark_data": "Save the picture in a source, and name it in IMGPROXY_WATERMARK_PATH or IMGPROXY_WATERMARK_URL.",
 } | {
