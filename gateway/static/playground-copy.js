@@ -46,7 +46,7 @@ function linkOf(preview) {
 async function smaller({ image, processing, sourceUrl, width = 0 }) {
   const [first = "", ...others] = stepsOf(processing)
   const [, wide, high, rest] = /^resize:(\d+)(?:x(\d+))?(:.*)?$/.exec(first) ?? []
-  if (Number(wide) !== width || !others.every((step) => ["format", "quality", "effort", "grayscale"].includes(nameOf(step)))) return []
+  if (Number(wide) !== width || !others.every((step) => ["format", "quality", "effort", "gamut", "grayscale", "recolor"].includes(nameOf(step)))) return []
   /** @param {number} each */
   const sized = async (each) => {
     const steps = [`resize:${each}${high ? `x${Math.ceil((Number(high) * each) / width)}` : ""}${rest ?? ""}`, ...others].join("|")

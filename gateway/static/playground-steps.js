@@ -144,8 +144,40 @@ const TEXT = {
   write: (values) => joined(quoted(values.text), ...TEXT_OPTIONS.map(({ name }) => values[name] && `${name}=${name === "font" ? quoted(values[name]) : values[name]}`)),
 }
 
+/** @type {(...effects: string[]) => Field["when"]} */
+const onlyFor = (...effects) => ({ effect }) => effects.includes(effect)
+
+/** @type {Field[]} */
+const RECOLOR_FIELDS = [
+  choice("effect", "Effect", ["sepia", "invert", "hue", "gamma", "duotone"]),
+  whole("degrees", "Degrees", { minimum: -360, maximum: 360, hint: "90", when: onlyFor("hue") }),
+  { name: "gamma", label: "Gamma", kind: "number", minimum: 0.1, maximum: 10, hint: "2.2", when: onlyFor("gamma") },
+  { name: "dark", label: "Dark", kind: "color", hint: "400060", when: onlyFor("duotone") },
+  { name: "light", label: "Light", kind: "color", hint: "ffd0a0", when: onlyFor("duotone") },
+  whole("percent", "Percent", { maximum: 100, hint: "100", when: onlyFor("sepia", "duotone") }),
+]
+/** @param {Values} values */
+const effectFields = (values) => RECOLOR_FIELDS.filter(({ when }) => !when || when(values))
+
+/** @type {Form} */
+const RECOLOR = {
+  fields: RECOLOR_FIELDS,
+  read: (text) => inOrder(effectFields({ effect: nameOf(text) })).read(text.toLowerCase()),
+  // Only the percentage may be left out.
+  write: (values) => joined(...effectFields(values).map(({ name, hint }) => values[name] || (name !== "percent" && hint))),
+}
+
 /** @type {Record<string, Form>} */
 const FORMS = {
+  recolor: RECOLOR,
+  quality: {
+    fields: [
+      { name: "lossless", label: "Lossless", kind: "switch" },
+      whole("quality", "Quality", { minimum: 1, maximum: 100, hint: "85", when: ({ lossless }) => !lossless }),
+    ],
+    read: matching(/^((?<lossless>lossless)|(?<quality>\d*))$/),
+    write: ({ lossless, quality }) => (lossless ? "lossless" : quality || "85"),
+  },
   resize: RESIZE,
   text: TEXT,
   crop: {

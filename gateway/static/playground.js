@@ -59,6 +59,7 @@ function recipesFor() {
     "Responsive hero": "resize:1600x700:fill:auto|format:auto",
     "Social card": aroundFocus(`resize:1200x630:fill|text:${words}:size=6p:weight=bold:background=00000080|format:jpeg`, image.focus),
     "Product on white": "trim|resize:900x900|pad:1000x1000|background:ffffff|format:jpeg",
+    Screenshot: "resize:1600:down|quality:lossless|format:webp",
     Watermark: `resize:1200:down|${markStep()}`,
     ...Object.fromEntries(presets),
   }

@@ -20,7 +20,7 @@ export function cropOf(image, ratio, point) {
 // What a processing changes other than size and format. Of a crop, that is the part that it keeps.
 export function effects({ processing }) {
   const steps = processing.split("|").map((step) => step.trim().replace(/^resize:[\dx]+(:fit)?|:down$/g, ""))
-  return steps.filter((step) => step && !/^(format|quality|effort|max-bytes):/.test(step)).join()
+  return steps.filter((step) => step && !/^(format|quality|gamut|effort|max-bytes):/.test(step)).join()
 }
 
 // Whether it shows the whole picture as it is.

@@ -111,6 +111,49 @@ def test_every_recipe_and_step_gives_a_picture_and_the_programs_run(page, stack,
     expect(panel.get_by_label("Words")).to_have_value(words)
 
 
+def test_lossless_gamut_and_each_recolor_have_controls(page, stack):
+    panel = playground(page, stack, stored(stack, "colours.png", "none", halves("red", "blue")))
+    steps, recolor = panel.get_by_label("Steps"), panel.get_by_role("group", name="Recolor")
+    lossless, quality = panel.get_by_label("Lossless"), panel.get_by_role("spinbutton", name="Quality")
+
+    panel.get_by_role("button", name="Screenshot").click()
+    expect(lossless).to_be_checked()
+    expect(quality).to_be_hidden()
+    steps.fill("quality:60")
+    lossless.check()
+    expect(steps).to_have_value("quality:lossless")
+    lossless.uncheck()
+    expect(steps).to_have_value("quality:60")
+
+    for effect, label, value, first, changed in (
+        ("sepia", "Percent", "80", "sepia", "sepia:80"),
+        ("hue", "Degrees", "-45", "hue:90", "hue:-45"),
+        ("gamma", "Gamma", "0.5", "gamma:2.2", "gamma:0.5"),
+        ("duotone", "Light", "00ff00", "duotone:400060:ffd0a0", "duotone:400060:00ff00"),
+    ):
+        steps.fill("recolor:invert")
+        expect(recolor.locator("input:visible")).to_have_count(0)
+        recolor.get_by_label("Effect").select_option(effect)
+        expect(steps).to_have_value(f"recolor:{first}")
+        recolor.get_by_label(label, exact=True).fill(value)
+        expect(steps).to_have_value(f"recolor:{changed}")
+        steps.fill(f"recolor: {changed.replace(effect, effect.upper())}")
+        expect(recolor.get_by_label("Effect")).to_have_value(effect)
+        expect(recolor.get_by_label(label, exact=True)).to_have_value(value)
+    assert_accessible(page)
+
+    recolor.get_by_label("Effect").select_option("invert")
+    steps.fill(f"resize:500|{steps.input_value()}|quality:lossless|format:webp")
+    panel.get_by_label("Another step").select_option("gamut")
+    panel.get_by_role("button", name="Add").click()
+    expect(steps).to_have_value("resize:500|recolor:invert|quality:lossless|gamut:p3|format:webp")
+    made = stack.http.get(copied(page, "Copy")).content
+    assert b"VP8L" in made
+    assert Image.open(io.BytesIO(made)).convert("RGB").getpixel((0, 0)) == (0, 255, 255)
+    panel.get_by_role("button", name="<img>").click()
+    assert " 400w" in copied(page, "Copy")
+
+
 def test_a_newer_preview_replaces_a_waiting_one_and_a_copy_gets_no_link_by_itself(page, tmp_path):
     (tmp_path / "origin").mkdir()
     (tmp_path / "origin/cat.jpg").write_bytes(SMALL)
