@@ -58,6 +58,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     quality.logos,
     quality.cleaning,
     quality.bytes_,
+    quality.graphics,
     rendering.costs,
     service.gateway,
     service.direct,

@@ -65,7 +65,7 @@ def run(out: Path, photos: Path, screenshots: Path | None, max_count: int) -> No
     sets = list(
         _sets(_pictures(photos.iterdir(), max_count, "--photos"), _pictures(shots, max(1, max_count // 2), "--screenshots"))
     )
-    _install(*installed.ENCODERS, installed.SSIMULACRA2)
+    install(*installed.ENCODERS, installed.SSIMULACRA2)
     console, rows = Console(), []
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
@@ -95,7 +95,7 @@ def run_jxl(out: Path, photos: Path, max_count: int) -> None:
         jxl.codec()
     except PictureRefused:
         raise SystemExit("This needs the extra `jxl`: pip install '.[jxl]'") from None
-    _install(installed.SSIMULACRA2)
+    install(installed.SSIMULACRA2)
     found = [_format_points(_shrunk(path)) for path in paths]
     columns = "", "quality", "score", "JPEG XL's bytes to these", "JPEG XL's CPU time to this"
     table, rows = Table(*columns, title=f"Photos: {len(paths)}. Means, and in brackets the lowest and highest"), []
@@ -126,7 +126,7 @@ def _shrunk(path: Path) -> Image.Image:
 def _format_points(picture: Image.Image) -> dict[str, dict[Format, Point]]:
     """Measures one photo in each compared format, at SCORE and at the format's default quality."""
     with ExitStack() as stack:
-        score = _started(stack, installed.SSIMULACRA2, *picture.size)
+        score = started(stack, installed.SSIMULACRA2, *picture.size)
         score(picture.tobytes() * 2)  # it responds only from the second picture on
 
         def measured(kind: Format, quality: int) -> Point:
@@ -147,7 +147,7 @@ def _with_range(mean: float, values: list[float], digits: int) -> str:
     return middle if lowest == highest else f"{middle} ({lowest} to {highest})"
 
 
-def _install(*peers: installed.Peer) -> None:
+def install(*peers: installed.Peer) -> None:
     for peer in peers:
         if not peer.is_installed and (reason := installed.install(peer)):
             raise SystemExit(f"This needs {peer.name}, which can't be installed: {reason}")
@@ -187,7 +187,7 @@ def _sets(photos: list[Image.Image], screenshots: list[Image.Image]) -> Iterator
     yield "screen recording", [recording], ANIMATED
 
 
-def _started(stack: ExitStack, peer: installed.Peer, *arguments: int) -> Callable[[bytes], str]:
+def started(stack: ExitStack, peer: installed.Peer, *arguments: int) -> Callable[[bytes], str]:
     """Returns a function that sends something to the peer and reads a line from it."""
     command, pipe = [*peer.command, *map(str, arguments)], subprocess.PIPE
     process = stack.enter_context(subprocess.Popen(command, stdin=pipe, stdout=pipe, env=os.environ | peer.environment))
@@ -204,7 +204,7 @@ def _started(stack: ExitStack, peer: installed.Peer, *arguments: int) -> Callabl
 
 
 def _peer(stack: ExitStack, peer: installed.Peer) -> tuple[str, Encoder]:
-    ask = _started(stack, peer)
+    ask = started(stack, peer)
 
     def encoder(_frames: Frames, source: Path, kind: Format, quality: int | None) -> tuple[bytes, float]:
         target = source.with_name(f"result.{kind.label}")
@@ -226,7 +226,7 @@ def _points(encoders: dict[str, Encoder], frames: Frames, kind: Format, folder: 
     source = folder / ("source.webp" if frames[1:] else "source.tif")
     frames[0].save(source, save_all=bool(frames[1:]), append_images=frames[1:], duration=FRAME_MS, lossless=True, method=0)
     with ExitStack() as stack:
-        score = _started(stack, installed.SSIMULACRA2, *frames[0].size)
+        score = started(stack, installed.SSIMULACRA2, *frames[0].size)
         score(frames[-1].tobytes() * 2)  # it responds only from the second picture on
 
         def measured(encoder: Encoder, quality: int | None) -> Point:

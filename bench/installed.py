@@ -43,7 +43,7 @@ def _environment_with(name: str, *packages: str) -> Callable[[], None]:
 
 
 def _install_sharp() -> None:
-    _run("npm", "install", "--silent", "--no-fund", "--no-audit", "--prefix", HOME / "sharp", "sharp@0.34")
+    _run("npm", "install", "--silent", "--no-fund", "--no-audit", "--prefix", HOME / "sharp", "sharp@0.35")
 
 
 def _install_go() -> None:

@@ -15,6 +15,7 @@ from bench import (
     pdf_pages,
     quick_renders,
 )
+from bench import graphics as flat_pictures
 from bench import logos as svg_files
 from bench.commands import Out
 from common.domain.cost import HAS_SIMD
@@ -106,3 +107,14 @@ def bytes_(
         file_sizes.run(out, photos, screenshots, most)
     if file_sizes.Part.JXL in parts:
         file_sizes.run_jxl(out, photos, most)
+
+
+def graphics(
+    screenshots: Annotated[Path, typer.Argument(exists=True, file_okay=False, help="a folder of screenshots, named *.png")],
+    photos: Annotated[Path, typer.Argument(exists=True, file_okay=False, help="a folder of photos, named *.png")],
+    out: Out = Path("bench-results"),
+) -> None:
+    """Bytes, SSIMULACRA2 and CPU time of graphics as AVIF and WebP, and what looking for graphics costs a photo. Needs Rust."""
+    if not all(any(folder.glob("*.png")) for folder in (screenshots, photos)):
+        raise typer.BadParameter("each folder needs files named *.png")
+    flat_pictures.run(out, screenshots, photos)
