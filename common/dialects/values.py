@@ -17,7 +17,7 @@ def number_in(text: str) -> Fraction | None:
 
 
 def clamped(number: Fraction, minimum: int, maximum: int) -> Fraction:
-    return Fraction(min(max(number, minimum), maximum))
+    return min(max(number, Fraction(minimum)), Fraction(maximum))
 
 
 def tint(colour: str, strength: Fraction) -> Recolor:

@@ -22,7 +22,7 @@ class Recolor(Step):
 
     name = "recolor"
     examples = "recolor:sepia", "recolor:invert", "recolor:hue:90", "recolor:gamma:2.2", "recolor:duotone:400060:ffd0a0:80"
-    cost = Cost(simd=10, stock=10)
+    cost = Cost(simd=15, stock=15)
 
     effect: Effect
     amount: Decimal = FULL
