@@ -26,6 +26,17 @@ async function serving(t, answer, onHead) {
   return `http://localhost:${server.address().port}`
 }
 
+test("an upload and a link take each recolor, gamut:p3 and quality:lossless", async () => {
+  const effects = ["sepia:80", "invert", "hue:-90", "gamma:2.2", "duotone:#400060:#ffd0a0"].map((effect) => `recolor:${effect}`)
+  const processing = ["resize:30", ...effects, "gamut:p3", "quality:lossless", "format:webp"].join("|")
+  const image = await service.wait(await service.upload(photo, { processing }))
+  const made = [await service.download(image), await fetch(await links.sign(image, processing))]
+  const [uploaded, linked] = await Promise.all(made.map(async (each) => Buffer.from(await each.arrayBuffer())))
+  assert.ok(uploaded.includes("VP8L"))
+  assert.deepEqual(linked, uploaded)
+  await service.delete(image)
+})
+
 for (const way of ["upload", "uploadDirect"]) {
   test(`${way} reports progress, and the image is found, changed and deleted`, async () => {
     const parts = []

@@ -14,6 +14,7 @@ BY_PATH = """
 import { SourceUrls } from "image-processor-client"
 import { createLoader } from "image-processor-client/next"
 const signed: string = await new SourceUrls("http://localhost/s/a", "key").url("a.jpg", { w: 400, fit: "max", expiresIn: 60 })
+await new SourceUrls("http://localhost/s/a").srcset("a.png", [400], { lossless: true, cs: "origin", sepia: 80 })
 const unsigned: string = createLoader("http://localhost/s/a", { parameters: { q: 60 } })({ src: "a.jpg", width: 400 })
 createLoader({ prefixes: { "/": "http://localhost/s/a", "/account/": null } })({ src: "/a.jpg", width: 400 })
 """

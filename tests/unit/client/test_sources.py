@@ -6,8 +6,11 @@ from urllib.parse import parse_qs, urlsplit
 import httpx
 import pytest
 
+from common.config.settings import Settings
+from common.dialects import Original
 from common.domain.link import signature_of
 from common.domain.source import decoded_path
+from common.formats import Format
 from image_processor_client import SourceUrls
 
 ADDRESS, KEY = "http://localhost:3000/s/photos", "646576656c6f706d656e74206b657921"
@@ -22,6 +25,24 @@ def test_the_signature_covers_what_is_sent(path, parameters):
     assert signature == signature_of(bytes.fromhex(KEY), signed)
     assert decoded_path(urlsplit(url).path.removeprefix("/s/photos/")) == path
     assert parse_qs(urlsplit(signed).query) == {name: [str(value)] for name, value in parameters.items()}
+
+
+@pytest.mark.parametrize(
+    ("parameters", "steps"),
+    [
+        ({"lossless": True, "cs": "origin"}, {"quality:lossless", "gamut:p3"}),
+        ({"invert": True, "sepia": 80, "hue": 90}, {"recolor:invert", "recolor:sepia:80", "recolor:hue:90"}),
+        ({"duotone": "400060,ffd0a0", "duotone_alpha": 80}, {"recolor:duotone:400060:ffd0a0:80"}),
+        ({"steps": "recolor:gamma:2.2|gamut:p3|quality:lossless"}, {"recolor:gamma:2.2", "gamut:p3", "quality:lossless"}),
+    ],
+)
+def test_the_service_reads_colours_and_lossless_in_a_srcset(parameters, steps):
+    parser = Settings(_env_file=None, link_keys=KEY, sources={"photos": {"owner": "user"}}).url_parser
+
+    url = urlsplit(SourceUrls(ADDRESS, KEY).srcset("a.png", [400], **parameters).removesuffix(" 400w"))
+
+    processing = parser.parse(url.path, url.query).processing(Original(Format.PNG, (800, 600)))
+    assert steps <= set(processing.canonical.split("|"))
 
 
 def test_an_own_host_has_the_same_signature():
