@@ -381,6 +381,19 @@ class Tag(TestCase):
         assert (element["width"], element["height"], element["sizes"]) == ("160", "90", "160px")
         assert element["src"] == f"{URL}/s/media/a.jpg?auto=format&fit=min&q=60&ar=16%3A9&w=480"
 
+    def test_signed_parameters_recolor_without_loss(self):
+        file = io.BytesIO()
+        Image.new("RGB", (60, 40), "red").save(file, "PNG")
+        name = default_storage.save("red.png", ContentFile(file.getvalue()))
+
+        signing = ImageProcessorStorage(link_key=KEY)
+        with patch("image_processor_client.django.templatetags.image_processor.default_storage", signing):
+            [element] = tag("""name alt="" widths=30 parameters="invert=true&lossless=1&cs=origin" """, name=name)
+
+        made = httpx.get(element["src"], headers={"Accept": "image/avif,image/webp"}, timeout=60).raise_for_status().content
+        assert b"VP8L" in made
+        assert Image.open(io.BytesIO(made)).convert("RGB").getpixel((0, 0)) == (0, 255, 255)
+
     def test_a_text_becomes_a_step(self):
         [element] = tag("""'a.jpg' alt="" text=title text_options="size=6p" """, title='"|flip' + "a" * 300)
 
