@@ -106,11 +106,23 @@ def check(server: str, picture: bytes, original: bytes, width: int, kind: str = 
         raise RuntimeError(f"{server} returned a {kind} whose colours differ from the original's by {difference:.1f} levels")
 
 
+def check_alike(server: str, picture: bytes, other: bytes, width: int, kind: str, *, colours: bool) -> None:
+    """Checks that the picture has the format and the width, and the other one's height, frames and colours. Raises RuntimeError."""
+    with Image.open(io.BytesIO(picture)) as own, Image.open(io.BytesIO(other)) as wanted:
+        frames, wanted_frames = (getattr(each, "n_frames", 1) for each in (own, wanted))
+        if (own.format, own.width, frames) != (kind, width, wanted_frames) or own.height != wanted.height:
+            found = f"{frames} × {own.format} of {own.size}"
+            raise RuntimeError(f"{server} returned {found} for {wanted_frames} × {kind} of {(width, wanted.height)}")
+    if colours:
+        check(server, picture, other, width, kind)
+
+
 @cache
 def _look(file: bytes) -> tuple[str | None, tuple[int, int], Image.Image]:
     """Returns the format, the size, and a tiny copy in sRGB."""
     with Image.open(io.BytesIO(file)) as picture:
-        tiny = picture.convert("RGB").resize(COMPARED_SIZE, Image.Resampling.BILINEAR)
+        on_white = Image.alpha_composite(Image.new("RGBA", picture.size, "white"), picture.convert("RGBA"))
+        tiny = on_white.convert("RGB").resize(COMPARED_SIZE, Image.Resampling.BILINEAR)
         if profile := picture.info.get("icc_profile"):
             ImageCms.profileToProfile(tiny, io.BytesIO(profile), ImageCms.createProfile("sRGB"), inPlace=True)
         return picture.format, picture.size, tiny

@@ -12,6 +12,7 @@ from bench import (
     by_path,
     direct_uploads,
     first_requests,
+    imgproxy_cases,
     importing,
     installed,
 )
@@ -80,9 +81,7 @@ def floods(
 
 def links(
     only: Annotated[list[by_path.Part] | None, typer.Option(help="measure only this; may be given again")] = None,
-    row: Annotated[
-        list[beside_imgproxy.Row] | None, typer.Option(help="beside imgproxy: only this row; may be given again")
-    ] = None,
+    row: Annotated[list[imgproxy_cases.Row] | None, typer.Option(help="beside imgproxy: only this row; may be given again")] = None,
     origin: Annotated[beside_imgproxy.Origin | None, typer.Option(help="beside imgproxy: only from this origin")] = None,
     stock: Annotated[bool, typer.Option("--stock", help="beside imgproxy: also measure a server on stock Pillow")] = False,
     turns: Annotated[int | None, typer.Option(metavar="N", min=1, help="beside imgproxy: turns for each row; default 3")] = None,
@@ -105,10 +104,10 @@ def links(
         if part is by_path.Part.IMGPROXY and not shutil.which(installed.IMGPROXY):
             typer.echo("imgproxy: left out, because it isn't on the PATH")
         elif part is by_path.Part.IMGPROXY:
-            rows, origins = row or [*beside_imgproxy.Row], [origin] if origin else [*beside_imgproxy.Origin]
+            rows, origins = row or [*imgproxy_cases.Row], [origin] if origin else [*beside_imgproxy.Origin]
             try:
                 beside_imgproxy.run(out, rows, origins, turns=turns or (1 if quick else 3), stock=stock, photos=photos)
-            except beside_imgproxy.NoPhotos as error:
+            except imgproxy_cases.NoPhotos as error:
                 raise typer.BadParameter(str(error), param_hint="--photos") from error
         elif part is by_path.Part.LINKS:
             servers.run(out, quick=quick)
