@@ -135,13 +135,15 @@ def _measure(contenders: list[Contender], address: str, batches: list[Files], ca
                 _visit(contender, address, files, earlier)
         time.sleep(BEHIND_SECONDS)
     turns: Turns = {contender.name: [] for contender in contenders}
+    for contender in contenders:
+        contender.meter.start()
     for files in batches:
         visits = {}
         for contender in contenders:
             if case.is_just_shown and contender.name != IMGPROXY:
                 _visit(contender, address, files, earlier)
                 processes.wait_until_idle(contender.pid)
-            contender.meter.start()
+                contender.meter.start()
             visits[contender.name] = _visit(contender, address, files, case)
             processes.wait_until_idle(contender.pid)
         for contender in contenders:

@@ -110,8 +110,11 @@ CASES = {
     Row.GIF: Case("GIF", Original("GIF")),
     Row.ICO: Case("ICO of 256 × 256 to a PNG of 64 pixels", Original("ICO", (256, 256)), 64, 16, kind="PNG"),
     Row.SVG: Case("SVG of 60 paths to a PNG of 512 pixels", Original("SVG", (1024, 1024)), 512, kind="PNG"),
-    Row.ANIMATED_GIF: Case("animated GIF", Original("GIF", FILM, is_animated=True), 240, 1, kind="GIF", options="maf:100"),
-    Row.ANIMATED_WEBP: Case("animated WebP", Original("WEBP", FILM, is_animated=True), 240, 1, kind="WEBP", options="maf:100"),
+    # Not every build of libvips writes GIF.
+    Row.ANIMATED_GIF: Case("animated GIF to WebP", Original("GIF", FILM, is_animated=True), 240, 1, kind="WEBP", options="maf:100"),
+    Row.ANIMATED_WEBP: Case(
+        "animated WebP to WebP", Original("WEBP", FILM, is_animated=True), 240, 1, kind="WEBP", options="maf:100"
+    ),
     Row.FILL: Case("fill 400 × 400", width=400, files=8, options="rt:fill/h:400"),
     Row.CROP: Case("crop 1000 × 1000 from the top of 12 MP", _LARGE_JPEG, 1000, options="c:1000:1000:no"),
     Row.AUTO_CROP: Case("automatic crop to 400 × 400", width=400, options="rt:fill/h:400/g:sm"),
