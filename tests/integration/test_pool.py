@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -22,12 +23,14 @@ from common.domain import processing
 from common.domain.rendition import FailureCode, Rendered
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.formats import Format
-from tests.support.pictures import photo_jpeg
+from common.ports.renderer import ResultBuffer
+from tests.support.pictures import photo_jpeg, png
 from tests.support.polling import wait_until
 from tests.support.profiles import swelling_profile
 from tests.support.scripted_render import obey
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import encode
+from worker.pool.memory_usage import PrivateMemory
 from worker.pool.renderer import RenderPool
 
 pytestmark = pytest.mark.slow
@@ -498,6 +501,56 @@ async def test_a_child_keeps_nothing_of_a_profile_that_swells(tmp_path: Path) ->
         await pool.render(tmp_path / "source", tmp_path / "target", STEPS, OWNER)
 
         assert max(map(_resident_bytes, _started_since(others))) < 1 << 27
+
+
+async def _render_large_png(pool: RenderPool, steps: str) -> Rendered:
+    """Its pixels take 96 MiB."""
+    return await pool.render(_large_png(), ResultBuffer(Path), processing.parse(steps), OWNER)
+
+
+@cache
+def _large_png() -> bytes:
+    return png(Image.new("RGB", (6144, 4096), "teal"), compress_level=1)
+
+
+@pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "mallopt"), reason="it is glibc's")
+async def test_a_child_keeps_its_last_picture_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("worker.pool.idle_processes.PICTURE_SECONDS", 600)
+    others = tree(os.getpid())
+
+    async with RenderPool(load(worker_processes=2)) as pool:
+        first = await _render_large_png(pool, "crop:50x50+0+0")
+        pid = max(_started_since(others), key=_resident_bytes)
+        faults = _page_faults(pid)
+        # After a rest, decoding would need new pages.
+        await asyncio.to_thread(wait_until, lambda: _private_bytes(pid) < 128 << 20, "the child to rest")
+
+        assert await _render_large_png(pool, "crop:50x50+0+0") == first
+        assert _page_faults(pid) - faults < faults / 10
+        assert _private_bytes(pid) > 96 << 20
+
+        monkeypatch.setattr("worker.pool.idle_processes.PICTURE_SECONDS", 0)
+        await asyncio.to_thread(wait_until, lambda: _private_bytes(pid) < 32 << 20, "the picture to be freed")
+        assert await _render_large_png(pool, "crop:50x50+0+0") == first
+        assert _is_alive(pid)
+
+
+@pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "mallopt"), reason="it is glibc's")
+async def test_a_child_keeps_no_picture_beyond_its_resident_limit() -> None:
+    others = tree(os.getpid())
+
+    async with RenderPool(load(worker_processes=1, render_resident_bytes=1 << 27)) as pool:
+        await _render_large_png(pool, "crop:50x50+0+0")
+
+        assert max(map(_resident_bytes, _started_since(others))) < 1 << 27
+
+
+def _private_bytes(pid: int) -> int:
+    return PrivateMemory(pid).measure()
+
+
+def _page_faults(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[7])
 
 
 def _resident_bytes(pid: int) -> int:

@@ -61,7 +61,9 @@ def render(files: Files, processing_text: str, limits: Limits, *, keeps_credit: 
     requested = processing.parse(processing_text)
     is_quick &= requested.effort is not Effort.HIGH
     data = files.read_source()
-    opened = partial(decode_or_share, files.shared, data, limits=limits, is_quick=is_quick)
+    if files.last:
+        files.last.forget_unless(data)
+    opened = partial(decode_or_share, files, data, limits=limits, is_quick=is_quick)
     with damage_is_refused():
         requested = resolve_gamut(requested, data, limits)
         header, frames = opened(requested)

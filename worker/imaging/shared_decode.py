@@ -3,6 +3,8 @@
 The largest of them decides how large the shared picture is. Its pixels lie beside the file, and the others begin from them. That is
 better than what a decoder makes at a reduced size, and much faster. A rendition that needs more than the shared picture has decodes
 the file itself, and so do all if there is none.
+
+A render process also keeps its last picture for some seconds, if that was slow to decode. It changes no result.
 """
 
 import mmap
@@ -15,9 +17,9 @@ from PIL import Image
 
 from common.domain import processing
 from common.domain.processing import Processing
-from common.formats import Format, Limits
+from common.formats import Format, Limits, sniff
 from common.formats.header import Header
-from worker.imaging.decoding import checked_header, damage_is_refused
+from worker.imaging.decoding import checked_header, damage_is_refused, frames_of
 from worker.imaging.decoding.picture import Frame, mapped
 from worker.imaging.gamut import resolve_gamut
 from worker.imaging.opening import open_picture
@@ -29,6 +31,9 @@ from worker.pool.shared_size import needed_size
 _ROWS_AT_ONCE = 16
 # The mode, width and height, and whether the colours are Display P3.
 _HEAD = struct.Struct("<4s2I?3x")
+# These are decoded at full size, and only the gamut changes their pixels.
+_KEPT_FORMATS = (Format.HEIC, Format.AVIF, Format.PNG, Format.JXL)
+_LEAST_KEPT_PIXELS = 1_000_000
 
 
 def share(files: Files, text: str, limits: Limits) -> None:
@@ -54,16 +59,23 @@ def share(files: Files, text: str, limits: Limits) -> None:
 
 
 def decode_or_share(
-    shared: BinaryIO | None, data: bytes, requested: Processing, limits: Limits, *, is_quick: bool = False
+    files: Files, data: bytes, requested: Processing, limits: Limits, *, is_quick: bool = False
 ) -> tuple[Header, Iterator[Frame]]:
-    """Opens a picture like `open_picture`, but uses the shared picture if it is large enough and has the right gamut."""
-    if shared and size_of(shared):
+    """Opens a picture like `open_picture`, but uses the shared picture if it is large enough and has the right gamut, or else
+    the process's last picture."""
+    if files.shared and size_of(files.shared):
         header = checked_header(data, requested, limits)
         resize, whole = requested.leading_resize, needed_size(header.upright_size, requested)
-        image, is_p3 = _read(shared)
+        image, is_p3 = _read(files.shared)
         if is_p3 == requested.keeps_gamut and resize and whole and whole[0] <= image.width and whole[1] <= image.height:
             resized = steps.resize(image, resize, resize.size_after(header.upright_size))
             return header, iter([Frame(image=resized)])
+    if files.last and sniff(data) in _KEPT_FORMATS:
+        header = checked_header(data, requested, limits)
+        if header.frames == 1 and header.size[0] * header.size[1] >= _LEAST_KEPT_PIXELS:
+            frame = files.last.decoded(data, lambda: next(frames_of(data, header, requested)), is_p3=requested.keeps_gamut)
+            return header, iter([frame])
+        return header, frames_of(data, header, requested)
     return open_picture(data, requested, limits, is_quick=is_quick)
 
 

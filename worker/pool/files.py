@@ -7,29 +7,31 @@ from pathlib import Path
 from typing import BinaryIO, NamedTuple, Self
 
 from common.domain.processing import MAX_MARKS
+from worker.pool.last_picture import LastPicture
 
 MAX_FILES = 3 + MAX_MARKS
 
 
 class Files(NamedTuple):
     """`shared` has the pixels that the renditions of `source` begin from (see shared_decode.py), if there are any; it may be empty.
-    `marks`: one for each of the processing's marks."""
+    `marks`: one for each of the processing's marks. `last`: only a render process has one."""
 
     source: BinaryIO
     target: BinaryIO
     shared: BinaryIO | None = None
     marks: Sequence[BinaryIO] = ()
+    last: LastPicture | None = None
 
     @property
     def descriptors(self) -> list[int]:
         return [file.fileno() for file in (self.source, self.target, *self.marks, self.shared) if file]
 
     @classmethod
-    def received(cls, descriptors: list[int], marks: int, closing: ExitStack) -> Self:
+    def received(cls, descriptors: list[int], marks: int, closing: ExitStack, last: LastPicture) -> Self:
         """Opens the `descriptors` of another process's files, of which so many are marks."""
         source, *others = (closing.enter_context(os.fdopen(each, "rb")) for each in (descriptors[0], *descriptors[2:]))
         target = closing.enter_context(os.fdopen(descriptors[1], "wb"))
-        return cls(source, target, others[marks] if len(others) > marks else None, others[:marks])
+        return cls(source, target, others[marks] if len(others) > marks else None, others[:marks], last)
 
     def read_source(self) -> bytes:
         return self.source.read(size_of(self.source))

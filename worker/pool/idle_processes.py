@@ -22,6 +22,8 @@ MAX_PROCESSES = 64
 REST_SECONDS = 1.0
 # Those in the first half of the bound wait longer: they are likely to render again, and would pay page faults for it.
 BUSY_REST_SECONDS = 10.0
+# A process in a slot keeps its last picture for this long (see last_picture.py). The others free theirs when they rest.
+PICTURE_SECONDS = 10.0
 # After so many renders, all earlier ones count half. This also bounds how many owners are remembered.
 HALF_LIFE_RENDERS = 512
 
@@ -112,12 +114,12 @@ class IdleProcesses:
 
     def _check(self) -> None:
         self._timer, now = None, time.monotonic()
-        for each in list(self._idle):
+        for number, each in enumerate(list(self._idle)):
             each.size_bytes = None  # it may have shrunk or grown
             if now - each.since >= self._max_seconds:
                 self._end(each)
             elif now - each.since >= each.rest_seconds:
-                each.process.rest()
+                each.process.rest(keeps_picture=number < self._free_slots and now - each.since < PICTURE_SECONDS)
         self._keep_within_bound()
         self._check_later()
 

@@ -15,7 +15,7 @@ from common.observability.telemetry import CHILDREN_OUTGROWN
 from worker.pool.files import Files
 from worker.pool.fork_server import REQUEST
 from worker.pool.memory_usage import PrivateMemory
-from worker.pool.render_process import MESSAGE_BYTES, OUTGROWN, REST, STARTED, Outcome
+from worker.pool.render_process import FORGET, MESSAGE_BYTES, OUTGROWN, REST, STARTED, Outcome
 from worker.pool.responses import parse_response
 
 # How long a fork server may take to load the decoders, and to end.
@@ -105,7 +105,7 @@ class RenderProcess:
         self.memory: PrivateMemory | None = None
         self._server = server
         self._unread = b""
-        self._has_rested = False
+        self._rests = set[bytes]()
         self._channel, theirs = socket.socketpair()
         self._channel.setblocking(False)
         with theirs:
@@ -115,17 +115,18 @@ class RenderProcess:
         self._channel.close()
         self._server.end(self._number)
 
-    def rest(self) -> None:
-        """Lets an idle process release the memory that it keeps for its next picture."""
-        if not self._has_rested:
-            self._has_rested = True
+    def rest(self, *, keeps_picture: bool) -> None:
+        """Lets an idle process release the memory that it keeps for its next render."""
+        message = REST if keeps_picture else FORGET
+        if message not in self._rests:
+            self._rests.add(message)
             with suppress(OSError):  # its next request finds out
-                self._channel.send(REST)
+                self._channel.send(message)
 
     async def begins(self, request: bytes, files: Files) -> bool:
         """Sends the arguments of `render_in_child`, and returns whether the process has begun with them."""
         self.renders += 1
-        self._has_rested = False
+        self._rests.clear()
         try:
             with suppress(ConnectionError):  # the responses say why
                 socket.send_fds(self._channel, [request], files.descriptors)

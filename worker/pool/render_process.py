@@ -24,6 +24,7 @@ from common.domain.steps.plugin import PluginFailed
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits
 from worker.pool.files import MAX_FILES, Files
+from worker.pool.last_picture import LastPicture
 from worker.pool.sandbox import Sandbox
 
 # Takes the files, the canonical text of the processing and the limits. Returns what it wrote to the target, or None if that isn't a
@@ -38,6 +39,8 @@ OUTGROWN = b"+"
 STARTED = b"@"
 # Asks an idle process to release the memory that it has freed. It doesn't respond.
 REST = b"-"
+# The same, but it frees its last picture first.
+FORGET = b"~"
 _TRACEBACK_CHARACTERS = 8000
 _SUMMARY_CHARACTERS = 500
 _PR_SET_PDEATHSIG = 1
@@ -78,6 +81,7 @@ def _statm(pid: int) -> int:
 
 
 def render_in_child(
+    last: LastPicture,
     descriptors: list[int],
     marks: int,
     function: str,
@@ -98,7 +102,8 @@ def render_in_child(
         module, _, name = function.partition(":")
         render: RenderFunction = getattr(sys.modules[module], name)
         with ExitStack() as closing:
-            return render(Files.received(descriptors, marks, closing), text, limits, **{"is_quick": True} if is_quick else {})
+            files = Files.received(descriptors, marks, closing, last)
+            return render(files, text, limits, **{"is_quick": True} if is_quick else {})
     except PictureRefused as error:
         return error.failure
     except PluginFailed as error:
@@ -114,15 +119,23 @@ def render_in_child(
         return _traceback()
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
+        last.end_render()
 
 
 def _traceback() -> str:
     return traceback.format_exc()[-_TRACEBACK_CHARACTERS:]
 
 
-def _release_memory(resident_bytes: int) -> bool:
-    """Releases the memory that this process has freed, if it has more than `resident_bytes`. Returns whether it had."""
-    if _GLIBC is None or memory_bytes()[1] <= resident_bytes:
+def _release_memory(last: LastPicture, resident_bytes: int) -> bool:
+    """Releases the memory that this process has freed, if it has more than `resident_bytes`. Returns whether it had.
+
+    The last picture stays only if it takes nothing from the next render's limit (see `_limit_memory`)."""
+    if sys.platform != "linux":
+        return False
+    address_space, resident = memory_bytes()
+    if max(resident, address_space - _first_address_space()) > resident_bytes:
+        last.forget()
+    if _GLIBC is None or resident <= resident_bytes:
         return False
     release_freed_memory()
     return True
@@ -143,15 +156,19 @@ def serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoRe
             _statm(os.getpid())
         is_confined = sandbox.enter()
         respond(channel.fileno(), os.getpid(), STARTED)
+        last = LastPicture()
         while True:
             message, descriptors, *_ = socket.recv_fds(channel, MESSAGE_BYTES, MAX_FILES)
-            if message == REST:
+            request = message.lstrip(REST + FORGET)  # several messages may arrive as one
+            if message and not request:
+                if FORGET in message:
+                    last.forget()
                 release_freed_memory()
                 continue
             respond(channel.fileno(), is_confined)
-            arguments = pickle.loads(message.removeprefix(REST))  # noqa: S301 # nosec B301  # from the worker
-            outcome = render_in_child(descriptors, *arguments)
-            respond(channel.fileno(), outcome, OUTGROWN if _release_memory(resident_bytes=arguments[-1]) else b"")
+            arguments = pickle.loads(request)  # noqa: S301 # nosec B301  # from the worker
+            outcome = render_in_child(last, descriptors, *arguments)
+            respond(channel.fileno(), outcome, OUTGROWN if _release_memory(last, resident_bytes=arguments[-1]) else b"")
     finally:
         os._exit(1)
 

@@ -1,11 +1,11 @@
 """Which idle render processes are kept, when they rest, and how they are measured."""
 
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import Mock, call
 
 import pytest
 
-from worker.pool.idle_processes import BUSY_REST_SECONDS, HALF_LIFE_RENDERS, REST_SECONDS, IdleProcesses
+from worker.pool.idle_processes import BUSY_REST_SECONDS, HALF_LIFE_RENDERS, PICTURE_SECONDS, REST_SECONDS, IdleProcesses
 from worker.pool.memory_usage import PrivateMemory
 
 
@@ -56,6 +56,9 @@ async def test_busy_owners_processes_rest_later(monkeypatch: pytest.MonkeyPatch,
     idle._check()
 
     assert "".join(owner for owner, process in processes.items() if process.rest.called) == resting
+    # Only the process in the slot keeps its picture.
+    keeping = [owner for owner, process in processes.items() if call(keeps_picture=True) in process.rest.mock_calls]
+    assert keeping == (["d"] if seconds < PICTURE_SECONDS else [])
 
 
 @pytest.mark.parametrize(
