@@ -52,3 +52,6 @@ class LocalOrigin(Origin, Protocol):
         """Opens a file without copying it. Raises ImageNotFound and OriginFailed, as `open` does.
 
         The `with` block has no time limit. Its end raises OriginFailed if the file has changed meanwhile."""
+
+    async def sha256_of(self, file: LocalFile) -> str:
+        """Returns the hexadecimal hash of a file that `in_place` has yielded. Raises OriginFailed, also after the time limit."""

@@ -71,7 +71,7 @@ async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[Path |
             file = None
         # The same bytes get another validator when the file is touched, or in each gateway's own copy of the folder.
         is_known = file is None or source_path.fingerprint + file.validator == upload.copy.validator
-        if file and not is_known and await _in_thread(_sha256_of, file.path) != upload.sha256:
+        if file and not is_known and await folder.sha256_of(file) != upload.sha256:
             raise FileLost(LOST)
         yield file.path if file else upload.raw_object
 
@@ -214,11 +214,6 @@ def _digests_of(file: FileIO, size_bytes: int) -> tuple[str, list[bytes]]:
         whole.update(chunk)
         digests.append(hashlib.sha256(chunk).digest())
     return whole.hexdigest(), digests
-
-
-def _sha256_of(path: Path) -> str:
-    with path.open("rb") as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()
 
 
 def _start_of(path: Path, count: int) -> bytes:

@@ -6,7 +6,7 @@ A copy can be fetched again, so its first fetch never waits for the disk, and a 
 import asyncio
 import time
 from collections.abc import AsyncIterator
-from contextlib import ExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -21,23 +21,26 @@ from common.errors import ImageNotFound, OriginFailed, OriginRefused, TooLarge, 
 from common.observability.telemetry import REPLAYED, SOURCE_FETCHES, SOURCE_REVALIDATIONS, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
+from common.ports.origin import LocalOrigin, OriginFile
 from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.images.copy_files import discard_copy
 from gateway.images.get_image import wait_until_final
 from gateway.sources.pdf_policy import measure_for_source
 from gateway.sources.recent_failures import was_purged
 from gateway.sources.unsigned_budget import fetch_account
-from gateway.uploads.accept_upload import UploadPolicy, accept_upload, check_upload, count_accepted, receive_file
+from gateway.uploads.accept_upload import StoredFile, UploadPolicy, accept_upload, check_upload, count_accepted, receive_file
 from gateway.uploads.measure_pdf import Measure
 from gateway.uploads.store_upload import remove_object, resolve_unknown, store_original
 
 # While a worker checks new bytes, the gateway doesn't fetch them again for this long.
 CHECK_SECONDS = 60.0
+# A folder's smaller file is read faster into memory, with one call.
+IN_PLACE_BYTES = 1024 * 1024
 REFUSALS = (ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed)
 
 
 class _Download(NamedTuple):
-    file: ReceivedFile
+    file: ReceivedFile | StoredFile
     options: UploadOptions
     measure: Measure
 
@@ -62,7 +65,7 @@ class CopyFetcher:
         """Adds a copy of the file, and returns the image that has the key afterwards. Raises one of REFUSALS."""
         source, account, began = path.source, fetch_account(path.source.owner), time.monotonic()
         try:
-            async with self._download(path, "") as download:
+            async with self._download(path, "", in_place=source.is_folder) as download:
                 file, options, measure = cast(_Download, download)
                 rules = self._policy.renditions
                 image = await check_upload(
@@ -178,28 +181,42 @@ class CopyFetcher:
                 raise Unavailable("workers", "no worker has checked an origin's new bytes")
 
     @asynccontextmanager
-    async def _download(self, path: SourcePath, validator: str) -> AsyncIterator[_Download | None]:
-        """Yields the origin's file, or None if it still has this validator. The file is discarded on exit."""
+    async def _download(self, path: SourcePath, validator: str, *, in_place: bool = False) -> AsyncIterator[_Download | None]:
+        """Yields the origin's file, or None if it still has this validator. The file is discarded on exit.
+
+        `in_place`: a folder's large file is only hashed, and not copied. It may change, so it must not be stored."""
         source, max_bytes, download = path.source, self._policy.max_file_bytes, None
         origin, condition = self._ports.origins[source.name], validator.removeprefix(path.fingerprint)
-        async with self._limits.fetches.slot(source.name):
-            with ExitStack() as stack:
-                async with origin.open(path.path, condition, path.target) as opened:
-                    if opened is not None:
-                        if (opened.size_bytes or 0) > max_bytes:
-                            raise too_large("image", max_bytes)
-                        spool = stack.enter_context(self._limits.spool(fetch_account(path.source.owner), opened.size_bytes))
+        async with self._limits.fetches.slot(source.name), AsyncExitStack() as stack:
+            async with origin.open(path.path, condition, path.target) as opened:
+                if opened is not None:
+                    file: ReceivedFile | StoredFile
+                    if (size_bytes := opened.size_bytes or 0) > max_bytes:
+                        raise too_large("image", max_bytes)
+                    if in_place and size_bytes > IN_PLACE_BYTES:
+                        file = await stack.enter_async_context(_hashed_in_place(cast(LocalOrigin, origin), path, opened))
+                    else:
+                        spool = stack.enter_context(self._limits.spool(fetch_account(source.owner), opened.size_bytes))
                         file = await receive_file(spool, opened.chunks, path.path, max_bytes)
-                        if not file.size_bytes:
-                            raise OriginRefused("empty", "its file is empty")
-                        download = _Download(
-                            file,
-                            _options(path, opened.validator),
-                            lambda _: measure_for_source(self._ports, self._limits, source, file.content),
-                        )
-                if download is None and not validator:
-                    raise OriginFailed("it responds that the file is unchanged, to a request without a condition")
-                yield download
+                    if not file.size_bytes:
+                        raise OriginRefused("empty", "its file is empty")
+                    download = _Download(
+                        file,
+                        _options(path, opened.validator),
+                        lambda _: measure_for_source(self._ports, self._limits, source, file.content),
+                    )
+            if download is None and not validator:
+                raise OriginFailed("it responds that the file is unchanged, to a request without a condition")
+            yield download
+
+
+@asynccontextmanager
+async def _hashed_in_place(folder: LocalOrigin, path: SourcePath, opened: OriginFile) -> AsyncIterator[StoredFile]:
+    async with folder.in_place(path.path) as local:
+        if local.validator != opened.validator:
+            raise OriginFailed("the file changed while it was read")
+        sha256 = await folder.sha256_of(local)
+        yield StoredFile(key="", content=local.path, filename=path.path, size_bytes=opened.size_bytes or 0, sha256=sha256)
 
 
 def _options(path: SourcePath, validator: str) -> UploadOptions:

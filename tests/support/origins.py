@@ -43,6 +43,9 @@ class FakeOrigin:
             file.write(self.files[path])
             yield LocalFile(Path(file.name), hashlib.sha256(self.files[path]).hexdigest()[:16])
 
+    async def sha256_of(self, file):
+        return hashlib.sha256(file.path.read_bytes()).hexdigest()
+
     async def resolve(self, path):
         await self.check()
         return self.links.get(path, path)

@@ -6,6 +6,7 @@ caller whose time is up leaves nothing open, even if a network drive hangs.
 
 import asyncio
 import errno
+import hashlib
 import os
 import stat
 import sys
@@ -69,6 +70,10 @@ class FolderOrigin:
             # The file is open and was read just now, so this needs no thread.
             if _validator(os.fstat(file.fileno())) != local.validator:
                 raise _changed()
+
+    async def sha256_of(self, file: LocalFile) -> str:
+        async with time_limit(self._time_limit_seconds):
+            return await self._in_thread(_sha256_of, file.path)
 
     def _kept_open(self, file: int, path: str) -> tuple[FileIO, LocalFile]:
         validator, kept = _validator(os.fstat(file)), FileIO(os.dup(file))
@@ -190,6 +195,11 @@ def _piece_of(file: int, offset: int, unless: str) -> _Piece:
     if len(content) < piece_bytes or _validator(os.fstat(file)) != validator:
         raise _changed()
     return _Piece(validator, facts.st_size, content)
+
+
+def _sha256_of(path: Path) -> str:
+    with path.open("rb", buffering=0) as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
 
 
 def _validator(facts: os.stat_result) -> str:

@@ -1,5 +1,6 @@
 """The first request for a path: its file is stored without waiting for the disk, and may get lost."""
 
+import hashlib
 from io import BytesIO
 from itertools import count
 from unittest.mock import patch
@@ -7,10 +8,12 @@ from unittest.mock import patch
 import pytest
 from PIL import Image
 
+from common.adapters.origins.folder import FolderOrigin
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
 from common.ports.blob_store import Bucket
+from gateway.sources.fetch_copy import IN_PLACE_BYTES
 from gateway.state import Gateway
 from tests.support.disturbed import Down, Failing
 from tests.support.sources import CAT, LABELS, OLD, flush, images, label, labels, made, shop, shown, signed, status
@@ -116,3 +119,25 @@ async def test_next_gateway_shows_the_picture_wherever_the_first_has_failed(endi
                 break
             swept.add(disturbed.at)
     assert swept >= {"images.add_copy", "blobs.put"}
+
+
+async def test_a_folders_large_file_is_checked_where_it_lies(tmp_path):
+    large = OLD + bytes(IN_PLACE_BYTES)
+    (tmp_path / "cat.jpg").write_bytes(large)
+    async with shop(origin=str(tmp_path)) as world:
+        world.ports.origins["shop"] = folder = FolderOrigin(tmp_path, 60)
+        with patch.object(world.app.state.gateway.limits, "spool", side_effect=AssertionError):
+            assert await shown(world) == made(large, "resize:32")
+        await folder.close()
+
+        (image,) = await images(world)
+        assert (image["size_bytes"], image["sha256"]) == (len(large), hashlib.sha256(large).hexdigest())
+
+
+async def test_a_large_file_that_changes_while_it_is_hashed_leaves_no_copy(tmp_path):
+    (file := tmp_path / "cat.jpg").write_bytes(OLD + bytes(IN_PLACE_BYTES))
+    async with shop(origin=str(tmp_path)) as world:
+        world.ports.origins["shop"] = folder = FolderOrigin(tmp_path, 60)
+        with patch.object(folder, "sha256_of", side_effect=lambda _: str(file.write_bytes(OLD))):
+            assert (await status(world), await images(world)) == (502, [])
+        await folder.close()
