@@ -5,7 +5,9 @@ import io
 import pytest
 from PIL import Image, ImageChops, ImageCms, ImageStat
 
+from common.domain.job import VALIDATION
 from common.domain.processing import parse
+from common.errors import PictureRefused
 from common.formats import Limits
 from tests.support.pictures import jpeg, photo
 from tests.support.rendering import render
@@ -38,6 +40,46 @@ def test_jpeg_is_decoded_at_the_smallest_scale_that_covers_the_result(steps, wid
     open_picture(PHOTO, parse(steps), Limits(), is_quick=True)
 
     assert widths == [width]
+
+
+@pytest.mark.parametrize("orientation", range(1, 9))
+@pytest.mark.parametrize(
+    "options",
+    [{}, {"progressive": True}, {"restart_marker_blocks": 7}, {"progressive": True, "restart_marker_rows": 1}],
+    ids=["plain", "progressive", "restarts", "both"],
+)
+def test_crop_has_the_pixels_of_the_whole_picture(orientation, options):
+    exif = Image.Exif()
+    exif[0x0112] = orientation
+    content = jpeg(photo(403, 431), exif=exif, icc_profile=DISPLAY_P3, **options)
+    whole = next(open_picture(content, parse("format:png"), Limits(), is_quick=True)[1]).image
+
+    for x, y, width, height in ((3, 5, 45, 43), (350, 340, 53, 63), (1, 0, 200, 192)):
+        steps = parse(f"crop:{width}x{height}+{x}+{y}")
+        part = next(open_picture(content, steps, Limits(), is_quick=True)[1]).after(steps, whole.size)
+        assert part.tobytes() == whole.crop((x, y, x + width, y + height)).tobytes()
+
+
+def test_only_a_quick_crop_stops_above_damage(tmp_path):
+    damaged, crop = PHOTO[:-2000] + PHOTO[-2:], "grayscale|crop:90x90+5+5|trim"
+
+    assert render(tmp_path, damaged, crop, is_quick=True)[1] == render(tmp_path, PHOTO, crop)[1]
+    for steps, is_quick in ((crop, False), (f"{crop}|effort:high", True), ("crop:90x90+5+511", True), (VALIDATION, True)):
+        with pytest.raises(PictureRefused, match="damaged"):
+            render(tmp_path, damaged, steps, is_quick=is_quick)
+
+
+@pytest.mark.parametrize("kind", ["WEBP", "TIFF"])
+@pytest.mark.parametrize("orientation", [1, 6])
+@pytest.mark.parametrize("steps", ["resize:150", "resize:120x40:fill:top", "resize:90x140:stretch"])
+def test_webp_and_tiff_shrink_early_and_show_the_same(kind, orientation, steps, tmp_path):
+    exif, file = Image.Exif(), io.BytesIO()
+    exif[0x0112] = orientation
+    photo(803, 601).save(file, kind, exif=exif)
+
+    exact, quick = (Image.open(io.BytesIO(each)) for each in both(tmp_path, f"{steps}|format:bmp", file.getvalue()))
+
+    assert 0 < max(difference(exact, quick).mean) < 1.5
 
 
 def test_search_for_the_subject_keeps_its_detail():

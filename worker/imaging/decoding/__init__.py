@@ -16,7 +16,6 @@ from common.errors import InvalidProcessing, PictureRefused, TooLarge, Unsupport
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header
 from common.formats.header import Header
-from common.formats.jpeg import JpegHeader
 from worker.imaging.decoding.bmp import decode_bmp
 from worker.imaging.decoding.damage import Damaged
 from worker.imaging.decoding.gif import decode_gif
@@ -43,6 +42,11 @@ DECODERS: dict[Format, Callable[[bytes, Any, Processing], Iterator[Frame]]] = {
 }
 """Each takes the file, its header, and the processing, so that it decodes no more than the processing needs. If that
 `keeps_gamut`, the frames are in Display P3; worker/imaging/gamut.py leaves it set only for files with wide colours."""
+_QUICK_DECODERS: dict[Format, Callable[..., Iterator[Frame]]] = {
+    Format.JPEG: decode_jpeg,
+    Format.WEBP: decode_webp,
+    Format.TIFF: decode_tiff,
+}
 
 
 def decode(data: bytes, processing: Processing, limits: Limits) -> tuple[Header, Iterator[Frame]]:
@@ -61,9 +65,9 @@ def checked_header(data: bytes, processing: Processing, limits: Limits) -> Heade
 
 
 def frames_of(data: bytes, header: Header, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
-    """Returns the frames. `is_quick`: a JPEG is decoded at the smallest scale that covers the result."""
-    if is_quick and isinstance(header, JpegHeader):
-        return decode_jpeg(data, header, processing, is_quick=True)
+    """Returns the frames. `is_quick`: some decoders save time, and a JPEG's rows below a leading crop aren't decoded."""
+    if is_quick and header.kind in _QUICK_DECODERS:
+        return _QUICK_DECODERS[header.kind](data, header, processing, is_quick=True)
     return DECODERS[header.kind](data, header, processing)
 
 

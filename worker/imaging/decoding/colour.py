@@ -30,7 +30,7 @@ _MAX_PLAIN_BYTES = 1 << 14
 # Along each side of the RGB cube. LittleCMS takes as many for a profile with tables.
 _GRID_POINTS = 33
 # In a smaller picture, LittleCMS takes less time than preparing the grid does.
-_LEAST_GRID_PIXELS = 30_000
+LEAST_GRID_PIXELS = 30_000
 
 
 class Profile(ImageCms.ImageCmsProfile):
@@ -187,7 +187,7 @@ def _converted_rgb(image: Image.Image, profile: Profile, *, is_quick: bool) -> I
     """Converts an RGB picture. It may do so in place, because large photos have this mode."""
     if not isinstance(profile, _PlainProfile):
         ImageCms.profileToProfile(image, profile, profile.target, inPlace=True)
-    elif is_quick and IS_PILLOW_SIMD and image.width * image.height >= _LEAST_GRID_PIXELS and profile.grid is not None:
+    elif is_quick and IS_PILLOW_SIMD and image.width * image.height >= LEAST_GRID_PIXELS and profile.grid is not None:
         return image.filter(profile.grid)
     else:
         ImageCms.applyTransform(image, profile.transform, inPlace=True)

@@ -2,17 +2,18 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from decimal import Decimal
 from math import ceil
 from typing import Any
 
 from PIL import Image
 
 from common.domain.processing import Processing
-from common.domain.steps import Fit, Resize
+from common.domain.steps import Crop, Fit, Grayscale, Resize
 from common.formats import Size
 from common.formats.header import upright
 from common.formats.jpeg import JpegHeader
-from worker.imaging.decoding.colour import to_target
+from worker.imaging.decoding.colour import LEAST_GRID_PIXELS, Profile, to_target
 from worker.imaging.decoding.damage import Damaged, check_memory
 from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.jpeg_scans import Scans, ceil_div, coefficient_bytes
@@ -32,6 +33,8 @@ _PADDING, _ONE_MORE, _END = b"\xff\0" * 8, b"\xff\0", b"\xff\xd9"
 _OTHER_PADDINGS = (bytes(8), b"\x55" * 8, b"\xaa" * 8)
 # Twice the height of a scan's largest unit.
 _LAST_ROWS = 64
+# A pixel depends on fewer rows below it than this: libjpeg interpolates colours, and smooths a progressive file's coarse blocks.
+_CONTEXT_ROWS = 128
 # `fill:auto` needs a picture with sides of this many pixels, however small its result is.
 _SEARCHED_SIDE = 320
 # `fill:face` needs this many.
@@ -48,15 +51,32 @@ class _SearchedFrame(Frame):
         return carried_out(_beginning_with(self.found, processing), self.image, size)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _PartialFrame(Frame):
+    """A part of the upright picture that contains the leading crop. It begins at `left` and `top`."""
+
+    left: int
+    top: int
+
+    def after(self, processing: Processing, size: Size) -> Image.Image:
+        steps = list(processing.steps)
+        at, crop = next((index, step) for index, step in enumerate(steps) if isinstance(step, Crop))
+        steps[at] = replace(crop, x=crop.x - self.left, y=crop.y - self.top)
+        return carried_out(replace(processing, steps=tuple(steps)), self.image, size)
+
+
 def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
     """Decodes at a reduced size. For quality, that is still twice as large as the result. If `is_quick`, it only covers the result,
-    and resizing and converting colours are a little less exact."""
+    resizing and converting colours are a little less exact, and decoding stops below a leading crop."""
     if (resize := processing.leading_resize) and resize.needs_faces:
         return iter([_around_face(data, header, processing, resize, is_quick=is_quick)])
     profile = profile_for(data, header, processing)
     mode, raw_mode = _MODES[len(header.samplings)]
     if mode == "RGB" and not processing.needs_colours and profile is None:
         mode = raw_mode = "L"  # libjpeg leaves the colours out; converting a profile would need them
+    first = next((step for step in processing.steps if not isinstance(step, Grayscale)), None)
+    if is_quick and isinstance(first, Crop):
+        return iter([_around_crop(data, header, first, (mode, raw_mode), profile)])
     reduction, part, target = _plan(header, processing.leading_resize, margin=1 if is_quick else 2)
     size = ceil_div(header.size[0], reduction), ceil_div(header.size[1], reduction)
     shrunk = quickly_resampled if is_quick else resampled
@@ -75,6 +95,26 @@ def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing, *, is_q
             if reduction > 1 or (is_quick and target[0] * target[1] < size[0] * size[1]):
                 image = shrunk(image, target, part)
     return still(image, header.orientation)
+
+
+def _around_crop(data: bytes, header: JpegHeader, crop: Crop, modes: tuple[str, str], profile: Profile | None) -> Frame:
+    """Decodes the rows down to the crop, and converts and turns only the crop. Its pixels are those of the whole picture."""
+    (width, height), (mode, raw_mode) = header.upright_size, modes
+    # A smaller part would get its colours by another method than the whole picture.
+    least = 1 if profile is None else LEAST_GRID_PIXELS
+    across = min(width, max(crop.width, ceil_div(least, crop.height)))
+    down = min(height, max(crop.height, ceil_div(least, across)))
+    x, y = min(crop.x, width - across), min(crop.y, height - down)
+    corners = (
+        as_stored((Decimal(x + dx) / width, Decimal(y + dy) / height), header.orientation) for dx, dy in ((0, 0), (across, down))
+    )
+    (left, right), (top, bottom) = (
+        sorted(round(at * side) for at in ends) for side, *ends in zip(header.size, *corners, strict=True)
+    )
+    image = blank(mode, (header.size[0], min(header.size[1], bottom + _CONTEXT_ROWS)))
+    draw_jpeg(data, header, image, raw_mode, 1)
+    image = image.crop((left, top, right, bottom))
+    return _PartialFrame(image=turned_upright(to_target(image, profile, is_quick=True), header.orientation), left=x, top=y)
 
 
 def _around_face(data: bytes, header: JpegHeader, processing: Processing, resize: Resize, *, is_quick: bool) -> Frame:
@@ -133,7 +173,8 @@ def check_whole_jpeg(jpeg: bytes, header: JpegHeader) -> None:
 
 
 def draw_jpeg(jpeg: bytes, header: JpegHeader, image: Image.Image, raw_mode: str, reduction: int) -> None:
-    """Decodes a JPEG into `image`, at 1/`reduction` of its size. Raises Damaged if coded data end early.
+    """Decodes a JPEG into `image`, at 1/`reduction` of its size. Raises Damaged if coded data end early. If `image` has
+    fewer rows than that, the others aren't decoded, and only their markers are checked.
 
     If data are missing, libjpeg makes up the rest, with a warning that Pillow doesn't pass on. So this feeds it one stretch of data
     at a time, with a few meaningless bytes in place of the marker at the end. After a whole stretch, libjpeg skips them and waits
@@ -144,7 +185,7 @@ def draw_jpeg(jpeg: bytes, header: JpegHeader, image: Image.Image, raw_mode: str
         check_memory(coefficient_bytes(header))
     if not scans.has_end:
         _check_last_bytes(jpeg, scans)
-    _draw(jpeg, scans, image, (raw_mode, "", reduction, 0), _PADDING)
+    _draw(jpeg, scans, image, raw_mode, reduction, _PADDING)
 
 
 def _check_last_bytes(jpeg: bytes, scans: Scans) -> None:
@@ -154,14 +195,23 @@ def _check_last_bytes(jpeg: bytes, scans: Scans) -> None:
     endings = set()
     for padding in (_PADDING, *_OTHER_PADDINGS):
         image = Image.new(mode, (width, height))
-        _draw(jpeg, scans, image, (raw_mode, "", 1, 0), padding)
+        _draw(jpeg, scans, image, raw_mode, 1, padding)
         endings.add(image.crop((0, max(0, height - _LAST_ROWS), width, height)).tobytes())
     if len(endings) > 1:
         raise Damaged("the last scan is cut off")
 
 
-def _draw(jpeg: bytes, scans: Scans, image: Image.Image, options: tuple[object, ...], padding: bytes) -> None:
-    feed, view, position = _Feed(pillows_decoder("jpeg", image, *options)), memoryview(jpeg), 0
+def _draw(jpeg: bytes, scans: Scans, image: Image.Image, raw_mode: str, reduction: int, padding: bytes) -> None:
+    feed, view, position, header = (
+        _Feed(pillows_decoder("jpeg", image, raw_mode, "", reduction, 0)),
+        memoryview(jpeg),
+        0,
+        scans.header,
+    )
+    if image.height < ceil_div(header.size[1], reduction):
+        # libjpeg decodes as many rows as the header announces, and skips the rest of each scan.
+        position, height = header.scans_at, (image.height * reduction).to_bytes(2, "big")
+        feed.takes(jpeg[: header.height_at] + height + jpeg[header.height_at + 2 : position])
     for end in scans.stretches:
         if feed.takes(view[position:end]) or feed.takes(padding):
             return

@@ -9,9 +9,12 @@ from PIL import Image, _imaging
 
 from common.domain.processing import Processing
 from common.domain.step_arguments import Point
+from common.domain.steps import Fit, Resize
 from common.formats import Size
+from common.formats.header import Header, upright
 from worker.imaging.steps.drawing import carried_out
-from worker.imaging.steps.resampling import unfilled
+from worker.imaging.steps.lanczos import Box
+from worker.imaging.steps.resampling import covered, unfilled
 
 # From stored to upright. Source: EXIF 2.32, 4.6.4 (orientation).
 _TRANSPOSES = {
@@ -72,6 +75,22 @@ def as_stored(point: Point, orientation: int) -> Point:
         8: (from_bottom, x),
     }
     return stored.get(orientation, point)
+
+
+def stored_resize(header: Header, resize: Resize | None, least_factor: int) -> tuple[Box, Size, int] | None:
+    """Returns the part of the stored picture that a resize shows, the size that it gets, and by which whole factor both sides
+    shrink. Returns None if that is less than `least_factor`, or if the resize must search the picture first."""
+    if resize is None or resize.focus is None:
+        return None
+    target, whole = upright(resize.size_after(header.upright_size), header.orientation), (0, 0, *header.size)
+    part = covered(header.size, target, as_stored(resize.focus, header.orientation)) if resize.fit is Fit.FILL else whole
+    factor = int(min((part[2] - part[0]) / target[0], (part[3] - part[1]) / target[1]))
+    return (part, target, factor) if factor >= least_factor else None
+
+
+def divided(part: Box, factor: int) -> Box:
+    """Returns where a part is in a picture that is smaller by this factor."""
+    return part[0] / factor, part[1] / factor, part[2] / factor, part[3] / factor
 
 
 def mapped(mode: str, size: Size, pixels: bytes | mmap.mmap, offset: int = 0) -> Image.Image:

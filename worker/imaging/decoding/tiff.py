@@ -25,7 +25,8 @@ from worker.imaging.decoding.damage import Damaged, errors_as_damage
 from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.fax import decode_fax
 from worker.imaging.decoding.jpeg import check_whole_jpeg
-from worker.imaging.decoding.picture import Frame, still
+from worker.imaging.decoding.picture import Frame, divided, still, stored_resize
+from worker.imaging.steps.resampling import quickly_resampled
 
 # Turns off Pillow's limit, because common.formats checks the service's own.
 Image.MAX_IMAGE_PIXELS = None
@@ -48,18 +49,27 @@ _HAS_TAGS = 1
 _REVERSED = bytes(int(f"{byte:08b}"[::-1], 2) for byte in range(256))
 # A whole picture of 32 bits would be in memory several times.
 _ROWS_AT_ONCE = 256
+# Pillow divides in fixed point, which makes the mean of a large block too dark.
+_MAX_BLOCK = 8
 
 
-def decode_tiff(data: bytes, header: TiffHeader, processing: Processing) -> Iterator[Frame]:
+def decode_tiff(data: bytes, header: TiffHeader, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
+    """`is_quick`: an opaque picture first shrinks by taking the means of blocks, which is a little less exact."""
     extents = zip(header.offsets, header.lengths, header.rows(), strict=True)
-    pieces = [_whole(data[offset : offset + length], header, rows) for offset, length, rows in extents]
+    view = memoryview(data)
+    pieces = [_whole(view[offset : offset + length], header, rows) for offset, length, rows in extents]
     with errors_as_damage():
         picture = TiffImageFile(io.BytesIO(_for_libtiff(data, header, pieces)))
         del pieces
         if picture.mode in _NATIVE and header.compression != tiff.PLAIN:
             _expect_native_order(picture)
         picture.load()
-    return still(_converted(picture, header, profile_for(data, header, processing)), header.orientation)
+    image = _converted(picture, header, profile_for(data, header, processing))
+    if is_quick and image.mode in ("L", "RGB") and (plan := stored_resize(header, processing.leading_resize, 4)):
+        part, target, factor = plan
+        block = min(factor // 2, _MAX_BLOCK)
+        image = quickly_resampled(image.reduce(block), target, divided(part, block))
+    return still(image, header.orientation)
 
 
 def _expect_native_order(picture: TiffImageFile) -> None:
@@ -88,7 +98,7 @@ def _is_deep_negative(header: TiffHeader) -> bool:
     return number(tiff.PHOTOMETRIC, tiff.WHITE_IS_ZERO) == tiff.WHITE_IS_ZERO and number(tiff.BITS, 1) > 8
 
 
-def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes]) -> bytes:
+def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes | memoryview]) -> bytes:
     """Returns a TIFF of these strips or tiles. Its directory has only numbers that were read here: libtiff ignores some fields with
     more numbers than they should have, and would decode something else than what was checked. And in the first directory, Pillow
     would read all fields, and could run out of memory for a comment."""
@@ -126,23 +136,23 @@ def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes]) -> by
     return b"".join((data[:4], start, *pieces, lists, count, *entries, bytes(4)))
 
 
-def _whole(piece: bytes, header: TiffHeader, rows: int) -> bytes:
+def _whole(piece: bytes | memoryview, header: TiffHeader, rows: int) -> bytes | memoryview:
     """Returns a strip or tile that has `rows` rows, with the highest bit of each byte first. Raises Damaged, or zlib's error, if
     some are missing."""
     if header.compression == tiff.JPEG:
-        return _whole_jpeg(piece, header, rows)
+        return _whole_jpeg(bytes(piece), header, rows)
     if header.directory.number(tiff.FILL_ORDER, 1) == _FROM_THE_LOWEST_BIT:
-        piece = piece.translate(_REVERSED)
+        piece = bytes(piece).translate(_REVERSED)
     match header.compression:
         case tiff.DEFLATE | tiff.OLD_DEFLATE:
             return _deflated_anew(piece, header.row_bytes * rows)
         case tiff.FAX_3 | tiff.FAX_4:
             has_tags = bool(header.directory.number(tiff.FAX_3_OPTIONS, 0) & _HAS_TAGS)
-            return decode_fax(piece, (header.piece[0], rows), group=header.compression, has_tags=has_tags)
+            return decode_fax(bytes(piece), (header.piece[0], rows), group=header.compression, has_tags=has_tags)
     return piece
 
 
-def _deflated_anew(piece: bytes, expected_bytes: int) -> bytes:
+def _deflated_anew(piece: bytes | memoryview, expected_bytes: int) -> bytes:
     """Returns exactly the expected pixels, deflated without compression, which takes no time. libtiff doesn't decode a strip
     that contains more than it should."""
     inflater = zlib.decompressobj()

@@ -18,11 +18,17 @@ from common.formats.webp import WebpHeader, riff_chunk
 from worker.imaging.decoding.colour import to_target
 from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
 from worker.imaging.decoding.embedded_profiles import profile_for
-from worker.imaging.decoding.picture import Frame, mapped, still, turned_upright
-from worker.imaging.steps.resampling import unfilled
+from worker.imaging.decoding.picture import Frame, divided, mapped, still, stored_resize, turned_upright
+from worker.imaging.steps import lanczos
+from worker.imaging.steps.lanczos import Box
+from worker.imaging.steps.resampling import Gray, quickly_resampled, unfilled
 
 # Luma is stored from 16 for black to 235 for white (BT.601).
 _FULL_RANGE = [min(255, max(0, round((level - 16) * 255 / 219))) for level in range(256)]
+# The differences of colour are stored from 16 to 240.
+_FULL_CHROMA = [min(255, max(0, round((level - 128) * 255 / 224) + 128)) for level in range(256)]
+# If a photo shrinks by less, resizing its planes saves no time.
+_LEAST_FACTOR = 4
 # More than libwebp takes for the few rows that it works on.
 _BYTES_PER_COLUMN = 256
 # For libwebp's two canvases, and later for the frame that is being decoded and the copy that is returned.
@@ -41,34 +47,60 @@ def load_libwebp() -> CDLL | None:
     return library
 
 
-def _decode_photo(library: CDLL, webp: bytes, size: Size, *, in_colour: bool) -> Image.Image:
-    """Returns a picture of mode RGB or L. Raises Damaged and MemoryError."""
+def _check_size(library: CDLL, webp: bytes, size: Size) -> None:
     width, height = c_int(), c_int()
     # A smaller picture would leave a part of the memory unwritten.
     if not library.WebPGetInfo(webp, c_size_t(len(webp)), byref(width), byref(height)) or (width.value, height.value) != size:
         raise Damaged("its parts do not agree")
+
+
+def _decode_photo(library: CDLL, webp: bytes, size: Size, *, in_colour: bool) -> Image.Image:
+    """Returns a picture of mode RGB or L. Raises Damaged and MemoryError."""
     if in_colour:
         return mapped("RGB", size, _first_plane(library.WebPDecodeRGBAInto, webp, (4 * size[0], size[1])))
     half = (size[0] + 1) // 2, (size[1] + 1) // 2
     return mapped("L", size, _first_plane(library.WebPDecodeYUVInto, webp, size, half, half)).point(_FULL_RANGE)
 
 
+def _decode_shrunk(library: CDLL, webp: bytes, size: Size, part: Box, target: Size) -> Image.Image:
+    """Resizes the planes as they are stored, and makes RGB only of the result. They have half as many samples as RGB has."""
+    half = (size[0] + 1) // 2, (size[1] + 1) // 2
+    planes = [Gray.blank(each) for each in (size, half, half)]
+    _decode_into(library.WebPDecodeYUVInto, webp, [(plane.pixels, len(plane.pixels) // plane.size[1]) for plane in planes])
+    bands = [
+        quickly_resampled(plane.image, target, box) if lanczos.USES_PIC_SCALE else plane.resampled(target, box)
+        for plane, box in zip(planes, (part, divided(part, 2), divided(part, 2)), strict=True)
+    ]
+    return Image.merge("YCbCr", bands).point(_FULL_RANGE + 2 * _FULL_CHROMA).convert("RGB")
+
+
 def _first_plane(decode: Any, webp: bytes, *sizes: Size) -> Any:
     """`sizes`: of each plane that `decode` writes, the bytes in a row and the number of rows."""
     planes = [(unfilled(row_bytes * rows), row_bytes) for row_bytes, rows in sizes]
-    check_memory(_BYTES_PER_COLUMN * sizes[0][0])
-    arguments = (each for plane, row_bytes in planes for each in (c_void_p(plane.ctypes.data), c_size_t(plane.size), row_bytes))
-    if not decode(webp, c_size_t(len(webp)), *arguments):
-        raise Damaged("libwebp can't decode it")
+    _decode_into(decode, webp, planes)
     return planes[0][0]
 
 
-def decode_webp(data: bytes, header: WebpHeader, processing: Processing) -> Iterator[Frame]:
+def _decode_into(decode: Any, webp: bytes, planes: list[tuple[Any, int]]) -> None:
+    """`planes`: the memory of each, and the bytes in a row."""
+    check_memory(_BYTES_PER_COLUMN * planes[0][1])
+    arguments = (each for plane, row_bytes in planes for each in (c_void_p(plane.ctypes.data), c_size_t(plane.size), row_bytes))
+    if not decode(webp, c_size_t(len(webp)), *arguments):
+        raise Damaged("libwebp can't decode it")
+
+
+def decode_webp(data: bytes, header: WebpHeader, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
+    """`is_quick`: a photo that shrinks much is resized before it becomes RGB, which is a little less exact."""
     profile = profile_for(data, header, processing)
     if header.photo and (library := load_libwebp()):
         _, start, end = header.photo
         in_colour = processing.needs_colours or profile is not None
-        photo = _decode_photo(library, _file_of(data[start - 8 : end]), header.size, in_colour=in_colour)
+        webp = _file_of(data[start - 8 : end])
+        _check_size(library, webp, header.size)
+        if is_quick and in_colour and (plan := stored_resize(header, processing.leading_resize, _LEAST_FACTOR)):
+            photo = _decode_shrunk(library, webp, header.size, *plan[:2])
+        else:
+            photo = _decode_photo(library, webp, header.size, in_colour=in_colour)
         return still(to_target(photo, profile), header.orientation)
     memory = _BYTES_PER_PIXEL * header.size[0] * header.size[1]
     check_memory(memory)
