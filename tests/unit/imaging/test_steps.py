@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from PIL import Image, ImageChops, ImageStat
+from PIL import Image, ImageChops, ImageFilter, ImageStat
 
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
@@ -94,6 +94,17 @@ def test_a_blur_spreads_a_point_as_far_as_a_gaussian() -> None:
         row = [float(level) for level in _done(f"blur:{sigma}", line).crop((0, 4, 121, 5)).tobytes()]
         variance = sum(level * (x - 60) ** 2 for x, level in enumerate(row)) / sum(row)
         assert abs(variance / sigma**2 - 1) < 0.25, sigma
+
+
+@pytest.mark.parametrize("sigma", [4, 6.5, 12])
+def test_wide_blur_of_stock_pillow_is_nearly_exact(sigma: float, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("worker.imaging.steps.drawing.IS_PILLOW_SIMD", False)
+    picture = photo(303, 261)
+
+    difference = ImageChops.difference(_done(f"blur:{sigma}", picture), picture.filter(ImageFilter.GaussianBlur(sigma)))
+
+    assert 0 < max(difference.crop((24, 24, 279, 237)).tobytes()) <= 3
+    assert max(ImageStat.Stat(difference).mean) < 1
 
 
 @pytest.mark.parametrize("steps", ["blur:0.5", "sharpen:1"])

@@ -7,6 +7,7 @@ pixels multiplies their colours by their alpha first, so that transparent parts 
 """
 
 from collections.abc import Callable, Sequence
+from math import sqrt
 from typing import Any
 
 import numpy as np
@@ -36,6 +37,7 @@ from common.domain.steps import (
 from common.domain.steps.plugin import PluginStep
 from common.formats import Size
 from worker.imaging.faces.framing import closeness, framed
+from worker.imaging.steps.lanczos import IS_PILLOW_SIMD
 from worker.imaging.steps.plugins import draw_with_plugin
 from worker.imaging.steps.recolor import LUMA, recolored, with_levels, with_matrix
 from worker.imaging.steps.resampling import covered, resampled
@@ -52,6 +54,8 @@ _CLOCKWISE = {90: Image.Transpose.ROTATE_270, 180: Image.Transpose.ROTATE_180, 2
 _WEIGHED = {"LA": "La", "RGBA": "RGBa"}
 # The sigma of the blur that `sharpen` undoes, in pixels.
 _SHARPENED_SIGMA = 1
+# A blur is computed at no less than a quarter of the size, and from no fewer pixels along a side than this.
+_MAX_BLOCK, _LEAST_BLOCKS = 4, 64
 _MID_GRAY = 127.5
 # So many rows of a corner are computed at once. All rows of a large one would take four bytes a pixel, several times.
 _ROWS_AT_ONCE = 64
@@ -202,8 +206,19 @@ def _blurred(image: Image.Image, sigma: float) -> Image.Image:
         doubled = image.resize((max(2, image.width), max(2, image.height)), Image.Resampling.NEAREST)
         return _blurred(doubled, sigma).crop((0, 0, *image.size))
     if image.mode not in _WEIGHED:
-        return image.filter(ImageFilter.GaussianBlur(sigma))
+        return _blurred_opaque(image, sigma)
     return image.convert(_WEIGHED[image.mode]).filter(ImageFilter.GaussianBlur(sigma)).convert(image.mode)
+
+
+def _blurred_opaque(image: Image.Image, sigma: float) -> Image.Image:
+    """Stock Pillow blurs slowly, so it computes a wide blur from the means of blocks. That changes a level or two, and more only
+    beside the picture's edges."""
+    block = min(int(sigma / 2), _MAX_BLOCK, min(image.size) // _LEAST_BLOCKS)
+    if IS_PILLOW_SIMD or block < 2:
+        return image.filter(ImageFilter.GaussianBlur(sigma))
+    # Taking means and enlarging blur too, with a variance of a quarter of a block's area.
+    small = image.reduce(block).filter(ImageFilter.GaussianBlur(sqrt((sigma / block) ** 2 - 1 / 4)))
+    return small.resize(image.size, Image.Resampling.BILINEAR, (0, 0, image.width / block, image.height / block))
 
 
 def _with_round_corners(image: Image.Image, radii: Sequence[int]) -> Image.Image:
