@@ -13,6 +13,7 @@ import threading
 import time
 from base64 import urlsafe_b64encode
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -76,13 +77,15 @@ Turns = dict[str, list[Turn]]
 def run(out: Path, rows: list[Row], origins: list[Origin], *, turns: int, stock: bool, photos: Path | None) -> None:
     """Measures these rows beside imgproxy. Raises NoPhotos if `photos` has none that is large enough."""
     console, found = Console(), {origin: dict[Row, Turns]() for origin in origins}
-    made = {original: originals(original, photos) for original in {CASES[row].original for row in rows}}
+    with ThreadPoolExecutor(2) as threads:
+        wanted = [*{CASES[row].original for row in rows}]
+        made = dict(zip(wanted, threads.map(partial(originals, photos=photos), wanted), strict=True))
     with stopped_by_signals(), tempfile.TemporaryDirectory(prefix="bench-") as name, ExitStack() as stack:
         (pictures := Path(name, "pictures")).mkdir()
         addresses = {Origin.FOLDER: "local:///", Origin.WEB: stack.enter_context(_web_server(pictures))}
         contenders = stack.enter_context(_started(pictures, addresses[Origin.WEB], stock=stock))
         # Starts render processes, and loads the codecs.
-        for case in {(CASES[row].original.kind, CASES[row].kind): CASES[row] for row in rows}.values():
+        for case in {(case.original, case.kind, case.options): case for case in map(CASES.__getitem__, rows)}.values():
             files = _new_files(pictures, replace(case, files=2), made[case.original])
             for origin, contender in product(origins, contenders):
                 _visit(contender, addresses[origin], files, replace(case, connections=2, times=1))

@@ -9,7 +9,7 @@ from pathlib import Path
 import numpy as np
 from PIL import Image, ImageChops, ImageOps
 
-from tests.support.pictures import jpeg, photo, saved
+from tests.support.pictures import jpeg, photo
 from tests.support.profiles import DISPLAY_P3, matrix_profile
 
 Size = tuple[int, int]
@@ -157,7 +157,7 @@ def _encode(picture: Image.Image, original: Original) -> bytes:
         picture = ImageOps.expand(ImageOps.crop(picture, original.border), original.border, "white")
     if original.is_animated:
         others = [ImageChops.offset(picture, 8 * number, 0) for number in range(1, FRAMES)]
-        return bytes(saved(picture, original.kind, save_all=True, append_images=others, duration=50, loop=0))
+        return _save(picture, original.kind, save_all=True, append_images=others, duration=50, loop=0)
     match original.kind:
         case "JPEG":
             return jpeg(picture, **({"icc_profile": matrix_profile(DISPLAY_P3)} if original.has_profile else {}))
@@ -171,7 +171,12 @@ def _encode(picture: Image.Image, original: Original) -> bytes:
 
             return bytes(imagecodecs.jpegxl_encode(np.asarray(picture), level=90, effort=3, usecontainer=True))
         case kind:
-            return bytes(saved(picture, kind, **({"compression": "tiff_lzw"} if kind == "TIFF" else {})))
+            return _save(picture, kind, **({"compression": "tiff_lzw"} if kind == "TIFF" else {}))
+
+
+def _save(picture: Image.Image, kind: str, **options: object) -> bytes:
+    picture.save(file := io.BytesIO(), kind, **options)
+    return file.getvalue()
 
 
 def _drawing(width: int, height: int) -> bytes:
