@@ -98,10 +98,13 @@ class Processing:
         return True
 
     @property
+    def leading_step(self) -> Step | None:
+        """The step that comes first, if there is one. Making the picture gray before it makes no difference."""
+        return next((step for step in self.steps if not isinstance(step, Grayscale)), None)
+
+    @property
     def leading_resize(self) -> Resize | None:
-        """The resize that comes first, if there is one. Making the picture gray before it makes no difference."""
-        first = next((step for step in self.steps if not isinstance(step, Grayscale)), None)
-        return first if isinstance(first, Resize) else None
+        return first if isinstance(first := self.leading_step, Resize) else None
 
     @property
     def marks(self) -> list[UUID]:

@@ -20,8 +20,10 @@ from common.domain.job import image_of
 from common.domain.processing import Processing
 from common.domain.rendition import Rendered
 from common.domain.source import Source
+from common.domain.steps import Crop
 from common.domain.variant import Variant, VariantId, day_of, shows_whole_picture
 from common.errors import Unavailable
+from common.formats import Format
 from common.observability.telemetry import SOURCE_EVICTIONS, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -84,7 +86,9 @@ class SourceStorage:
                 self._batch_of(source).new_bytes[upload.id] = upload.size_bytes
 
     def lend_placeholder(self, upload: Upload, steps: Processing, rendered: Rendered) -> None:
-        """Offers a new picture's placeholder to its image."""
+        """Offers a new picture's placeholder to its image. That counts as proof that the whole file is readable."""
+        if upload.content_type == Format.JPEG and isinstance(steps.leading_step, Crop):
+            return  # decoding has stopped below the crop
         is_whole = shows_whole_picture(upload, steps, rendered)
         if rendered.color and (is_whole or upload.id not in self._placeholders) and len(self._placeholders) < MAX_WAITING:
             self._placeholders[upload.id] = is_whole, rendered

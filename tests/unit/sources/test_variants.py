@@ -358,12 +358,15 @@ async def test_unsigned_drawing_gets_little_time_and_pays_for_a_timeout():
 
 async def test_copy_gets_the_placeholder_of_a_variant_that_shows_all_of_it():
     async with watched() as world:
-        render, colors = world.renderer.render, iter(["#000001", "#000002", "#000003"])
+        render, colors = world.renderer.render, iter(["#000000", "#000001", "#000002", "#000003"])
 
         async def colored(*arguments, **how):
             return replace(await render(*arguments, **how), color=next(colors), thumbhash="AAAA")
 
         world.renderer.render, seen = colored, []
+        await shown(world, f"{CAT}?rect=0,0,9,9")
+        await flush(world)
+        assert (await images(world))[0]["placeholder"] is None
         for query in ("w=16&flip=h", "w=16", "w=17&flip=h"):
             await shown(world, signed(f"{CAT}?{query}"))
             await flush(world)

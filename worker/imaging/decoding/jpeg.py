@@ -9,7 +9,7 @@ from typing import Any
 from PIL import Image
 
 from common.domain.processing import Processing
-from common.domain.steps import Crop, Fit, Grayscale, Resize
+from common.domain.steps import Crop, Fit, Resize
 from common.formats import Size
 from common.formats.header import upright
 from common.formats.jpeg import JpegHeader
@@ -74,8 +74,7 @@ def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing, *, is_q
     mode, raw_mode = _MODES[len(header.samplings)]
     if mode == "RGB" and not processing.needs_colours and profile is None:
         mode = raw_mode = "L"  # libjpeg leaves the colours out; converting a profile would need them
-    first = next((step for step in processing.steps if not isinstance(step, Grayscale)), None)
-    if is_quick and isinstance(first, Crop):
+    if is_quick and isinstance(first := processing.leading_step, Crop):
         return iter([_around_crop(data, header, first, (mode, raw_mode), profile)])
     reduction, part, target = _plan(header, processing.leading_resize, margin=1 if is_quick else 2)
     size = ceil_div(header.size[0], reduction), ceil_div(header.size[1], reduction)
