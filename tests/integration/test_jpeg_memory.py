@@ -16,11 +16,11 @@ def test_running_out_of_memory_is_no_damage() -> None:
     picture = jpeg(Image.new("RGB", (7000, 7000)), progressive=True)
     program = """
 import resource, sys
-from worker.pool import forking
+from worker.pool import fork_server
 from worker.imaging.decoding import damage_is_refused, decode
 from common.formats import Limits
 from common.domain.processing import parse
-forking._load_decoders()
+fork_server._load_decoders()
 data = sys.stdin.buffer.read()
 pages = int(open("/proc/self/statm").read().split()[0])
 limit = pages * resource.getpagesize() + (100 << 20)
