@@ -134,15 +134,20 @@ def to_json(job: Job, *further: Job, indent: int | None = None) -> str:
     """Returns every field of a job and its upload, in ASCII. With `further` jobs, adds their joint state and `rows`."""
     shown = _flat(job)
     if further:
-        image = asdict(image_of([job, *further]))
+        image = asdict(image_of([job, *further]), dict_factory=_stored_fields)
         shown |= {name: image[name] for name in ("status", "failure", "completed_at", "updated_at", "version")}
         shown["rows"] = [_flat(each) for each in (job, *further)]
     return json.dumps(shown, default=lambda value: value.isoformat() if isinstance(value, datetime) else str(value), indent=indent)
 
 
+def _stored_fields(fields: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Leaves out a failure's `mark_id`, which only a worker's reply has."""
+    return {name: value for name, value in fields if name != "mark_id"}
+
+
 def _flat(job: Job) -> dict[str, Any]:
     """Operators' scripts rely on these names."""
-    own = asdict(job)
+    own = asdict(job, dict_factory=_stored_fields)
     upload, has_others = own.pop("upload"), own.pop("has_others")
     own["deaths"] = own.pop("crashes")
     del own["has_message"], own["is_finished"]
