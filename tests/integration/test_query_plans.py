@@ -145,6 +145,9 @@ async def empty(database: str) -> AsyncIterator[str]:
     """A migrated database for one test, which needs rows and statistics of its own."""
     async with postgres_database(database) as url:
         await asyncio.to_thread(upgrade, url)
+        # While autovacuum analyzes a table, a test's VACUUM can't mark pages as visible, and the planner avoids index-only scans.
+        for table in ("images", "image_folders", "image_tags", "events"):
+            await execute(url, f"ALTER TABLE {table} SET (autovacuum_enabled = false)")
         yield url
 
 
