@@ -17,7 +17,7 @@ EXIT_FAILED, EXIT_STOPPED = 1, 130
 
 @asynccontextmanager
 async def logged_in(settings: Settings, url: str | None, login: Login, stop: asyncio.Event) -> AsyncIterator[AsyncClient]:
-    """Raises RequestFailed and WrongUsage."""
+    """Yields a client that is logged in to the service. Raises RequestFailed and WrongUsage."""
     async with _service_address(settings, url, stop) as address:
         await check_login(settings, address, login)
         async with connect(settings, address, login) as client:
@@ -25,7 +25,7 @@ async def logged_in(settings: Settings, url: str | None, login: Login, stop: asy
 
 
 def exit_if_incomplete(*, is_done: bool, failed: int) -> None:
-    """Raises typer.Exit if the command was stopped, or if files have failed."""
+    """Ends the command with an exit code if it was stopped, or if files have failed."""
     if not is_done:
         typer.echo("Stopped. Run the same command again to go on.", err=True)
         raise typer.Exit(EXIT_STOPPED)
@@ -34,7 +34,7 @@ def exit_if_incomplete(*, is_done: bool, failed: int) -> None:
 
 
 async def check_steps(client: AsyncClient, processings: Iterable[str]) -> None:
-    """Raises WrongUsage, so that a mistake in the steps doesn't fail each picture. Raises RequestFailed, too."""
+    """Has the service check the steps once, so that a mistake doesn't fail each picture. Raises WrongUsage and RequestFailed."""
     try:
         for steps in processings:
             await client.check(steps)

@@ -35,7 +35,9 @@ HOPELESS_SLUGS = ("quota-exceeded", "validation")
 
 @dataclass(frozen=True, slots=True)
 class PushOptions:
-    """`given`: files and folders. `out`: the folder of the results. `renditions`: what to make from each picture, by name.
+    """What a user asks `push` to do.
+
+    `given`: files and folders. `out`: the folder of the results. `renditions`: what to make from each picture, by name.
     `again`: also make what is there already. `pdf`: also send PDFs."""
 
     given: Sequence[Path]

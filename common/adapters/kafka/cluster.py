@@ -147,7 +147,7 @@ def translated() -> Iterator[None]:
 
 
 async def create_missing(admin: AIOKafkaAdminClient, cluster: Cluster) -> None:
-    """Raises WrongConfiguration if Kafka doesn't allow it."""
+    """Creates the topics that don't exist. Raises WrongConfiguration if Kafka doesn't allow it."""
     # Asking for a topic by its name would make some clusters create it, with a single partition.
     existing = await admin.list_topics()
     missing = [
