@@ -22,7 +22,7 @@ from starlette.types import Scope
 from common import errors
 from common.dialects.url_parser import PREFIXES
 from common.domain.cloudinary import API_PREFIX, API_VERSION
-from common.domain.link import PREFIX
+from common.domain.link import PREFIX, is_private
 from common.errors import ImageProcessorError
 from common.observability.telemetry import log
 
@@ -185,6 +185,8 @@ def problem(
     # Pages of any origin show linked pictures, and caches in front keep what is gone from asking again and again.
     is_link = scope["path"].startswith(PICTURES)
     cache_control = "public, max-age=60" if is_link and kind.status in (404, 410) else "no-store"
+    if is_private(scope["path"]):
+        cache_control = "private, no-store"
     return Response(
         content.model_dump_json(exclude_none=True),
         kind.status,

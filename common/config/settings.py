@@ -198,9 +198,9 @@ class Settings(
             cloudinary_host=self.cloudinary_host,
         )
 
-    def link(self, image_id: UUID, processing: str, expires_at: datetime | None = None) -> str:
+    def link(self, image_id: UUID, processing: str, expires_at: datetime | None = None, *, private: bool = False) -> str:
         """Returns a link to a picture, by which anybody can see it. `processing`: its canonical text."""
-        return self.base_url + link_path(self.signing_keys[0], image_id, processing, expires_at)
+        return self.base_url + link_path(self.signing_keys[0], image_id, processing, expires_at, private=private)
 
     @property
     def rate(self) -> tuple[int, int] | None:

@@ -15,11 +15,12 @@ from uuid import UUID
 
 from common.domain.processing import MAX_STEPS, Processing, parse
 from common.domain.step_arguments import code_quoted, words_of
-from common.errors import InvalidProcessing, LinkExpired
+from common.errors import InvalidParameter, InvalidProcessing, LinkExpired
 from common.formats import Format
 
 PREFIX = "/i/"
 EXPIRES = "expires"
+PRIVATE = "private"
 AUTO = "format:auto"
 
 
@@ -33,11 +34,15 @@ class Link:
     expires_at: datetime | None
 
 
-def link_path(key: bytes, image_id: UUID, processing: str, expires_at: datetime | None = None) -> str:
-    """Returns the path of a link. `processing`: its canonical text. `expires_at`: None for a link without an end."""
+def link_path(key: bytes, image_id: UUID, processing: str, expires_at: datetime | None = None, *, private: bool = False) -> str:
+    """Returns the path of a link. `processing`: its canonical text. `expires_at`: None for a link without an end.
+
+    `private`: no shared cache may keep the picture. Raises InvalidParameter if such a link would never expire."""
+    if private and expires_at is None:
+        raise InvalidParameter("expires_in", "is needed for a private link; give the seconds until it expires, as in 600")
     steps = processing.split("|")
     if expires_at is not None:
-        steps.append(f"{EXPIRES}:{int(expires_at.timestamp())}")
+        steps.append(f"{EXPIRES}:{int(expires_at.timestamp())}" + (f":{PRIVATE}" if private else ""))
     signed = "/".join(["", str(image_id), *steps])
     return f"{PREFIX}{signature_of(key, signed)}{signed}"
 
@@ -52,6 +57,14 @@ def is_signed(keys: Sequence[bytes], signature: str, signed: str) -> bool:
     return any(hmac.compare_digest(signature_of(key, signed).encode(), signature.encode()) for key in keys)
 
 
+def is_private(path: str) -> bool:
+    """Returns whether a path without percent-encoding is that of a private link. The link needn't be valid."""
+    if not path.startswith(PREFIX):
+        return False
+    name, *arguments = (word.strip().lower() for word in path.rpartition("/")[2].split(":", 2))
+    return name == EXPIRES and arguments[1:] == [PRIVATE]
+
+
 def without_end(steps: str) -> tuple[str, datetime | None]:
     """Splits the steps of a link into the text of a processing, and when the link ends. Raises InvalidProcessing."""
     steps = code_quoted(steps)
@@ -61,8 +74,10 @@ def without_end(steps: str) -> tuple[str, datetime | None]:
     name, _, seconds = _standard(last).partition(":")
     if name != EXPIRES:
         return "|".join([*before, last]), None
+    seconds = seconds.removesuffix(f":{PRIVATE}")
     if not (seconds.isascii() and seconds.isdecimal() and len(seconds) < 12):
-        raise InvalidProcessing(f"{EXPIRES}: takes the seconds since 1970, as in {EXPIRES}:1893456000.")
+        example = f"{EXPIRES}:1893456000"
+        raise InvalidProcessing(f"{EXPIRES}: takes the seconds since 1970, as in {example} or {example}:{PRIVATE}.")
     return "|".join(before), datetime.fromtimestamp(int(seconds), UTC)
 
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
-from common.domain.link import PREFIX
+from common.domain.link import PREFIX, is_private
 from common.errors import ImageNotFound
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body
@@ -27,6 +27,7 @@ class LinkRequest(BaseModel):
 
     processing: str = Field(json_schema_extra=DESCRIBED)
     expires_in: int | None = Field(None, ge=1, le=LONGEST_SECONDS, description="seconds; without it, the link has no end")
+    private: bool = Field(False, description="only the browser may cache the picture, and no CDN or proxy; needs `expires_in`")
 
 
 class LinkResource(BaseModel):
@@ -69,20 +70,25 @@ async def make_link(caller: Caller, gateway: InGateway, image_id: ImageId, reque
     body = await json_body(request, LinkRequest)
     settings = gateway.settings
     text = linked(body.processing, settings)
-    await check_link(gateway.ports, gateway.limits, gateway.renditions, caller, image, text)
     ends = None if body.expires_in is None else datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=body.expires_in)
-    return json_response(LinkResource(url=settings.link(image.id, text, ends), expires_at=ends), status=201)
+    # Signing comes first, because it may refuse the request, and the check pins copies.
+    url = settings.link(image.id, text, ends, private=body.private)
+    await check_link(gateway.ports, gateway.limits, gateway.renditions, caller, image, text)
+    return json_response(LinkResource(url=url, expires_at=ends), status=201)
 
 
 async def show_picture(request: Request) -> Response:
     """The picture, for anybody who has the link. It is made on the first request, and kept."""
     gateway = await gateway_of(request)
     # The server has removed the percent-encoding, which proxies may change.
-    link = verify_link(gateway.settings.signing_keys, request.scope["path"])
+    path = request.scope["path"]
+    link = verify_link(gateway.settings.signing_keys, path)
     try:
         picture = await gateway.links.find(HttpClient(request), link)
     except ImageNotFound as error:
         return tagged_not_found(request, error, str(link.image_id))
-    headers = public_headers(gateway.settings.link_max_age, link.expires_at, picks_format=link.picks_format, is_immutable=True)
+    headers = public_headers(
+        gateway.settings.link_max_age, link.expires_at, picks_format=link.picks_format, is_immutable=True, private=is_private(path)
+    )
     headers |= tag_headers([str(link.image_id), *map(str, link.steps.marks)])
     return await picture_response(request, gateway, content_of(picture.rendition), picture.body, headers)

@@ -68,11 +68,14 @@ def tagged_not_found(request: Request, error: ImageNotFound, tag: str) -> Respon
 
 
 def public_headers(
-    max_age_seconds: int, expires_at: datetime | None, *, picks_format: bool, is_immutable: bool = False
+    max_age_seconds: int, expires_at: datetime | None, *, picks_format: bool, is_immutable: bool = False, private: bool = False
 ) -> dict[str, str]:
-    """Raises LinkExpired."""
+    """Returns the caching headers of a picture that needs no token. Raises LinkExpired after `expires_at`.
+
+    `private`: only the browser may keep the picture."""
     left = seconds_left(expires_at)
-    cache_control = f"public, max-age={max_age_seconds if left is None else min(max_age_seconds, left)}"
+    seconds = max_age_seconds if left is None else min(max_age_seconds, left)
+    cache_control = f"{'private' if private else 'public'}, max-age={seconds}"
     return {
         "Cache-Control": f"{cache_control}, immutable" if is_immutable else cache_control,
         **ANY_ORIGIN,

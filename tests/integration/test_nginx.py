@@ -236,7 +236,7 @@ def test_the_cache_gives_each_client_the_format_that_the_gateway_would(nginx, st
         assert response.json()["formats"] == picture_formats(accept, Format.JPEG, with_jxl=True), accept
 
 
-@pytest.mark.parametrize("path", ["/i/a/expires:1", "/i/a/%45xpires%3A1", "/i/missing", "/api/v1/images"])
+@pytest.mark.parametrize("path", ["/i/a/expires:1", "/i/a/expires:1:private", "/i/a/%45xpires%3A1", "/i/missing", "/api/v1/images"])
 def test_links_with_an_end_errors_and_the_api_are_never_cached(nginx, path):
     assert client.get(nginx.url + path).text != client.get(nginx.url + path).text
 
