@@ -6,10 +6,11 @@ from typing import Annotated
 
 import typer
 
+from cli.help import Commands
 from cli.running import run
 from common.domain.processing import DEFAULT
 
-OUT = Annotated[Path, typer.Option(metavar="DIR", help="where to write results; replaces nothing but earlier results")]
+OUT = Annotated[Path, typer.Option(metavar="DIR", help="the folder for the pictures; replaces nothing but earlier results")]
 PROCESSING = Annotated[
     str | None, typer.Option(metavar="STEPS", help=f"what to do, as in 'resize:400x400:fill|format:webp'; default: {DEFAULT}")
 ]
@@ -19,7 +20,7 @@ RENDITION = Annotated[
 ]
 GATEWAY = Annotated[
     str | None,
-    typer.Option(help="address of the gateway; default: the service on this machine, which is started if it isn't running"),
+    typer.Option(help="the service to talk to; default: the one on this machine, which is started if it isn't running"),
 ]
 TAG = Annotated[list[str] | None, typer.Option(metavar="TEXT", help="a tag for every image; repeatable")]
 EXCLUDE = Annotated[
@@ -39,7 +40,7 @@ CLIENT_SECRET = Annotated[
     str | None, typer.Option(envvar="IMAGE_PROCESSOR_CLIENT_SECRET", metavar="SECRET", help="log in as that backend, not as a user")
 ]
 
-app = typer.Typer()
+app = Commands()
 
 
 @app.command()
@@ -49,15 +50,15 @@ def token(
     url: Annotated[
         str | None,
         typer.Option(
-            help="address of Keycloak or of the service; default: the issuer you have set, a running standalone, or Keycloak"
+            help="where to log in: Keycloak or the service; default: the issuer you have set, a running standalone, or Keycloak"
         ),
     ] = None,
     client_id: CLIENT_ID = None,
     client_secret: CLIENT_SECRET = None,
 ) -> None:
-    """Print an access token for a user, or with --client-id and --client-secret for a backend.
+    """Print an access token for a user or a backend.
 
-    An API key needs no token: send the key in its place."""
+    A backend logs in with --client-id and --client-secret. An API key needs no token: send the key in its place."""
     from cli.api_client import login_of, token_from_issuer
     from common.config.settings import load
 
@@ -85,7 +86,7 @@ def push(
     client_id: CLIENT_ID = None,
     client_secret: CLIENT_SECRET = None,
 ) -> None:
-    """Send pictures and whole folders, wait for the results and write them to a folder.
+    """Send pictures or folders, and save the results.
 
     FOLDER/a/cat.jpg becomes DIR/a/cat.jpg. With --rendition, it becomes DIR/NAME/a/cat.jpg for each NAME. Several folders keep
     their names below DIR. A number is added to names that are taken, as in cat-2.jpg. Of two new files, the first in the
@@ -111,7 +112,9 @@ def push(
 @app.command("import")
 def import_(
     source: Annotated[str, typer.Argument(metavar="SOURCE", help="s3://BUCKET/PREFIX, a folder, or a file with a list of URLs")],
-    out: Annotated[Path, typer.Option(metavar="FILE", help="the report: a CSV of key, id, link and error")] = Path("imported.csv"),
+    out: Annotated[Path, typer.Option(metavar="FILE", help="the file for the report: a CSV of key, id, link and error")] = Path(
+        "imported.csv"
+    ),
     tag: TAG = None,
     exclude: EXCLUDE = None,
     pdf: PDF = False,
@@ -134,7 +137,9 @@ def import_(
     client_id: CLIENT_ID = None,
     client_secret: CLIENT_SECRET = None,
 ) -> None:
-    """Copy a collection of pictures into the service, and write each one's id and link to a CSV.
+    """Copy a collection of pictures into the service.
+
+    It writes each picture's id and link to a CSV.
 
     A CSV as the source is a product export of Shopify or WooCommerce, or has the columns url, key and tags; others become metadata.
     Cloudinary's export, as JSON or with --cloudinary as CSV, gives its public pictures, with their public ids as keys.
@@ -174,9 +179,10 @@ def purge(
     client_id: CLIENT_ID = None,
     client_secret: CLIENT_SECRET = None,
 ) -> None:
-    """Forget a source's pictures in all sizes, so that the next request asks the origin.
+    """Forget a source's pictures in all sizes.
 
-    Log in as the source's owner, or as an admin. Prints each URL with the tags by which a CDN drops its pictures.
+    The next request asks the origin. Log in as the source's owner, or as an admin.
+    Prints each URL with the tags by which a CDN drops its pictures.
 
     Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."""
     from cli.api_client import key_or_login

@@ -19,11 +19,12 @@ from uuid import uuid4
 
 import typer
 
+from cli.help import Commands
 from cli.messages import RequestFailed
 from common.runtime import face_models
 from common.runtime.face_models import ModelFile, are_installed
 
-app = typer.Typer(help="Get the models that `fill:face` needs.", no_args_is_help=True)
+app = Commands("Get the models that find faces.")
 
 # One fixed wheel serves every system and Python, because the models depend on neither.
 PACKAGE = "mediapipe==0.10.21"
@@ -46,7 +47,9 @@ def install(
         typer.Argument(metavar="[FILE]", exists=True, help="the wheel of mediapipe 0.10.21, or another machine's MODELS_DIR"),
     ] = None,
 ) -> None:
-    """Put Google's face detectors and their licence (Apache 2.0) into MODELS_DIR. Without FILE, your pip or uv downloads them.
+    """Put the face detectors into MODELS_DIR.
+
+    They are Google's, and come with their licence (Apache 2.0). Without FILE, your pip or uv downloads them.
 
     It checks their hashes, and does nothing if they are there. Running workers notice them without a restart."""
     from common.config.settings import load_draft

@@ -17,6 +17,7 @@ from uuid import UUID
 import typer
 
 from cli.failed.command import NEWER, parse_age, to_json, to_row
+from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, WrongUsage, counted, printable
 from common.domain.job import Job
@@ -30,8 +31,8 @@ if TYPE_CHECKING:
 # The last ones are RabbitMQ's, for messages that belong to no failed image.
 CODES = (*FailureCode, "rejected", "delivery_limit", "expired", "maxlen", "unknown")
 
-app = typer.Typer()
-dead = typer.Typer(help="The earlier name of `failed`.", no_args_is_help=True)
+app = Commands()
+dead = Commands("The earlier name of `failed`.")
 app.add_typer(dead, name="dead", hidden=True)
 
 REASONS = Annotated[list[str] | None, typer.Option("--reason", metavar="CODE", help="only with this error code; repeatable")]

@@ -10,16 +10,16 @@ from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from importlib.metadata import version
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 from uuid import UUID
 
 import typer
-from typer.core import TyperGroup
 
 from cli import client_commands, face_models, legacy_commands, webhooks
 from cli.client_commands import OUT, PROCESSING
 from cli.copying import command as copying
 from cli.failed import command
+from cli.help import Commands
 from cli.installation import DATA, configure_logging, quiet_settings, settings_for, signing_settings
 from cli.keys import command as keys
 from cli.messages import FORESEEN, last_words
@@ -28,31 +28,10 @@ from cli.running import run
 from common.domain.link import canonical_linked, with_bars
 from common.observability.tracing import propagate_w3c_alone
 
-_RUN = "Run everything in one process with 'serve' (or 'standalone' to try it), or its parts with 'gateway' and 'worker'."
-ADVICE = {
-    **dict.fromkeys(("server", "start", "run", "up", "dev"), _RUN),
-    **dict.fromkeys(("upload", "send", "process", "resize", "convert"), "Send pictures with 'push'."),
-    **dict.fromkeys(("status", "check", "health"), "Check the services with 'doctor'."),
-}
-
-
-class Commands(TyperGroup):
-    """Suggests a command by what a word means, where the most similar spelling would mislead: `start` is no typo of `sign`."""
-
-    # Typer's releases differ in the types of the context and of the result.
-    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        if args and args[0] in ADVICE:
-            ctx.fail(f"No such command {args[0]!r}. {ADVICE[args[0]]}")
-        return super().resolve_command(ctx, args)
-
-
-app = typer.Typer(
+app = Commands(
+    "Stores, resizes and converts pictures. To try it, run `image-processor standalone`.\n\n"
+    "Settings come from the environment, .env and config.yaml.",
     name="image-processor",
-    cls=Commands,
-    help="Runs the image processor, and helps to look after it. Settings come from the environment, .env and config.yaml.",
-    no_args_is_help=True,
-    add_completion=False,
-    pretty_exceptions_enable=False,
 )
 app.add_typer(client_commands.app)
 app.add_typer(copying.app)
@@ -100,7 +79,9 @@ def gateway() -> None:
 
 @app.command()
 def worker() -> None:
-    """Run a worker, which renders pictures. Run as many workers as you need."""
+    """Run a worker, which renders pictures.
+
+    Run as many workers as you need."""
     from common.config.settings import load
 
     settings = load()
@@ -129,10 +110,15 @@ def standalone(
     once: Annotated[bool, typer.Option("--once", help="exit when the pictures are done")] = False,
     source: Annotated[
         list[str] | None,
-        typer.Option(metavar="NAME=FOLDER", help="show its pictures at /s/NAME/PATH?w=400; also takes an address; repeatable"),
+        typer.Option(
+            metavar="NAME=FOLDER",
+            help="pictures for /s/NAME/PATH?w=400, with any effect and no signature; also takes an address; repeatable",
+        ),
     ] = None,
 ) -> None:
-    """Run everything in this one process, without other services, to try it out or to develop."""
+    """Try everything in one process, on this machine alone.
+
+    It needs no other service, and logs a demo user in. For production, use `serve`."""
     from cli.embedded.source_options import with_sources
     from cli.standalone import embedded_settings, run_standalone
     from common.config.settings import load_draft, warn_of_overridden
@@ -148,17 +134,20 @@ def serve(
     data: Annotated[
         Path | None, typer.Option(metavar="DIR", help="database, pictures and link key; default: DATA_DIR, data")
     ] = None,
-    url: Annotated[str | None, typer.Option(help="the server's address for clients; required; default: PUBLIC_URL")] = None,
+    url: Annotated[str | None, typer.Option(help="this server's own public address; required; default: PUBLIC_URL")] = None,
     host: Annotated[str | None, typer.Option(help="address to listen on; default: GATEWAY_HOST, 127.0.0.1")] = None,
     port: Annotated[int | None, typer.Option(min=1, max=65535, help="port to listen on; default: GATEWAY_PORT, 3000")] = None,
     source: Annotated[
-        list[str] | None, typer.Option(metavar="NAME=ORIGIN", help="a folder, bucket or address, for signed URLs; repeatable")
+        list[str] | None,
+        typer.Option(metavar="NAME=ORIGIN", help="a folder, bucket or address, whose URLs need a signature; repeatable"),
     ] = None,
     public_source: Annotated[
-        list[str] | None, typer.Option(metavar="NAME=ORIGIN", help="the same, also for URLs without a signature")
+        list[str] | None, typer.Option(metavar="NAME=ORIGIN", help="the same, but resizing needs no signature")
     ] = None,
 ) -> None:
-    """Run everything on one server, in production. Put a proxy for TLS in front of it."""
+    """Run everything on one server, in production.
+
+    Put a proxy for TLS in front of it."""
     from cli.serve import run_serve
 
     run_serve(data, url, host, port, source or [], public_source or [])
@@ -166,7 +155,9 @@ def serve(
 
 @app.command()
 def migrate() -> None:
-    """Bring the database to this version's revision. Safe to run again, and by several at once."""
+    """Bring the database to this version's revision.
+
+    Safe to run again, and by several at once."""
     from common.config.settings import load
     from common.wiring import migrate as upgrade
 
@@ -181,13 +172,14 @@ def doctor(
     data: DATA = None,
     as_json: Annotated[bool, typer.Option("--json", help="one JSON object a line")] = False,
     source: Annotated[
-        list[str] | None, typer.Option(metavar="NAME=ORIGIN", help="also try this source, as for `serve`; repeatable")
+        list[str] | None, typer.Option(metavar="NAME=ORIGIN", help="a source to check, as given to `serve`; repeatable")
     ] = None,
     public_source: Annotated[list[str] | None, typer.Option(metavar="NAME=ORIGIN", help="the same for a public source")] = None,
 ) -> None:
-    """Check every service that this installation needs, and say what to do if something is wrong. Exits with 1 if a check
-    failed. If POSTGRES_URL isn't set, and DATA_DIR belongs to `serve` or a running `standalone`, that is checked, with the
-    `--source` options of its last start."""
+    """Check the installation, and say what to do about faults.
+
+    If POSTGRES_URL isn't set, and DATA_DIR belongs to `serve` or a running `standalone`, that is checked, with the `--source`
+    options of its last start. Exits with 1 if a check failed."""
     from cli.doctor.command import run_doctor, running_embedded_folder
     from cli.embedded.source_options import with_all_sources
 
@@ -212,7 +204,9 @@ def sweep(
         bool, typer.Option("--however-many", help="remove objects even if the database doesn't know a large part of them")
     ] = False,
 ) -> None:
-    """Remove objects that belong to no image, and list images whose objects are gone. The workers do this regularly by themselves.
+    """Remove stored objects that belong to no image.
+
+    It also lists images whose objects are gone. The workers do this regularly by themselves.
 
     Use a grace that is shorter than an upload takes only while there are no uploads. Exits with 1 if the database doesn't know a
     large part of the objects; then nothing is removed."""
@@ -247,9 +241,11 @@ class Dialect(StrEnum):
 @app.command()
 def check_urls(
     files: Annotated[list[Path], typer.Argument(metavar="FILE...", help="access logs or lists of URLs, also in gzip; - for stdin")],
-    dialect: Annotated[Dialect | None, typer.Option(help="whose URLs these are; default: each URL tells")] = None,
+    dialect: Annotated[Dialect | None, typer.Option(help=f"one of {', '.join(Dialect)}; default: each URL tells")] = None,
 ) -> None:
-    """Say which share of the URLs of imgproxy, thumbor, imgix or Cloudinary can be served, and what stands in the way.
+    """Say how many of another service's URLs can be served.
+
+    It knows the URLs of imgproxy, thumbor, imgix and Cloudinary, and says what stands in the way.
 
     It fetches nothing, and needs no settings. With sources and keys, it also judges origins and signatures.
 

@@ -5,6 +5,7 @@ from uuid import UUID
 
 import typer
 
+from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, counted, printable
 from common.domain.webhook import Delivery, DeliveryStatus
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
 
 PAGE = 500
 
-app = typer.Typer(help="Look after webhooks, to which events are sent.", no_args_is_help=True)
+app = Commands("Look after webhooks, to which events are sent.")
 
 WEBHOOK = Annotated[UUID, typer.Argument(metavar="ID", help="the webhook")]
 
@@ -37,10 +38,10 @@ def list_(
 @app.command()
 def deliveries(
     webhook_id: WEBHOOK,
-    limit: Annotated[int, typer.Option(min=1, max=PAGE, help="list at most this many")] = 20,
+    limit: Annotated[int, typer.Option(min=1, max=PAGE, metavar="N", help=f"list at most this many, up to {PAGE}")] = 20,
     data: DATA = None,
 ) -> None:
-    """List what was sent to a webhook or will be, the newest event first."""
+    """List a webhook's deliveries, the newest event first."""
 
     async def read(ports: "Ports") -> None:
         await _check_exists(ports, webhook_id)
@@ -55,10 +56,12 @@ def deliveries(
 @app.command()
 def retry(
     webhook_id: WEBHOOK,
-    event_ids: Annotated[list[UUID] | None, typer.Argument(metavar="[EVENT]...", help="default: all that failed")] = None,
+    event_ids: Annotated[
+        list[UUID] | None, typer.Argument(metavar="[EVENT]...", help="the events to send; default: all that failed")
+    ] = None,
     data: DATA = None,
 ) -> None:
-    """Send events to a webhook again, and enable it if it is disabled."""
+    """Send events to a webhook again, and enable it."""
 
     async def send(ports: "Ports") -> int:
         await _check_exists(ports, webhook_id)
@@ -72,7 +75,9 @@ def retry(
 
 @app.command()
 def disable(webhook_id: WEBHOOK, data: DATA = None) -> None:
-    """Stop sending to a webhook. Its owner sees that an operator has disabled it, and can enable it again."""
+    """Stop sending to a webhook.
+
+    Its owner sees that an operator has disabled it, and can enable it again."""
 
     async def stop(ports: "Ports") -> None:
         await _check_exists(ports, webhook_id)

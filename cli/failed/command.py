@@ -12,6 +12,7 @@ from uuid import UUID
 
 import typer
 
+from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, WrongUsage, counted, printable
 from common.domain.job import Job, image_of
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 _AGE = re.compile(r"([0-9]{1,6})([smhdw])")
 _UNITS = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
 
-app = typer.Typer(help="List failed images, show why they failed, and retry them.", no_args_is_help=True)
+app = Commands("List failed images, show why they failed, and retry them.")
 
 
 def parse_age(text: str) -> timedelta:
@@ -33,7 +34,9 @@ def parse_age(text: str) -> timedelta:
     return timedelta(**{_UNITS[found[2]]: int(found[1])})
 
 
-CODES = Annotated[list[FailureCode] | None, typer.Option("--code", help="only images with this error code; repeatable")]
+CODES = Annotated[
+    list[FailureCode] | None, typer.Option("--code", metavar="CODE", help=f"only this error: {', '.join(FailureCode)}; repeatable")
+]
 OWNER = Annotated[str | None, typer.Option(metavar="SUBJECT", help="only images of this user (the token's `sub`)")]
 NEWER = Annotated[
     timedelta | None,
@@ -46,7 +49,7 @@ def list_(
     code: CODES = None,
     owner: OWNER = None,
     newer_than: NEWER = None,
-    limit: Annotated[int | None, typer.Option(min=1, help="list at most this many; default: all")] = None,
+    limit: Annotated[int | None, typer.Option(min=1, metavar="N", help="list at most this many; default: all")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="print JSON lines on a terminal, too")] = False,
     data: DATA = None,
 ) -> None:
@@ -72,10 +75,12 @@ def list_(
 
 @app.command()
 def show(
-    image_id: Annotated[UUID, typer.Argument(metavar="ID")],
+    image_id: Annotated[UUID, typer.Argument(metavar="ID", help="the image")],
     data: DATA = None,
 ) -> None:
-    """Show everything that the database knows about an image of any status, such as its errors and attempts, as JSON."""
+    """Show all that the database knows about an image.
+
+    It works for any status, and prints JSON with the errors and attempts."""
     from cli.failed.retry_failed import find_jobs
 
     jobs = run_with_ports(quiet_settings(data), lambda ports: find_jobs(ports, image_id))
@@ -86,7 +91,7 @@ def show(
 
 @app.command()
 def retry(
-    image_ids: Annotated[list[UUID] | None, typer.Argument(metavar="[ID]...")] = None,
+    image_ids: Annotated[list[UUID] | None, typer.Argument(metavar="[ID]...", help="the images")] = None,
     code: CODES = None,
     owner: OWNER = None,
     newer_than: NEWER = None,

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from cli.help import Commands
 from cli.installation import DATA, configure_logging, quiet_settings, run_with_ports
 from cli.keys.add_api_key import add_api_key, check_api_key
 from cli.messages import RequestFailed, WrongUsage, printable
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 UNITS = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days"}
 COLUMNS = ("NAME", "ACCOUNT", "ROLE", "EXPIRES", "LAST USED")
 
-app = typer.Typer(help="Make, list and revoke API keys, also while the service runs.", no_args_is_help=True)
+app = Commands("Make, list and revoke API keys, also while the service runs.")
 
 KEY_NAME = Annotated[str, typer.Argument(metavar="NAME", help="the key's name, as in backend")]
 
@@ -29,7 +30,7 @@ KEY_NAME = Annotated[str, typer.Argument(metavar="NAME", help="the key's name, a
 def add(
     name: KEY_NAME,
     account: Annotated[str | None, typer.Option(metavar="OWNER", help="whose images it works with; default: NAME")] = None,
-    role: Annotated[Role, typer.Option(help="a reader changes nothing; an admin works with all accounts")] = Role.USER,
+    role: Annotated[Role, typer.Option(help="user, reader (changes nothing) or admin (all accounts)")] = Role.USER,
     expires: Annotated[str | None, typer.Option(metavar="TIME", help="as in 90d, 12h or 30m; default: never")] = None,
     data: DATA = None,
 ) -> None:
@@ -49,7 +50,9 @@ def add(
 
 @app.command("list")
 def list_(data: DATA = None) -> None:
-    """List the keys: name, account, role, expiry and the day of the last use, in UTC."""
+    """List the keys.
+
+    It shows the name, account, role, expiry and the day of the last use, in UTC."""
     keys = run_with_ports(quiet_settings(data), lambda ports: ports.api_keys.all_api_keys())
     if not keys:
         typer.echo("There are no keys. `image-processor keys add NAME` makes one.", err=True)
@@ -62,7 +65,9 @@ def list_(data: DATA = None) -> None:
 
 @app.command()
 def revoke(name: KEY_NAME, data: DATA = None) -> None:
-    """Revoke a key. Within 5 seconds it gets 401, and its streams end. Its images, links, tickets and webhooks stay."""
+    """Revoke a key.
+
+    Within 5 seconds it gets 401, and its streams end. Its images, links, tickets and webhooks stay."""
     if not NAME.fullmatch(name) or name.startswith(PREFIX):
         raise WrongUsage("NAME: give the key's name, which `image-processor keys list` shows")
     if not run_with_ports(quiet_settings(data), lambda ports: ports.api_keys.remove_api_key(name)):

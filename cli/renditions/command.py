@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import counted
 from common.errors import InvalidParameter, InvalidProcessing
@@ -13,7 +14,7 @@ from common.errors import InvalidParameter, InvalidProcessing
 if TYPE_CHECKING:
     from common.ports import Ports
 
-app = typer.Typer(help="Make further pictures from images that are stored already.", no_args_is_help=True)
+app = Commands("Make further pictures from images that are stored already.")
 
 DAYS = ["%Y-%m-%d", "%Y-%m-%dT%H:%M:%S"]
 
@@ -22,12 +23,15 @@ DAYS = ["%Y-%m-%d", "%Y-%m-%dT%H:%M:%S"]
 def add(
     name: Annotated[str, typer.Argument(help="the rendition's name, as in thumb")],
     processing: Annotated[str, typer.Argument(help="its steps, as in 'resize:200x200:fill|format:webp', or a preset as @NAME")],
-    since: Annotated[datetime | None, typer.Option(formats=DAYS, help="only images uploaded since then (UTC)")] = None,
+    since: Annotated[
+        datetime | None, typer.Option(formats=DAYS, metavar="DATE", help="only uploads since then, as in 2026-01-31 (UTC)")
+    ] = None,
     owner: Annotated[str | None, typer.Option(metavar="SUBJECT", help="only images of this user (the token's `sub`)")] = None,
     data: DATA = None,
 ) -> None:
-    """Give every stored image one more rendition, at low priority, so that new uploads come first.
+    """Give every stored image one more rendition.
 
+    This has low priority, so new uploads come first.
     Stop it at any time, and run it again to go on: images that have the rendition are left alone."""
     # Here, because every other command would import the gateway, too.
     from cli.renditions.add_to_all import Totals, add_to_all

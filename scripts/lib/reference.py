@@ -10,6 +10,7 @@ from typing import Any
 from pydantic import BaseModel, SecretStr
 from typer.main import get_command
 
+from cli.help import meaning_of, usage_of
 from cli.main import app
 from common.config.settings import SECRETS, Settings
 
@@ -94,22 +95,7 @@ def _commands(name: str, command: Any) -> Iterator[tuple[str, Any]]:
 
 
 def _parameters(command: Any) -> list[tuple[str, str]]:
-    return [_parameter(parameter) for parameter in command.params if not parameter.hidden]
-
-
-def _parameter(parameter: Any) -> tuple[str, str]:
-    """Returns the usage and the meaning. As in --help, an optional argument is in brackets."""
-    usage = parameter.metavar or parameter.name.upper()
-    if parameter.param_type_name == "option":
-        usage = ", ".join(parameter.opts + parameter.secondary_opts) + ("" if parameter.is_flag else f" {usage}")
-    default = "" if parameter.default is False else _written(parameter.default)
-    notes = (
-        parameter.help,
-        parameter.required and (parameter.param_type_name == "option" or not parameter.help) and "required",
-        default and f"default: `{default}`",
-        parameter.envvar and f"or set `{_written(parameter.envvar)}`",
-    )
-    return usage, "; ".join(note for note in notes if note)
+    return [(usage_of(parameter), meaning_of(parameter, "`")) for parameter in command.params if not parameter.hidden]
 
 
 def _table(parameters: list[tuple[str, str]]) -> str:
