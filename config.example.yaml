@@ -147,6 +147,9 @@
 ## refuse every processing that is not a preset; uploads may still name none
 # presets_only: false
 
+## what an upload gets that names no processing and no rendition: steps, @ and a preset's name, or none
+# default_processing: resize:800|grayscale
+
 ## new results keep only these metadata: author, copyright, credit line, licence and a generated picture's label
 # keep_copyright: false
 

@@ -4,9 +4,10 @@ import re
 from functools import cached_property
 from typing import Any
 
-from pydantic import BaseModel, Field, field_validator, model_validator
+from pydantic import BaseModel, Field, ValidationInfo, field_validator, model_validator
 
-from common.domain.processing import Processing, parse
+from common.domain.image import DEFAULT_NAME, NO_PROCESSING
+from common.domain.processing import DEFAULT, Processing, parse, resolve
 from common.errors import InvalidProcessing
 from common.formats import Limits
 
@@ -30,6 +31,9 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     max_renditions: int = Field(100, ge=1, le=1000, description="maximum pictures that are made from one upload")
     presets: dict[str, str] = Field({}, description="names for processings, as in thumb=resize:200x200; clients write @name")
     presets_only: bool = Field(False, description="refuse every processing that is not a preset; uploads may still name none")
+    default_processing: str = Field(
+        DEFAULT, description="what an upload gets that names no processing and no rendition: steps, @ and a preset's name, or none"
+    )
     keep_copyright: bool = Field(
         False,
         description="new results keep only these metadata: author, copyright, credit line, licence and a generated picture's label",
@@ -52,6 +56,18 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
                 raise ValueError(f"{name}: {error.detail}") from None
         return value
 
+    @field_validator("default_processing")
+    @classmethod
+    def _default_processing(cls, value: str, info: ValidationInfo) -> str:
+        text, presets = value.strip() or DEFAULT, info.data.get("presets", {})
+        if text.lower() == NO_PROCESSING:
+            return NO_PROCESSING
+        try:
+            resolve(text, {name: parse(steps) for name, steps in presets.items()}, presets_only=False)
+        except InvalidProcessing as error:
+            raise ValueError(f"for the preset, write @{text}" if text in presets else error.detail) from None
+        return text
+
     @property
     def limits(self) -> Limits:
         return Limits(
@@ -64,3 +80,10 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     @cached_property
     def named_processings(self) -> dict[str, Processing]:
         return {name: parse(text) for name, text in self.presets.items()}
+
+    @cached_property
+    def default_renditions(self) -> dict[str, Processing]:
+        """The renditions of an upload that names none. PRESETS_ONLY doesn't apply, because the operator chose the steps."""
+        if self.default_processing == NO_PROCESSING:
+            return {}
+        return {DEFAULT_NAME: resolve(self.default_processing, self.named_processings, presets_only=False)}

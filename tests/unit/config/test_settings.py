@@ -55,6 +55,8 @@ def test_every_secret_can_be_a_file(name: str, empty_folder: Path, monkeypatch: 
         ("LINK_KEYS", "0a" * 16 + "," + "0a" * 15, "LINK_KEYS: must be hex numbers of 32 digits or more"),
         ("PUBLIC_URL", "images.example.com", "PUBLIC_URL: must begin with http://"),
         ("LEASE_SECONDS", "0", "LEASE_SECONDS: "),
+        ("DEFAULT_PROCESSING", "resize:0", "DEFAULT_PROCESSING: resize:0: the width must be"),
+        ("DEFAULT_PROCESSING", "@thumb", "DEFAULT_PROCESSING: @thumb: unknown preset"),
         # no calendar has such dates, and nothing is to be found out at the first sweep
         ("RETENTION_DAYS", "1000000", "RETENTION_DAYS: "),
         ("RETENTION_DAYS", "inf", "RETENTION_DAYS: "),
