@@ -50,7 +50,7 @@ OWN = {
     "create_api_v1_webhooks": "quota-exceeded",
 }
 WITH_LOCATION = ("upload_", "complete_upload_", "create_api_v1_webhooks")
-WAITING = ("read_image_", "read_status_", "read_rendition_", "make_rendition_", "upload_by_ticket_", "read_by_ticket_")
+WAITING = ("read_image_", "read_status_", "read_rendition_", "make_rendition_", "upload_", "complete_upload_", "read_by_ticket_")
 
 HEADERS = {
     "Accept-Ranges": "`bytes`, if the response is a picture",

@@ -99,8 +99,3 @@ def resource_response(
     if is_known(request.headers, tag):
         return Response(status_code=304, headers=headers)
     return json_response(resource, headers)
-
-
-async def accepted(gateway: Gateway, image: Image) -> Response:
-    resource = await image_resource(gateway, image)
-    return json_response(resource, {"Location": resource.links.self_, **NO_STORE}, 202)

@@ -32,6 +32,11 @@ def wait_seconds(headers: Headers) -> int | None:
     return min(LONGEST_WAIT_SECONDS, int(found[1])) if found else None
 
 
+def will_wait(request: Request, gateway: Gateway, caller: Principal, image: Awaited) -> bool:
+    """Returns whether `awaited` would wait, if it were called now."""
+    return bool(wait_seconds(request.headers)) and not image.status.is_final and gateway.limits.waits.is_free_for(caller.subject)
+
+
 async def awaited(
     request: Request, gateway: Gateway, caller: Principal, image: Awaited, read: Callable[[], Awaitable[Awaited]]
 ) -> tuple[Awaited, dict[str, str]]:

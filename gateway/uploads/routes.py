@@ -4,8 +4,8 @@ from typing import Any
 
 from fastapi import APIRouter, Request, Response
 
-from common.domain import labels, processing
-from common.domain.image import Priority
+from common.domain import labels
+from common.domain.image import Image, Priority
 from common.formats import Format
 from common.resources import IMAGES, ImageResource
 from gateway.auth import Caller
@@ -14,7 +14,7 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.options import REPLACE, ImportRequest, read_json
 from gateway.requests.parameters import DESCRIBED
 from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, options_of, received_form
-from gateway.responses.reading import accepted
+from gateway.responses.uploads import accepted
 from gateway.state import gateway_of
 from gateway.uploads.accept_upload import accept_upload
 from gateway.uploads.import_image import downloaded
@@ -35,20 +35,22 @@ def uploads_router() -> APIRouter:
 async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Response:
     """Send a picture. After a `202` it is safe, and always ends as `completed` or `failed`.
 
-    With an `Idempotency-Key`, the same upload can be repeated for 24 hours, and returns the first one's image."""
+    With an `Idempotency-Key`, the same upload can be repeated for 24 hours, and returns the first one's image.
+    `Prefer: wait=N` waits for the results."""
     gateway = await gateway_of(request)  # cheaper than the dependency
     ports, limits, policy, settings = gateway.ports, gateway.limits, gateway.uploads, gateway.settings
     owner, request_id = caller.subject, request.state.request_id
-    async with limits.uploads.slot(owner):
+
+    async def accept() -> Image:
         if request.scope["route"].path == IMAGES and is_json(request):
             body = await read_json(request, ImportRequest)
             options = body.checked(caller, settings)
             async with downloaded(ports, limits, policy, owner, body.url, body.filename) as file:
-                image = await accept_upload(ports, limits, policy, owner, file, options, key, request_id)
-        else:
-            async with received_form(request, gateway, owner, form_fields(settings), policy.max_form_bytes) as form:
-                image = await accept_upload(ports, limits, policy, owner, form, options_of(form, caller, settings), key, request_id)
-        return await accepted(gateway, image)
+                return await accept_upload(ports, limits, policy, owner, file, options, key, request_id)
+        async with received_form(request, gateway, owner, form_fields(settings), policy.max_form_bytes) as form:
+            return await accept_upload(ports, limits, policy, owner, form, options_of(form, caller, settings), key, request_id)
+
+    return await accepted(request, gateway, caller, accept)
 
 
 def _form_documentation() -> dict[str, Any]:
@@ -58,9 +60,9 @@ def _form_documentation() -> dict[str, Any]:
         "image": {**picture, "description": f"The picture. Other names for the field: {', '.join(FIELDS.file[1:])}."},
         "processing": {
             "type": "string",
-            "default": processing.DEFAULT,
+            "default": "",
             **DESCRIBED,
-            "description": "Steps, separated by |, a preset, or `none` for no rendition. Some steps depend on the picture's size.",
+            "description": "Steps, separated by |, a preset, or `none` for no rendition. Empty: the operator's DEFAULT_PROCESSING.",
         },
         "rendition": {
             "type": "array",

@@ -70,10 +70,11 @@ async def read_rendition(caller: CallerOrReader, gateway: InGateway, image_id: I
     """The rendition's bytes, or its state as JSON if `Accept` prefers that."""
     async with gateway.limits.reads.slot(caller.subject):
         rendition = await find_rendition(gateway.ports, caller, image_id, name)
-    if prefers_json(request.headers, rendition.result.content_type if rendition.result else "image/*"):
-        rendition, applied = await _awaited(request, gateway, caller, rendition)
+    as_json = prefers_json(request.headers, rendition.result.content_type if rendition.result else "image/*")
+    rendition, applied = await _awaited(request, gateway, caller, rendition)
+    if as_json:
         return _as_json(gateway, rendition, name, applied)
-    return await content_response(request, gateway, caller, content_of(rendition), NEGOTIATED)
+    return await content_response(request, gateway, caller, content_of(rendition), NEGOTIATED | applied)
 
 
 async def remove_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, name: Name) -> Response:

@@ -3,6 +3,7 @@
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import datetime
+from functools import partial
 from typing import Literal
 from uuid import UUID
 
@@ -18,7 +19,8 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.options import ImageRequest, read_json
 from gateway.requests.parameters import ImageId
 from gateway.requests.uploads import KeyHeader, body_in_time
-from gateway.responses.reading import accepted, json_response
+from gateway.responses.reading import json_response
+from gateway.responses.uploads import accepted
 from gateway.state import InGateway
 from gateway.tickets.create_ticket import check_announced_size, create_direct_upload
 from gateway.tickets.direct_upload import complete_direct_upload, store_announced_file
@@ -104,7 +106,6 @@ async def complete_upload(
     caller: Caller, gateway: InGateway, upload_id: ImageId, request: Request, key: KeyHeader = None
 ) -> Response:
     """Make an image of the file that was sent, with the checks and the promise of an upload. Repeat it to get the same image."""
-    async with gateway.limits.uploads.slot(caller.subject):
-        request_id = request.state.request_id
-        image = await complete_direct_upload(gateway.ports, gateway.limits, gateway.uploads, caller, upload_id, key, request_id)
-        return await accepted(gateway, image)
+    request_id = request.state.request_id
+    complete = partial(complete_direct_upload, gateway.ports, gateway.limits, gateway.uploads, caller, upload_id, key, request_id)
+    return await accepted(request, gateway, caller, complete)

@@ -155,10 +155,11 @@ async def test_a_client_with_the_current_etag_waits_for_a_change(world: World) -
     assert (changed.status_code, changed.json()["status"]) == (200, "completed")
 
 
+@pytest.mark.parametrize(("path", "accepted"), [("", "image/*"), ("/renditions/default", "*/*")])
 @in_virtual_time
-async def test_a_picture_can_be_waited_for(world: World) -> None:
+async def test_a_picture_can_be_waited_for(world: World, path: str, accepted: str) -> None:
     image_id = await world.uploaded()
-    waiting = asyncio.create_task(world.get("/api/v1/images/{}", image_id, Prefer="wait=20", Accept="image/*"))
+    waiting = asyncio.create_task(world.get("/api/v1/images/{}" + path, image_id, Prefer="wait=20", Accept=accepted))
     await _somebody_waits(world)
 
     await world.complete(image_id)
