@@ -105,6 +105,9 @@ class InvalidLink(ImageProcessorError):
     """A link to a picture whose signature is wrong."""
 
 
+HOW_TO_SIGN = "`image-processor sign URL` signs a source's URL."
+
+
 class SignatureNeeded(InvalidLink):
     """A URL without a signature that asks for more than its source allows. `names` are those options or steps."""
 
@@ -112,7 +115,7 @@ class SignatureNeeded(InvalidLink):
         self.names = tuple(dict.fromkeys(names))
         super().__init__(
             f"This needs a signature: {', '.join(self.names)}. Without one, a URL may resize, crop, pad, "
-            "choose format and quality, name a preset, or use the steps in the source's `unsigned`."
+            f"choose format and quality, name a preset, or use the steps in the source's `unsigned`. {HOW_TO_SIGN}"
         )
 
 

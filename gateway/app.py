@@ -91,11 +91,13 @@ def create_app(
     stopping: asyncio.Event | None = None,
     *,
     guard: DatabaseGuard | None = None,
+    example_url: str | None = None,
 ) -> FastAPI:
     """Creates the application. Each one has its own routes and limits.
 
     `issuer`: the embedded mode's token issuer, which serves Keycloak's addresses. `stopping`: set when the server stops.
-    `guard`: says whether the database may be served, unless the caller has made sure of that."""
+    `guard`: says whether the database may be served, unless the caller has made sure of that.
+    `example_url`: a source's picture that the web page offers."""
     routes = [route for make in ROUTERS for route in make().routes]
     for route in routes:
         if isinstance(route, APIRoute):  # Starlette's `{name:path}` stops at a line break, which a text in a URL may have
@@ -130,7 +132,7 @@ def create_app(
     for path, endpoint in (PROBES | {METRICS: _limited_metrics}).items():
         add_read(app.router, path, endpoint, tags=["System"], **(as_text if path == METRICS else {}))
     add_docs(app, settings)
-    add_page(app, settings)
+    add_page(app, settings, example_url)
     if issuer is not None:
         from gateway.pages.dev_issuer import router
 

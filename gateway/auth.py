@@ -36,7 +36,7 @@ async def caller_of(request: Request) -> Principal:
     gateway = await gateway_of(request)
     principal = await gateway.ports.tokens.verify(token)
     await check_rate(gateway.ports, gateway.limits, principal.subject)
-    return principal
+    return gateway.trial_access.granted_to(principal)
 
 
 class _Admission(SecurityBase):

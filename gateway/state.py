@@ -28,6 +28,7 @@ from gateway.links.find_picture import LinkedPictures
 from gateway.playground.translate_url import UrlTranslator
 from gateway.previews.preview_image import Previews
 from gateway.sources.show_picture import SourcePictures
+from gateway.sources.trial_access import TrialAccess
 from gateway.uploads.accept_upload import UploadPolicy
 
 # How many renditions of an image a request may keep in memory while it waits. Each can take 9 KiB.
@@ -50,6 +51,7 @@ class Gateway:
         )
         self.links = LinkedPictures(ports, self.limits, self.renditions, self.stopping)
         self.sources = SourcePictures(ports, self.limits, self.uploads, settings.import_seconds, self.stopping)
+        self.trial_access = TrialAccess(settings.named_sources.values() if settings.mode == "embedded" else ())
         self.previews = Previews(ports, self.limits, self.renditions, self.stopping)
         self.urls = UrlTranslator(ports, self.limits, self.renditions, self.sources)
         # Both by the cloud's name.

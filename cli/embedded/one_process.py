@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
-from cli.embedded.source_options import record_sources
+from cli.embedded.source_options import example_url, record_sources
 from common.config.settings import Settings
 from common.errors import Unavailable
 from common.observability.telemetry import log
@@ -48,7 +48,7 @@ async def running_service(
         async with asyncio.TaskGroup() as tasks:
             gateway_drained = asyncio.Event()
             tasks.create_task(run_worker(settings, ports, renderer, gateway_drained, with_health=False))
-            app = create_app(settings, ports, issuer, stop)
+            app = create_app(settings, ports, issuer, stop, example_url=example_url(settings))
 
             async def serve_and_close() -> None:
                 await serve(app, listener, stop, settings.shutdown_seconds, LimitedProtocol)

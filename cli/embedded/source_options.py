@@ -13,7 +13,7 @@ from cli.embedded.settings import embedded_settings
 from cli.push.find_files import is_left_out, is_picture
 from common.config.origin_access import own_folders
 from common.config.settings import Settings, load_draft
-from common.config.source_fields import NAME, SourceFields, read_source, read_sources
+from common.config.source_fields import NAME, SourceFields, TrialSource, read_source, read_sources
 from common.domain.source import PREFIX, decoded_path
 from common.errors import ImageNotFound, WrongConfiguration
 from common.observability.telemetry import log
@@ -25,10 +25,12 @@ RECORD = "sources.json"
 
 
 def with_sources(settings: Settings, options: Sequence[str]) -> Settings:
-    """Returns the embedded settings with a public source for each `NAME=ORIGIN` or `ORIGIN`. Raises WrongConfiguration."""
+    """Returns the embedded settings with a trial source for each `NAME=ORIGIN` or `ORIGIN`. Raises WrongConfiguration."""
     if not options:
         return settings
     sources = named_sources(settings.sources, options, is_public=True)
+    for name in sources.keys() - settings.sources.keys():
+        sources[name] = TrialSource(origin=sources[name].origin, public=True, unsigned=("all",))
     try:
         return embedded_settings(settings.gateway_port, settings.data_dir, sources=sources)
     except WrongConfiguration as error:
@@ -64,6 +66,14 @@ def _named(option: str, is_public: bool) -> tuple[str, SourceFields]:
     return name or re.sub(r"[^A-Za-z0-9_-]+", "-", unquote(last)).strip("-")[:64] or "pictures", source
 
 
+def example_url(settings: Settings) -> str | None:
+    """Returns the URL of a picture in one of the public folders of `standalone`, or None."""
+    for name, source in settings.sources.items() if settings.mode == "embedded" else ():
+        if source.public and source.folder and (path := _example(source.folder, own_folders(source, settings, settings.data_dir))):
+            return f"{settings.base_url}{PREFIX}{name}/{path}?w=400"
+    return None
+
+
 def how_to_see(settings: Settings) -> str:
     """Returns a paragraph with a URL for each public source, or an empty text."""
     lines = []
@@ -92,7 +102,9 @@ def _entries(root: Path, hidden: set[str]) -> Iterator[Path]:
             continue
         folders[:] = sorted(name for name in folders if not is_left_out(Path(name), ()))
         yield Path(parent)
-        yield from (Path(parent, name) for name in sorted(files) if not name.startswith("."))
+        # A photo makes a better example than a logo.
+        photos_first = sorted(files, key=lambda name: (not name.lower().endswith((".jpg", ".jpeg")), name))
+        yield from (Path(parent, name) for name in photos_first if not name.startswith("."))
 
 
 def record_sources(settings: Settings) -> None:

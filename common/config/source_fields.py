@@ -144,9 +144,11 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     def _unsigned(cls, value: tuple[str, ...]) -> tuple[str, ...]:
         names = tuple(name.lower().replace("_", "-") for name in value)
         known = *FURTHER_STEPS, *(step.name for step in plugin_steps())
-        if unknown := next((name for name in names if name not in known), None):
-            raise ValueError(f"takes a list of these: {', '.join(known)}. If {unknown[:32]!r} is a plugin's step, install that")
-        return names
+        if unknown := next((name for name in names if name not in (*known, "all")), None):
+            advice = f"If {unknown[:32]!r} is a plugin's step, install that"
+            raise ValueError(f"takes a list of these: {', '.join(known)}, or all. {advice}")
+        # A plugin's step may have that name.
+        return known if "all" in names and "all" not in known else names
 
     @field_validator("defaults")
     @classmethod
@@ -215,6 +217,10 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
         if bool(self.access_key) != bool(self.secret_key):
             raise ValueError("access_key and secret_key: set both or neither")
         return self
+
+
+class TrialSource(SourceFields, frozen=True):
+    """A source of `standalone --source`. The demo user may see its images. No setting can make one."""
 
 
 def read_sources(given: object) -> dict[str, SourceFields]:

@@ -13,7 +13,7 @@ from pydantic import BaseModel, Field, SecretStr, field_validator, model_validat
 
 from common.config.cloudinary import credentials
 from common.config.setting_files import warn_once
-from common.config.source_fields import HostName, SourceFields, read_sources
+from common.config.source_fields import HostName, SourceFields, TrialSource, read_sources
 from common.config.value_parsing import SecretList
 from common.dialects.imgix.query import Query
 from common.dialects.imgix.watermark import read_marks
@@ -220,6 +220,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
             defaults=given.defaults,
             imgix_token=given.imgix_token.get_secret_value() if given.imgix_token else None,
             cloud=self._cloud(name),
+            is_trial=isinstance(given, TrialSource),
         )
 
     def _keys_of(self, name: str) -> tuple[str, str]:

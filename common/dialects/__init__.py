@@ -55,7 +55,8 @@ class UrlOptions:
     `may_send_svg`: an SVG that is only scaled is sent as a cleaned file.
     `description`: the URL asks for this JSON in place of the picture.
     `fallback`: the percent-encoded path of a picture in the same source, which is shown if there is none at the URL's path.
-    `ignored`: options that the other service acts on and this one doesn't, for `check-urls`."""
+    `ignored`: options that the other service acts on and this one doesn't, for `check-urls`.
+    `slips`: the names of parameters that do nothing at either service, although they look as if they did."""
 
     processing: Callable[[Original], Processing]
     address: str = ""
@@ -76,3 +77,4 @@ class UrlOptions:
     description: Description | None = None
     fallback: str | None = None
     ignored: tuple[str, ...] = ()
+    slips: tuple[str, ...] = ()

@@ -23,7 +23,7 @@ from common.domain.image import Upload
 from common.domain.processing import Processing
 from common.domain.source import NO_PICTURE, PREFIX, Source, SourcePath, path_in
 from common.domain.source_addresses import locate, query_of
-from common.errors import ImageNotFound, InvalidLink, InvalidParameter
+from common.errors import HOW_TO_SIGN, ImageNotFound, InvalidLink, InvalidParameter
 from common.formats import Format
 
 IMGPROXY, THUMBOR, CLOUDINARY = "/imgproxy/", "/thumbor/", CLOUD_PREFIX
@@ -123,6 +123,12 @@ class UrlParser:
         start = f"/(?:{re.escape(self.imgproxy.path_prefix)})?(?:{INFO})?"
         return re.compile(rf"{start}(?:[A-Za-z0-9_-]{{{characters}}}|{'|'.join(UNSIGNED)})/.")
 
+    @cached_property
+    def in_production(self) -> "UrlParser":
+        """This parser, without the further steps that trial sources allow."""
+        strict = {name: replace(each, unsigned=frozenset()) for name, each in self.sources.items() if each.is_trial}
+        return replace(self, sources={**self.sources, **strict})
+
     def parse(self, path: str, query: str) -> ParsedRequest:
         """Takes the path, from one of PREFIXES on, and the query as they were sent. Checks a signature before it parses the rest.
 
@@ -171,7 +177,7 @@ class UrlParser:
     def _check_unsigned(self, source: Source, options: UrlOptions) -> None:
         check_unsigned(options, source.unsigned)
         if self.presets_only and not (options.names_preset and options.is_preset):
-            raise InvalidLink("Without a signature, only presets are allowed here. Name a preset, or sign the URL.")
+            raise InvalidLink(f"Without a signature, only presets are allowed here. Name a preset, or sign the URL. {HOW_TO_SIGN}")
 
     def _parameters(self, source: Source, query: str, *, is_signed: bool) -> UrlOptions:
         """The source's `defaults` need no signature, so an unsigned URL is checked without them."""
@@ -272,4 +278,4 @@ def _in_cloud(source: Source, public_id: str) -> SourcePath:
 
 def _check_public(source: Source) -> None:
     if not source.public:
-        raise InvalidLink("This source isn't public, so its URLs need a signature.")
+        raise InvalidLink(f"This source isn't public, so its URLs need a signature. {HOW_TO_SIGN}")

@@ -21,12 +21,14 @@ class Role(StrEnum):
 class Principal:
     """Who a valid token or API key speaks for. `subject` is the account, which owns images.
 
-    `expires_at`: when the token or key does, in seconds since 1970. `key_name`: None for a token."""
+    `expires_at`: when the token or key does, in seconds since 1970. `key_name`: None for a token.
+    `also_sees`: other accounts whose images the caller may see."""
 
     subject: str
     roles: frozenset[str] = field(default_factory=frozenset)
     expires_at: float = field(default=math.inf, compare=False)
     key_name: str | None = None
+    also_sees: frozenset[str] = frozenset()
 
     @property
     def is_admin(self) -> bool:
@@ -41,7 +43,7 @@ class Principal:
 
     def may_see(self, owner: str) -> bool:
         """Whether the caller may see the images of this owner."""
-        return self.is_admin or owner == self.subject
+        return self.is_admin or owner == self.subject or owner in self.also_sees
 
 
 def is_subject(text: str) -> bool:

@@ -33,7 +33,8 @@ class Source:
     `aliases`: other beginnings of addresses that mean the origin; an empty one stands for bare paths.
     `missing`: the kinds of OriginRefused that mean that a file is gone.
     `private_paths`: the beginnings of paths that belong to private sources, as `loosely` writes them.
-    `cloud`: set if the source speaks Cloudinary's API and URLs."""
+    `cloud`: set if the source speaks Cloudinary's API and URLs.
+    `is_trial`: it comes from `standalone --source`."""
 
     name: str
     owner: str
@@ -55,6 +56,7 @@ class Source:
     missing: frozenset[str] = frozenset()
     private_paths: tuple[str, ...] = ()
     cloud: Cloud | None = None
+    is_trial: bool = False
 
     @property
     def is_folder(self) -> bool:

@@ -47,9 +47,9 @@ async def list_folders(
 def _listed_owner(principal: Principal, owner: str | None) -> str | None:
     if principal.is_admin:
         return owner
-    if owner not in (None, principal.subject):
+    if owner is not None and not principal.may_see(owner):
         raise Forbidden("Only the role admin may list somebody else's images; leave out owner to list your own.")
-    return principal.subject
+    return owner or principal.subject
 
 
 async def get_usage(ports: Ports, principal: Principal, owner: str | None) -> Usage:

@@ -28,13 +28,15 @@ NOT_REUSED = {"Cache-Control": "no-cache"}
 TAB_ICON, REUSED = "/icon.svg", {"Cache-Control": "max-age=86400"}
 
 
-def add_page(app: FastAPI, settings: Settings) -> None:
+def add_page(app: FastAPI, settings: Settings, example_url: str | None = None) -> None:
+    """`example_url`: a source's picture that the empty library offers."""
     template = Template((FILES / "index.html").read_text())
 
     async def page(request: Request) -> Response:
         endpoints = await endpoints_of(request, settings)
         keys = request.app.state.gateway.ports.known_keys
         known = _known_before_login(settings, endpoints) | {"has_keys": keys is not None and await keys.has_keys()}
+        known["example_url"] = example_url
         text = template.substitute(settings=html.escape(json.dumps(known)))
         store = request.app.state.gateway.ports.blobs.upload_origin(Bucket.RAW)
         issuer = (endpoints.token or endpoints.issuer) if settings.has_issuer else settings.own_origin

@@ -6,12 +6,15 @@ from uuid import UUID
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
+from common.domain.image import NO_PROCESSING
 from common.domain.step_descriptions import described_steps
 from common.errors import InvalidParameter
 from gateway.auth import CallerOrReader
 from gateway.http.negotiation import require_json
 from gateway.images.get_image import image_id_of
+from gateway.playground.translate_url import needs_signature
 from gateway.problems import DOCUMENTED
+from gateway.requests.client import HttpClient
 from gateway.requests.parameters import DESCRIBED, linked, resolved
 from gateway.responses.reading import NOT_CACHED, add_read, json_response
 from gateway.state import InGateway
@@ -46,12 +49,15 @@ class StepResource(BaseModel):
 
 
 class ProcessingResource(BaseModel):
-    processing: str = Field(description="the canonical text of what was asked about, or of the default")
+    processing: str = Field(description="the canonical text of what was asked about, or of an empty processing")
+    default_processing: str = Field(description="the steps of an upload that names no processing and no rendition, or `none`")
     presets: dict[str, str] = Field(description="what clients may write as @name")
     presets_only: bool = Field(description="whether presets are all that clients may ask for")
     steps: list[StepResource] = Field(description="all steps, with those of plugins")
     image_id: UUID | None = Field(description="with `url`: the image that it shows")
     source_url: str | None = Field(description="with `image`: the URL by path of the same picture, if a source shows it")
+    ignored: list[str] = Field(description="with `url`: its parameters that are ignored, as in the header Ignored-Parameters")
+    needs_signature: bool = Field(description="whether `url` or `source_url` is a source's URL that needs one in production")
 
 
 def processing_router() -> APIRouter:
@@ -68,22 +74,29 @@ async def check_processing(
     Some steps also depend on the picture's size. Those are checked only with `image`."""
     require_json(request.headers)
     settings, image_id, source_url = gateway.settings, None, None
+    ignored: tuple[str, ...] = ()
+    must_sign = False
     if url is not None:
         if processing is not None or image is not None:
             raise InvalidParameter("url", "names the image and the processing itself; leave `image` and `processing` out")
-        image_id, text = await gateway.urls.read(caller, settings.url_parser, settings.base_url, url)
+        client = HttpClient(request, settings.proxy_networks)
+        image_id, text, ignored, must_sign = await gateway.urls.read(client, caller, settings.url_parser, settings.base_url, url)
     elif image is not None:
         found, text = await gateway.image(caller, image_id_of(image)), linked(processing, settings)
-        path = await gateway.urls.write(caller, settings.url_parser, found, text)
-        source_url = path and settings.base_url + path
+        if written := await gateway.urls.write(caller, settings.url_parser, found, text):
+            path, _, query = written.partition("?")
+            source_url, must_sign = settings.base_url + written, needs_signature(settings.url_parser, path, query)
     else:
         text = resolved(processing, settings).canonical
     content = ProcessingResource(
         processing=text,
+        default_processing=next((steps.canonical for steps in settings.default_renditions.values()), NO_PROCESSING),
         presets=settings.presets,
         presets_only=settings.presets_only,
         steps=[StepResource.model_validate(each) for each in described_steps()],
         image_id=image_id,
         source_url=source_url,
+        ignored=list(ignored),
+        needs_signature=must_sign,
     )
     return json_response(content, NOT_CACHED)

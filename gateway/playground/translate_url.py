@@ -1,13 +1,15 @@
-"""Translates between URLs and processings, in both directions. Nothing is stored, and no file is fetched from an origin."""
+"""Translates between URLs and processings, in both directions."""
 
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
+from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 from uuid import UUID
 
 from common.dialects import Original
 from common.dialects.canonical import canonical
+from common.dialects.ignored_names import ignored_names
 from common.dialects.imgix.from_processing import Parameters, format_word, proposed_parameters
 from common.dialects.svg_output import CLEANED, drawn
 from common.dialects.url_parser import IMGPROXY, PREFIXES, UrlParser
@@ -15,34 +17,39 @@ from common.domain import link
 from common.domain.image import Upload
 from common.domain.principal import Principal, Role
 from common.domain.processing import Processing
-from common.domain.source import DIGEST_MARK, PREFIX, Source, SourcePath, path_in
+from common.domain.source import DIGEST_MARK, PREFIX, Source, path_in
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, UnsupportedMedia
 from common.formats import Format
 from common.ports import Ports
-from common.ports.work_limits import WorkLimits
+from common.ports.work_limits import Client, WorkLimits
 from gateway.images.add_rendition import RenditionPolicy, check_with_marks
 from gateway.images.get_image import get_image
 from gateway.links.check_link import verify_link
 from gateway.sources.choose_processing import choose_processing
 from gateway.sources.fetch_copy import is_shown
 from gateway.sources.pdf_policy import check_shown
-from gateway.sources.resolve_path import PathResolver, holder_of
 from gateway.sources.show_picture import SourcePictures
 from gateway.sources.unsigned_budget import Visitor
 
-NOT_YOURS = (
-    "You have no image at this URL. Log in as the source's owner or as an admin. "
-    "If the source hasn't fetched the file yet, open the URL once."
-)
+NOT_YOURS = "You have no image at this URL. Log in as the source's owner or as an admin."
+
+
+class Translation(NamedTuple):
+    """What a URL shows. `processing` is as a link would have it. `ignored`: the names in `Ignored-Parameters`."""
+
+    image_id: UUID
+    processing: str
+    ignored: tuple[str, ...] = ()
+    needs_signature: bool = False
 
 
 class UrlTranslator:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, pictures: SourcePictures) -> None:
         self._ports, self._limits, self._policy = ports, limits, policy
-        self._facts, self._resolver = pictures.facts, PathResolver(ports, limits, pictures.records)
+        self._pictures, self._facts = pictures, pictures.facts
 
-    async def read(self, caller: Principal, parser: UrlParser, base_url: str, url: str) -> tuple[UUID, str]:
-        """Returns the image that a link or a source's URL shows, and the processing as a link would have it.
+    async def read(self, client: Client, caller: Principal, parser: UrlParser, base_url: str, url: str) -> Translation:
+        """Returns what a link or a source's URL shows. It fetches the source's file, as a visit of the URL would.
 
         Raises ImageNotFound, also if the caller may not see the image, and the errors that a visitor of the URL would get."""
         path, query = _own_path(parser, base_url, url)
@@ -50,19 +57,19 @@ class UrlTranslator:
             found = verify_link(parser.link_keys, unquote(path))
             async with self._limits.reads.slot(caller.subject):
                 await get_image(self._ports, caller, found.image_id)
-            return found.image_id, link.linked_text(found.steps, picks_format=found.picks_format)
+            return Translation(found.image_id, link.linked_text(found.steps, picks_format=found.picks_format))
         request = parser.parse(path, query)
         if not caller.may_see(request.source.owner):
             raise ImageNotFound(NOT_YOURS)
-        upload = await self._image_at(caller, request.source_path)
-        marks = tuple([await self._image_at(caller, each) for each in request.mark_paths])
+        upload, marks = await self._pictures.originals(client, request)
         options, visitor = request.options, Visitor(request.source, True)
         if options.auto_formats and not options.as_stored:
             steps = request.processing(Original.of(await self._facts.at_page(upload, options.page, visitor)), marks)
         else:  # the steps may depend on what only the file tells, such as its orientation
             steps = (await choose_processing(self._facts, self._policy, request, visitor, upload, marks, ""))[0]
         picks_format = bool(options.auto_formats) and steps != CLEANED
-        return upload.id, link.linked_text(replace(steps, format=None) if picks_format else steps, picks_format=picks_format)
+        text = link.linked_text(replace(steps, format=None) if picks_format else steps, picks_format=picks_format)
+        return Translation(upload.id, text, tuple(ignored_names(options)), needs_signature(parser, path, query))
 
     async def write(self, caller: Principal, parser: UrlParser, upload: Upload, processing: str) -> str | None:
         """Returns the path and query by which a source shows what a link with this processing does, or None if there is none.
@@ -86,14 +93,14 @@ class UrlTranslator:
                         return f"{path}?{query}" if query else path
         return None
 
-    async def _image_at(self, caller: Principal, asked: SourcePath) -> Upload:
-        for each in await self._resolver.candidates(asked, ""):
-            async with self._limits.reads.slot(caller.subject):
-                upload = await holder_of(self._ports, each)
-            if upload and is_shown(each, upload):
-                check_shown(each.source, upload)
-                return upload
-        raise ImageNotFound(NOT_YOURS)
+
+def needs_signature(parser: UrlParser, path: str, query: str) -> bool:
+    """Whether a valid URL is signed, or asks for more than its source would allow in production."""
+    request = parser.parse(path, query)
+    try:
+        return request.is_signed or parser.in_production.parse(path, query).options.ignored != request.options.ignored
+    except InvalidLink:
+        return True
 
 
 def _own_path(parser: UrlParser, base_url: str, url: str) -> tuple[str, str]:

@@ -107,6 +107,13 @@ class SourcePictures:
             content, variant.body, variant.made_at, max_age_seconds, is_fallback, visitor.account, (upload.id, *mark_ids)
         )
 
+    async def originals(self, client: Client, request: ParsedRequest) -> tuple[Upload, tuple[Upload, ...]]:
+        """Returns the image at the URL's path, and its watermarks. It fetches and raises as `find` does, but renders nothing."""
+        visitor = Visitor(request.source, request.is_signed, client.address)
+        path, upload = await self._images.find(client, request.source_path, visitor, request.version)
+        check_shown(path.source, upload)
+        return upload, tuple([(await self._watermarks.find(client, each)).upload for each in request.mark_paths])
+
     def forget(self, paths: Collection[SourcePath], image_ids: Collection[UUID]) -> None:
         """Drops what this gateway has in memory of these plain paths and their images."""
         self.records.forget(paths, image_ids)

@@ -16,7 +16,8 @@ _PARAMETER = re.compile(
     r"(?:\A|,)(?:\$\w|(?:a|ac|af|ar|b|bl|bo|br|c|co|cs|d|dl|dn|dpr|du|e|eo|f|fl|fn|fps|g|h|if|ki|l|o|p|pg|q|r|so|sp|t|u|vc|vs|w|x|y|z)_.)"
 )
 # These change the look or the file, and the picture is still right without them. Any other is refused.
-_IGNORED = re.compile(
+# `ignored_names` sends these in a header, so the pattern must stay a finite list.
+IGNORED = re.compile(
     r"""
       ar | c | co | cs | dl | dn | g | x | y | z
     | e_( art | (assist|simulate)_colorblind | (auto_)?enhance | auto_(brightness|color|contrast) | blackwhite | blue
@@ -94,8 +95,8 @@ class Parameters:
     def unsupported(self) -> list[str]:
         """Returns the names in `rest` that must be refused, and adds the others to `ignored`."""
         names = [name for name in self.rest if name not in _USUAL]
-        self.ignored += [name if "_" in name else f"{name} in this place" for name in names if _IGNORED.fullmatch(name)]
-        return [printable(name) for name in names if not _IGNORED.fullmatch(name)]
+        self.ignored += [name if "_" in name else f"{name} in this place" for name in names if IGNORED.fullmatch(name)]
+        return [printable(name) for name in names if not IGNORED.fullmatch(name)]
 
 
 def checked_number(name: str, text: str, minimum: int, maximum: int) -> Fraction:

@@ -14,6 +14,7 @@ from common.dialects.imgix.description import AS_JSON
 from common.dialects.imgix.layout import read_edges, read_face_zoom, read_layout
 from common.dialects.imgix.names import is_ignored, is_refused
 from common.dialects.imgix.query import Query
+from common.dialects.imgix.slips import find_slips
 from common.dialects.imgix.steps import PADS, Layout, steps_for
 from common.dialects.imgix.text import read_text_steps
 from common.dialects.imgix.watermark import read_marks
@@ -57,7 +58,9 @@ def parse(
     `defaults` and `unsigned` are the source's fields, but `unsigned` is None for a signed URL."""
     given = Query(query)
     dropped = {} if unsigned is None else given.drop_opt_in(unsigned)
+    own = dict(given.rest)
     given.add_defaults(defaults, unsigned)
+    crop = given.rest.get("crop", "")
     is_described = given.rest.get("fm", "").lower() == "json" and bool(given.text("fm"))
     marks, texts = read_marks(given), read_text_steps(given)
     _refuse_unsupported(given.rest)
@@ -101,6 +104,7 @@ def parse(
         may_send_svg=True,
         description=AS_JSON if is_described else None,
         ignored=tuple(ignored),
+        slips=find_slips(own, layout, crop),
     )
 
 

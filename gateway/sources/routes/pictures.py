@@ -6,6 +6,7 @@ from pathlib import PurePosixPath
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, Field
 
+from common.dialects.ignored_names import ignored_names
 from common.dialects.url_parser import IMGPROXY, THUMBOR, UrlParser
 from common.domain.cache_tags import key_tag
 from common.domain.filenames import safe_name
@@ -104,6 +105,8 @@ async def show_by_path(request: Request) -> Response:
     content, options = picture.content, parsed.options
     headers = public_headers(picture.max_age_seconds, options.expires_at, picks_format=bool(options.auto_formats))
     headers |= tag_headers([*map(str, picture.image_ids), path_tag])
+    if (options.ignored or options.slips) and (ignored := ignored_names(options)):
+        headers["Ignored-Parameters"] = ", ".join(ignored)
     if options.names_file:
         headers["Content-Disposition"] = _named(options.filename, parsed.path, content.content_type, options.is_attachment)
     elif options.filename is not None or options.is_attachment:

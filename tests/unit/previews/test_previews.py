@@ -190,7 +190,10 @@ async def test_a_url_in_any_dialect_tells_only_its_owner_the_image_and_the_steps
             assert slug(await ask(world, BOB, url=url)) == (404, "not-found")
 
         world.origin.files["dog.jpg"] = OLD
-        assert slug(await ask(world, url="/s/shop/dog.jpg")) == (404, "not-found")
+        assert slug(await ask(world, BOB, url="/s/shop/dog.jpg")) == (404, "not-found")
         assert world.origin.opened == ["cat.jpg"]
+        fetched = (await ask(world, url="/s/shop/dog.jpg?w=32")).json()
+        assert (await preview(world, fetched["image_id"], fetched["processing"])).text == made(OLD, "resize:32")
+        assert slug(await ask(world, url="/s/shop/none.jpg")) == (404, "not-found")
         for url in ("", "http://[", "https://example.com/cat.jpg"):
             assert slug(await ask(world, url=url)) == (422, "validation")

@@ -1,0 +1,28 @@
+"""Names the parameters that a URL has in vain. The names come from fixed lists, so a header never holds a visitor's text."""
+
+import re
+
+from common.dialects import UrlOptions
+from common.dialects.cloudinary.parameters import IGNORED as CLOUDINARY_NAMES
+from common.dialects.imgix.names import OPT_IN
+from common.dialects.imgproxy import option_names
+
+_IMGIX = (
+    "fit crop fill auto page exp high shad usm usmrad vib nr nrs htn or orient min-w min-h min-width min-height trim-alpha "
+    "trim-color trim-md trim-sd fill-max faceindex facepad upscale transparency chromasub colorquant cs dpi fps loop reverse skip"
+)
+_IMGPROXY = (
+    "strip_metadata keep_copyright preserve_hdr enforce_thumbnail color_profile resizing_algorithm unsharp_masking "
+    "background_alpha disable_animation autoquality jpeg_options png_options webp_options avif_options format_quality"
+)
+_THUMBOR = "background_color convolution equalize format noise red_eye rgb round_corner"
+_CLOUDINARY = "a_ignore b_auto b_blurred b_gen_fill dpr_auto g_custom w_auto"
+_NAMES = frozenset({*OPT_IN, *option_names.OPT_IN, *f"{_IMGIX} {_IMGPROXY} {_THUMBOR} {_CLOUDINARY}".split()})
+# The dialects' notes are phrases for `check-urls`, such as `fit=clamp` or `a_ignore, unless …`.
+_NAME_IN_NOTE = re.compile(r"(?:an unknown value of )?([\w-]*)")
+
+
+def ignored_names(options: UrlOptions) -> list[str]:
+    """Returns the sorted names of the parameters that were ignored although they would change the picture."""
+    noted = (found[1] for note in options.ignored if (found := _NAME_IN_NOTE.match(note)))
+    return sorted({*options.slips, *(name for name in noted if name in _NAMES or CLOUDINARY_NAMES.fullmatch(name))})

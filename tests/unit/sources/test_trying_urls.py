@@ -1,0 +1,100 @@
+"""Trying URLs: `unsigned: [all]`, the demo user's access to a trial source, and what a response says about a URL."""
+
+import json
+import re
+from html import unescape
+
+import pytest
+
+from common.config.source_fields import TrialSource
+from common.domain.principal import Principal, subject_of
+from gateway.app import create_app
+from tests.support.gateway import BOB, running, slug
+from tests.support.previews import ask
+from tests.support.sources import CAT, OLD, made, shop, shown, signed
+
+DEMO = {"Authorization": "Bearer demo-token"}
+ORIGIN = "http://127.0.0.1:9/media/"
+TRIAL = {"shop": TrialSource(origin=ORIGIN, public=True, unsigned=("all",))}
+
+
+def log_demo_user_in(world):
+    world.http.base_url = "http://localhost"
+    world.tokens.principals["demo-token"] = Principal(subject=subject_of("user"), roles=frozenset({"user"}))
+
+
+async def test_unsigned_all_allows_every_step_within_the_other_bounds():
+    async with shop(unsigned=["all"]) as world:
+        assert await shown(world, f"{CAT}?w=640&blur=20&flip=v") == made(OLD, "flip|blur:4")
+        for query in ("mark=cat.jpg", "steps=blur:2"):
+            refused = await world.http.get(f"{CAT}?{query}")
+            assert slug(refused) == (403, "invalid-link")
+            assert "image-processor sign URL" in refused.json()["detail"]
+
+
+async def test_a_private_source_says_how_to_sign():
+    async with shop(public=False) as world:
+        assert "image-processor sign URL" in (await world.http.get(CAT)).json()["detail"]
+
+
+async def test_the_demo_user_sees_tries_and_purges_the_images_of_a_trial_source():
+    async with shop({"mode": "embedded"}, TRIAL) as world:
+        log_demo_user_in(world)
+        image = f"/api/v1/images/{(await ask(world, DEMO, url=CAT)).json()['image_id']}"
+
+        for who, status in (DEMO, 200), (BOB, 404):
+            assert (await world.http.get(f"{image}/preview", headers=who)).status_code == status
+            assert (await world.http.post("/api/v1/purges", headers=who, json={"url": CAT})).status_code == status
+        listed = (await world.http.get("/api/v1/images?owner=source:shop", headers=DEMO)).json()["items"]
+        assert [each["key"] for each in listed] == ["shop/cat.jpg"]
+        assert (await world.http.get("/api/v1/images", headers=DEMO)).json()["items"] == []
+
+
+@pytest.mark.parametrize(("mode", "sources"), [("embedded", None), ("server", TRIAL), ("distributed", TRIAL)])
+async def test_the_demo_user_has_no_access_to_other_sources_or_in_other_modes(mode, sources):
+    async with shop({"mode": mode, "link_keys": "ab" * 32}, sources, owner=None) as world:
+        log_demo_user_in(world)
+
+        assert slug(await ask(world, DEMO, url=CAT)) == (404, "not-found")
+
+
+async def test_the_playground_learns_whether_production_needs_a_signature():
+    async with shop({"mode": "embedded"}, TRIAL) as world:
+        log_demo_user_in(world)
+        for query, expected in {"w=32": False, "w=32&fit=cover": False, "blur=20": True, "txt=Hi": True, "sepia=80": True}.items():
+            read = (await ask(world, DEMO, url=f"{CAT}?{query}")).json()
+            written = (await ask(world, DEMO, image=read["image_id"], processing=read["processing"])).json()
+            assert (read["needs_signature"], written["needs_signature"]) == (expected, expected), query
+            assert "&s=" not in written["source_url"] or "steps=" in written["source_url"]
+    async with shop(unsigned=["blur"]) as world:
+        assert (await ask(world, url=f"{CAT}?blur=20")).json()["needs_signature"] is False
+        assert (await ask(world, url=signed(f"{CAT}?flip=v"))).json()["needs_signature"] is True
+
+
+async def test_a_response_names_ignored_parameters_from_a_fixed_list():
+    async with shop(defaults="crop=faces") as world:
+        for url, names in {
+            f"{CAT}?w=32&sepia=80&fit=cover": "fit, sepia",
+            f"{CAT}?w=32&format=webp&quality=50&auto=webp": "auto, format, quality",
+            f"{CAT}?w=32&ar=1:1&crop=top&fp-x=0.2": "ar, crop, fp-x",
+            f"{CAT}?w=32&ar=1:1&fit=crop&crop=focalpoint&fp-x=0.2&auto=format,compress": None,
+            f"{CAT}?w=32&ixlib=js&utm_source=mail&video-hello=1&sepia=0&rotate=0&format=": None,
+            signed(f"{CAT}?w=32&sepia=80"): None,
+            f"/imgproxy/unsafe/w:32/br:20/ct:x/plain/{ORIGIN}cat.jpg": "brightness",
+            f"/thumbor/unsafe/32x0/filters:equalize():hello()/{ORIGIN}cat.jpg": "equalize",
+        }.items():
+            response = await world.http.get(url)
+            again = await world.http.get(url, headers={"If-None-Match": response.headers["ETag"]})
+
+            assert (response.status_code, again.status_code) == (200, 304)
+            assert [each.headers.get("Ignored-Parameters") for each in (response, again)] == [names, names], url
+            assert (", ".join((await ask(world, url=url)).json()["ignored"]) or None) == names
+
+
+@pytest.mark.parametrize("url", [None, f"http://localhost:3000{CAT}?w=400"])
+async def test_the_page_gets_the_example_url(url):
+    async with running() as world:
+        world.http._transport.app = create_app(world.settings, world.ports, example_url=url)
+
+        (known,) = re.findall(r'"(\{&quot;[^"]*)"', (await world.http.get("/")).text)
+        assert json.loads(unescape(known))["example_url"] == url
