@@ -138,13 +138,14 @@ async def _pause(stop: asyncio.Event, seconds: float) -> bool:
 
 
 def upkeep_policy(settings: Settings) -> UpkeepPolicy:
+    presets = [*settings.named_processings.values(), *settings.default_renditions.values()]
     return UpkeepPolicy(
         sweep_every=timedelta(seconds=settings.sweep_interval_seconds),
         grace=timedelta(seconds=settings.sweep_grace_seconds),
         keep_for=settings.retention.keep_for,
         trash_for=settings.retention.trash_for,
         keep_events_for=timedelta(days=settings.event_days),
-        preset_marks=frozenset(mark_id for preset in settings.named_processings.values() for mark_id in preset.marks),
+        preset_marks=frozenset(mark_id for preset in presets for mark_id in preset.marks),
     )
 
 

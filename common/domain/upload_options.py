@@ -20,11 +20,13 @@ _NAME = re.compile(NAME)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UploadOptions:
     """What an upload asks for. `renditions`: by name, in their order. `copy`: set if a source has fetched the file.
+    `is_default`: the request named no rendition, so they are the operator's default, which may differ when it is repeated.
     `replace`: the image may take its key from one with other bytes.
     `takes_svg`, `takes_pdf`: false for most tickets. `lists_pdf`: false where the caller's `measure` refuses every PDF."""
 
     renditions: dict[str, Processing]
     priority: Priority
+    is_default: bool = False
     tags: tuple[str, ...] = ()
     metadata: dict[str, Any] = field(default_factory=dict)
     key: str | None = None
@@ -76,6 +78,7 @@ def options_as_text(options: UploadOptions, *, svg: bool = False, pdf: bool = Fa
     renditions = {name: steps.canonical for name, steps in options.renditions.items()}
     values = {
         "renditions": renditions,
+        "is_default": options.is_default,
         "priority": options.priority,
         "tags": options.tags,
         "metadata": options.metadata,
@@ -92,6 +95,8 @@ def stored_options(ticket: Ticket) -> UploadOptions:
     renditions = {name: processing.parse(steps) for name, steps in values["renditions"].items()}
     return UploadOptions(
         renditions=renditions,
+        # A visitor repeats an upload with the same ticket, but a direct upload may be announced again.
+        is_default=ticket.is_direct and values.get("is_default", False),
         priority=Priority(values["priority"]),
         tags=tuple(values["tags"]),
         metadata=values["metadata"],

@@ -36,8 +36,10 @@ class OptionsRequest(BaseModel):
         """Raises what `options_of` does for the same fields of a form."""
         priority = checked_priority(self.priority or Priority.NORMAL, caller, settings.high_priority_role)
         first = [(DEFAULT_NAME, self.processing)] if self.processing and self.processing.strip() else []
+        asked = [*first, *(self.renditions or {}).items()]
         return UploadOptions(
-            renditions=checked_renditions([*first, *(self.renditions or {}).items()], settings),
+            renditions=checked_renditions(asked, settings),
+            is_default=not asked,
             priority=priority,
             tags=checked_tags(self.tags or ()),
             metadata=checked_metadata(self.metadata),

@@ -1,7 +1,7 @@
 """Reads an upload's form: its file (`received_form`) and its options (`options_of`)."""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import replace
 from typing import Annotated
@@ -89,6 +89,7 @@ def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> Upl
         asked.append((name.strip(), steps if has_steps else f"@{name.strip()}"))
     return UploadOptions(
         renditions=checked_renditions(asked, settings),
+        is_default=not asked,
         priority=priority,
         tags=checked_tags(form.texts.get("tag", []), "tag"),
         metadata=parsed_metadata(form.texts.get("metadata", [""])[0]),
@@ -105,12 +106,14 @@ def _is_on(name: str, text: str) -> bool:
         raise InvalidParameter(name, "must be true or false") from None
 
 
-def checked_renditions(asked: Iterable[tuple[str, str]], settings: Settings) -> dict[str, Processing]:
-    """Parses pairs of a name and a processing. Without any, this returns the default rendition. `default` with `none` is left out.
+def checked_renditions(asked: Sequence[tuple[str, str]], settings: Settings) -> dict[str, Processing]:
+    """Parses pairs of a name and a processing. Without any, this returns DEFAULT_PROCESSING's. `default` with `none` is left out.
 
     Raises InvalidParameter, InvalidProcessing and TooManyRenditions."""
+    if not asked:
+        return dict(settings.default_renditions)
     names: dict[str, Processing] = {}
-    for name, text in list(asked) or [(DEFAULT_NAME, "")]:
+    for name, text in asked:
         if (name, text.strip().lower()) == (DEFAULT_NAME, NO_PROCESSING):
             continue
         check_name(name)

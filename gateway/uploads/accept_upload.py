@@ -77,7 +77,9 @@ async def accept_upload(
     await keep_marks(ports, owner, options.renditions.values())
     slot = limits.transfers.slot(sender)
     source = file.key if isinstance(file, StoredFile) else file.content
-    image = await store_upload(ports, new, source, rules.stale_after, key, rules.max_stored_bytes, slot, ticket_id)
+    image = await store_upload(
+        ports, new, source, rules.stale_after, key, rules.max_stored_bytes, slot, ticket_id, is_default=options.is_default
+    )
     if on_new and image.id == new.id:
         await on_new()
     count_accepted(image)

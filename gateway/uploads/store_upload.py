@@ -10,6 +10,7 @@ from uuid import UUID
 
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import JobState, jobs_of
+from common.domain.processing import DEFAULT
 from common.domain.sentinels import asks_to_replace
 from common.errors import ImageProcessorError, Unavailable
 from common.observability.telemetry import REPLAYED, log
@@ -33,12 +34,14 @@ async def store_upload(
     max_stored_bytes: int | None = None,
     slot: AbstractAsyncContextManager[None] | None = None,
     ticket_id: UUID | None = None,
+    *,
+    is_default: bool = False,
 ) -> Image:
     """Stores a new image with its renditions, whose file was checked, and returns it as `uploaded`. Order: object,
     rows, message. `slot` is held while the object is stored. An image without renditions is `completed`, and needs no message.
 
     `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source`: the file,
-    or the key of an object to copy, which raises BlobNotFound if it is gone.
+    or the key of an object to copy, which raises BlobNotFound if it is gone. `is_default`: as in UploadOptions.
 
     If the owner has used the idempotency key for the same upload, this stores nothing and returns that upload's image.
     The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken. For a source's copy, and for
@@ -48,7 +51,7 @@ async def store_upload(
     `max_stored_bytes`, and Unavailable if the object store or the database is unavailable. Then nothing is left behind, with one
     exception: if the connection to the database breaks during the commit, and the database can't be reached afterwards either, the
     image may exist. A client that repeats the upload with the same key gets that image."""
-    key = IdempotencyKey(text=idempotency_key, fingerprint=_fingerprint(image)) if idempotency_key else None
+    key = IdempotencyKey(text=idempotency_key, fingerprint=_fingerprint(image, is_default=is_default)) if idempotency_key else None
     await store_original(ports, image, source, slot)
     with span("commit row", image_id=str(image.id)):
         added = await _add(ports, image, key, max_stored_bytes, ticket_id)
@@ -82,9 +85,10 @@ async def store_original(
             raise
 
 
-def _fingerprint(image: Image) -> str:
+def _fingerprint(image: Image, *, is_default: bool) -> str:
     """The same for two uploads if the client sent the same bytes and fields."""
-    parts = [image.sha256, image.filename, image.processing, image.priority]
+    # DEFAULT stands for no field, as in earlier releases. So a retry matches on every gateway, whatever its DEFAULT_PROCESSING.
+    parts = [image.sha256, image.filename, DEFAULT if is_default else image.processing, image.priority]
     if image.names:
         parts.append(json.dumps(image.names))
     if image.tags or image.metadata or image.key:

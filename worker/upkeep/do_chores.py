@@ -26,7 +26,7 @@ KEEP_TICKETS_FOR = timedelta(days=7)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UpkeepPolicy:
     """`grace`: how long an object must be superfluous before the sweep removes it. `keep_for`: None keeps images for ever.
-    `preset_marks`: the images that presets use as watermarks, which never expire."""
+    `preset_marks`: the images that presets and DEFAULT_PROCESSING use as watermarks, which never expire."""
 
     sweep_every: timedelta
     grace: timedelta
