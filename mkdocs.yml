@@ -33,6 +33,7 @@ nav:
   - Show pictures:
       - By path: guides/sources.md
       - By link: guides/links.md
+      - Private pictures: guides/private.md
       - Avatars: guides/avatars.md
       - Put a title on a picture: guides/text.md
       - Show a document's pages: guides/pdf.md

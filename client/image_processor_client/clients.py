@@ -116,6 +116,7 @@ class Client:
     source_url = _blocking(Operations.source_url)
     link = _blocking(Operations.link)
     check = _blocking(Operations.check)
+    default_processing = _blocking(Operations.default_processing)
     delete = _blocking(Operations.delete)
     events = _iterating(Operations.events)
     events_page = _blocking(Operations.events_page)

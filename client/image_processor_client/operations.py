@@ -215,17 +215,27 @@ class Operations(Uploads, Subscriptions):
         url: str | None = response.json()["source_url"]
         return url
 
-    async def link(self, image_id: str | Mapping[str, Any], processing: str, expires_in: int | None = None) -> str:
+    async def link(
+        self, image_id: str | Mapping[str, Any], processing: str, expires_in: int | None = None, *, private: bool = False
+    ) -> str:
         """Returns a link by which anybody can see a picture made from the image, for `expires_in` seconds or for ever.
 
-        The picture is made when the link is first used. Given the whole image, a `fill` without a position keeps its focus."""
+        The picture is made when the link is first used. Given the whole image, a `fill` without a position keeps its focus.
+        A `private` link needs `expires_in`, and no CDN or proxy may cache it."""
         image_id, processing = _focused(image_id, processing)
         body = {"processing": processing, **({"expires_in": expires_in} if expires_in is not None else {})}
+        body |= {"private": True} if private else {}
         return str((await self._service.request("POST", _address(image_id, "links"), json=body)).json()["url"])
 
     async def check(self, processing: str) -> None:
         """Raises Refused if the service wouldn't accept these steps, or this preset, for any picture."""
         await self._service.request("GET", PROCESSING, params={"processing": processing})
+
+    async def default_processing(self) -> str:
+        """Returns the steps of an upload that names no processing and no rendition, or `none`."""
+        found = (await self._service.request("GET", PROCESSING)).json()
+        # In earlier releases of the service, the default is fixed, and the same as an empty processing.
+        return str(found.get("default_processing", found["processing"]))
 
     async def delete(self, image_id: str) -> None:
         """Deletes an image with all its pictures, for good. Does nothing if there is no such image."""

@@ -1,11 +1,10 @@
 """Builds the URLs of a source's pictures without asking the service."""
 
 import re
-import time
 from collections.abc import Iterable
 from urllib.parse import quote
 
-from image_processor_client.links import key_of, signature_of
+from image_processor_client.links import Moment, expiry, key_of, signature_of
 
 Parameter = str | float | None
 
@@ -26,29 +25,42 @@ class SourceUrls:
         if self._key and not self._source:
             raise ValueError("To sign, the address must end with /s/NAME. For a source's own host, give its name as `source`.")
 
-    def url(self, path: str, /, *, expires_in: int | None = None, **parameters: Parameter) -> str:
-        """Returns the URL of a picture, for `expires_in` seconds or for ever. `path` is plain text, without percent-encoding.
+    def url(self, path: str, /, *, expires_in: int | None = None, expires_at: Moment | None = None, **parameters: Parameter) -> str:
+        """Returns the URL of a picture, for `expires_in` seconds, until `expires_at`, or for ever.
 
-        `parameters` are the source's, as in `w=400, auto="format"`. Write `fp_x` for `fp-x`. None leaves one out. The service
-        checks them when the URL is used. Raises ValueError for a path that can't lie in a source."""
+        `path` is plain text, without percent-encoding. `parameters` are the source's, as in `w=400, auto="format"`. Write `fp_x`
+        for `fp-x`. None leaves one out. The service checks them when the URL is used.
+
+        Raises ValueError for a path that can't lie in a source, and for a wrong expiry."""
         segments = path.removeprefix("/").split("/")
         # A browser would resolve these, and then send something else than was signed.
         if {"", ".", ".."} & set(segments):
             raise ValueError(f"{path!r} isn't the path of a picture, such as shoes/red.jpg. No part may be empty, . or ..")
-        if expires_in is not None:
-            parameters["expires"] = int(time.time() + expires_in)
+        if (end := expiry(expires_in, expires_at)) is not None:
+            parameters["expires"] = end
         pairs = [f"{_encoded(name.replace('_', '-'))}={_encoded(value)}" for name, value in parameters.items() if value is not None]
         rest = "/".join(map(_encoded, segments)) + (f"?{'&'.join(pairs)}" if pairs else "")
         if self._key:
             rest += f"{'&' if pairs else '?'}s={signature_of(self._key, f'/s/{self._source}/{rest}')}"
         return f"{self._url}/{rest}"
 
-    def srcset(self, path: str, widths: Iterable[int], /, *, expires_in: int | None = None, **parameters: Parameter) -> str:
+    def srcset(
+        self,
+        path: str,
+        widths: Iterable[int],
+        /,
+        *,
+        expires_in: int | None = None,
+        expires_at: Moment | None = None,
+        **parameters: Parameter,
+    ) -> str:
         """Returns the `srcset` of an `<img>`: a URL for each width in pixels. The other arguments are those of `url`.
 
         By default, each browser gets the best format that it knows, and nothing is enlarged. `ar="16:9"` crops to that shape."""
         options = {"auto": "format", "fit": "min" if parameters.get("ar") else "max", **parameters}
-        return ", ".join(f"{self.url(path, expires_in=expires_in, **options | {'w': width})} {width}w" for width in widths)
+        return ", ".join(
+            f"{self.url(path, expires_in=expires_in, expires_at=expires_at, **options | {'w': width})} {width}w" for width in widths
+        )
 
 
 def _encoded(value: str | float) -> str:

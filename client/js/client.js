@@ -166,8 +166,10 @@ export class Client {
     return (await this.read(`${API}/processing`, { query })).source_url
   }
 
-  async link(image, processing, { expiresIn } = {}) {
-    const json = { processing: withFocus(processing, image), expires_in: expiresIn }
+  async link(image, processing, { expiresIn, expiresAt, private: isPrivate } = {}) {
+    // Ignoring it would give a link that never expires.
+    if (expiresAt != null) throw new TypeError("The service takes only expiresIn. For expiresAt, sign the link with Links.")
+    const json = { processing: withFocus(processing, image), expires_in: expiresIn, private: isPrivate || undefined }
     return (await this.read(`${pathOf(image)}/links`, { method: "POST", json })).url
   }
 

@@ -237,7 +237,7 @@ export class Client {
   /** Returns the URL by which a source shows this picture, or null if no source shows the image. */
   sourceUrl(image: Focused, processing: string): Promise<string | null>
   /** Asks the service for a link. `Links` makes one without a request. */
-  link(image: Focused, processing: string, options?: { expiresIn?: number }): Promise<string>
+  link(image: Focused, processing: string, options?: Omit<LinkOptions, "expiresAt">): Promise<string>
   /** A filter that is undefined or null is a TypeError. */
   images(filter?: Filter): AsyncGenerator<Image>
   /** The next level of keys below `keyPrefix`, split at `/`. */
@@ -287,21 +287,29 @@ export interface TextOptions {
 /** Returns the step that draws up to 200 characters on a picture. Whatever the text contains, it is never read as a step. */
 export function text(content: string, options?: TextOptions): string
 
+export interface LinkOptions {
+  /** In seconds. Without this or `expiresAt`, the link never expires. */
+  expiresIn?: number
+  /** A number is the seconds since 1970. The same time gives the same link, which a browser then finds in its cache. */
+  expiresAt?: Date | number
+  /** No CDN or proxy may cache the picture. Such a link must expire. */
+  private?: boolean
+}
+
 export class Links {
   /** `url` and `keys` are the service's PUBLIC_URL and LINK_KEYS. */
   constructor(url: string | URL, keys: string)
-  /** `expiresIn` is in seconds. */
-  sign(image: Focused, processing: string, options?: { expiresIn?: number }): Promise<string>
+  sign(image: Focused, processing: string, options?: LinkOptions): Promise<string>
   /**
    * Returns the value of a `srcset`. Given a whole image, it offers nothing wider than that.
    * `ratio` (width / height, or text such as `16:9`) crops, and `position` says what stays: by default the image's focus, and with `auto` the subject.
    * `processing` (`format:auto`) follows the resize.
    */
-  srcset(image: Focused, widths: number[], options?: { processing?: string; ratio?: number | string; position?: Position | "auto"; expiresIn?: number }): Promise<string>
+  srcset(image: Focused, widths: number[], options?: LinkOptions & { processing?: string; ratio?: number | string; position?: Position | "auto" }): Promise<string>
 }
 
-/** A source's parameters, as in `{ w: 400, auto: "format", "fp-x": 0.3 }`. Null leaves one out. `expiresIn` is in seconds. */
-export type SourceParameters = { expiresIn?: number } & Record<string, string | number | boolean | null | undefined>
+/** A source's parameters, as in `{ w: 400, auto: "format", "fp-x": 0.3 }`. Null leaves one out. The expiry is given as for a link. */
+export type SourceParameters = Omit<LinkOptions, "private"> & Record<string, string | number | boolean | Date | null | undefined>
 
 export class SourceUrls {
   /**

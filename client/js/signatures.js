@@ -17,7 +17,15 @@ function firstKey(keys) {
   return keyOf(Uint8Array.from(key.match(/../g), (pair) => parseInt(pair, 16)))
 }
 
-function endAfter(expiresIn) {
+// Returns the seconds since 1970 at which a URL expires, or null for never.
+function expiry(expiresIn, expiresAt) {
+  if (expiresAt != null) {
+    if (expiresIn != null) throw new TypeError("Give either expiresIn or expiresAt.")
+    const seconds = expiresAt instanceof Date ? expiresAt / 1000 : expiresAt
+    if (typeof seconds === "number" && seconds >= 0 && seconds < 1e11) return Math.floor(seconds)
+    throw new TypeError("expiresAt must be a Date, or the seconds (not milliseconds) since 1970.")
+  }
+  if (expiresIn == null) return null
   if (!Number.isFinite(Number(expiresIn))) throw new TypeError("expiresIn must be a number of seconds.")
   return Math.floor(Date.now() / 1000 + Number(expiresIn))
 }
@@ -43,17 +51,19 @@ export class Links {
     this.#url = addressOf(url)
   }
 
-  async sign(image, processing, { expiresIn } = {}) {
+  async sign(image, processing, { expiresIn, expiresAt, private: isPrivate } = {}) {
     const id = checkedId(image)
     const steps = withFocus(codeQuoted(processing ?? ""), image).split(/[|/]/).map((step) => step.trim()).filter(Boolean)
     if (!steps.length) throw new TypeError("A link needs at least one step, such as resize:400.")
-    if (expiresIn != null) steps.push(`expires:${endAfter(expiresIn)}`)
+    const end = expiry(expiresIn, expiresAt)
+    if (end != null) steps.push(`expires:${end}${isPrivate ? ":private" : ""}`)
+    else if (isPrivate) throw new TypeError("A private link must expire. Give expiresIn or expiresAt.")
     const signature = await signatureOf(this.#key, `/${id}/${steps.join("/")}`)
     const written = steps.map((step) => encodeURIComponent(step).replaceAll("%3A", ":").replaceAll("%2B", "+"))
     return `${this.#url}/i/${signature}/${id}/${written.join("/")}`
   }
 
-  async srcset(image, widths, { processing = "format:auto", ratio, position, expiresIn } = {}) {
+  async srcset(image, widths, { processing = "format:auto", ratio, position, ...options } = {}) {
     checkWidths(widths)
     if (ratio != null) ratio = readRatio(ratio)
     if (position && !ratio) throw new TypeError("A position needs a ratio to crop to, as in ratio: 4 / 3.")
@@ -61,7 +71,7 @@ export class Links {
     const offered = [...new Set(widths.map((width) => Math.min(width, widest)))].sort((a, b) => a - b)
     const source = async (width) => {
       const size = ratio ? `${width}x${Math.max(1, Math.round(width / ratio))}:fill${position ? `:${positionText(position)}` : ""}` : width
-      return `${await this.sign(image, `resize:${size}|${processing}`, { expiresIn })} ${width}w`
+      return `${await this.sign(image, `resize:${size}|${processing}`, options)} ${width}w`
     }
     return (await Promise.all(offered.map(source))).join(", ")
   }
@@ -79,10 +89,11 @@ export class SourceUrls {
     if (this.#key && !this.#source) throw new TypeError("To sign, the address must end with /s/NAME. For a source's own host, give its name as source.")
   }
 
-  async url(path, { expiresIn, ...parameters } = {}) {
+  async url(path, { expiresIn, expiresAt, ...parameters } = {}) {
     const segments = typeof path === "string" ? path.replace(/^\//, "").split("/") : [""]
     if (!isInSource(segments)) throw new TypeError(`"${path}" isn't the path of a picture, such as shoes/red.jpg. No part may be empty, . or ..`)
-    const query = queryOf(expiresIn == null ? parameters : { ...parameters, expires: endAfter(expiresIn) })
+    const expires = expiry(expiresIn, expiresAt)
+    const query = queryOf(expires == null ? parameters : { ...parameters, expires })
     const rest = segments.map(encoded).join("/") + query
     const signature = this.#key ? `${query ? "&" : "?"}s=${await signatureOf(this.#key, `/s/${this.#source}/${rest}`)}` : ""
     return `${this.#url}/${rest}${signature}`

@@ -158,6 +158,21 @@ test("a ticket allows its uploads and no more", async () => {
   await assert.rejects(uploadWithTicket(ticket.url, photo), { slug: "ticket-expired" })
 })
 
+test("private links expire, and only the browser may cache them", async () => {
+  const image = await service.wait(await service.upload(photo, small))
+  const end = Math.floor(Date.now() / 1000) + 600
+  const signed = await links.sign(image, "resize:30", { expiresAt: end, private: true })
+  assert.ok(signed.endsWith(`/resize:30/expires:${end}:private`))
+  assert.equal(await links.srcset(image, [30], { processing: "", expiresAt: new Date(end * 1000), private: true }), `${signed} 30w`)
+  for (const url of [signed, await service.link(image, "resize:30", { expiresIn: 600, private: true })]) {
+    assert.match((await fetch(url)).headers.get("Cache-Control"), /^private, max-age=/)
+  }
+  await assert.rejects(links.sign(image, "flip", { private: true }), /must expire/)
+  await assert.rejects(links.sign(image, "flip", { expiresIn: 9, expiresAt: end }), /either/)
+  for (const expiresAt of [Date.now(), new Date(NaN), ""]) await assert.rejects(links.sign(image, "flip", { expiresAt }), /since 1970/)
+  await assert.rejects(service.link(image, "flip", { expiresAt: end }), /only expiresIn/)
+})
+
 test("the service accepts the links that the client signs", async () => {
   const image = await service.wait(await service.upload(photo, small))
   assert.equal(await links.sign(image, "resize:30"), image.result.url)

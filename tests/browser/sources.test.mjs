@@ -26,6 +26,7 @@ test("unsigned URLs, srcsets and mistakes", async () => {
   const urls = new SourceUrls(ADDRESS)
   assert.equal(await urls.srcset("a", [1, 2], { auto: null }), `${ADDRESS}/a?fit=max&w=1 1w, ${ADDRESS}/a?fit=max&w=2 2w`)
   assert.match(await urls.srcset("a", [1], { ar: "4:3", expiresIn: 60 }), /a\?auto=format&fit=min&ar=4%3A3&w=1&expires=\d{10} 1w$/)
+  assert.equal(await urls.url("a", { expiresAt: new Date(60_500) }), `${ADDRESS}/a?expires=60`)
   for (const path of ["", "a/../b.jpg", undefined]) await assert.rejects(urls.url(path), /isn't the path/)
   assert.throws(() => new SourceUrls("https://img.example.com", KEY), /give its name/)
   assert.throws(() => createLoader(undefined), /must be like/)

@@ -253,6 +253,22 @@ async def test_an_upload_whose_response_is_lost_makes_one_image(stack: Stack, ki
         await client.close()
 
 
+def test_the_guide_for_private_pictures_works(embedded_stack, tmp_path, monkeypatch, capsys):
+    [example] = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/private.md").read_text(), re.DOTALL)
+    (script := tmp_path / "example.py").write_text(example.replace("http://localhost:3000", embedded_stack.url))
+    monkeypatch.chdir(ROOT)
+
+    names = runpy.run_path(str(script))
+
+    with names["service"], pytest.raises(PermissionError):
+        names["picture_url"]("bob", names["upload"]["id"])
+    link = capsys.readouterr().out.splitlines()[-1]
+    response = embedded_stack.http.get(link)
+    assert (response.status_code, response.headers["Cache-Control"].partition(",")[0]) == (200, "private")
+    assert int(re.search(r"/expires:(\d+):private$", link)[1]) % 600 == 0
+    assert "/i/" not in str(names["upload"])
+
+
 @pytest.mark.parametrize("stack", ["embedded"], indirect=True)
 def test_the_examples_of_its_page_work(stack: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each one runs as a script, with names of its own."""

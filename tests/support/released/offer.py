@@ -30,7 +30,10 @@ def commands(command, name):
     facts += [f"${each.envvar}" for each in command.params if each.envvar]
     arguments = [each for each in command.params if each.param_type_name == "argument"]
     facts += [f"argument {place}{'...' * (each.nargs < 0)}" for place, each in enumerate(arguments)]
-    yield f"command {name}", [*facts, f"{sum(each.required for each in command.params)} required"]
+    # A call with two arguments still works when the second one becomes optional.
+    required = sum(each.required for each in command.params)
+    optional = sum(not each.required for each in arguments)
+    yield f"command {name}", [*facts, *(f"{count} required" for count in range(required, required + optional + 1))]
     for word, below in getattr(command, "commands", {}).items():
         yield from commands(below, f"{name} {word}")
 
@@ -48,7 +51,10 @@ def signature(function):
     yield f"requires {[each.name for each in parameters if each.default is each.empty]}"
     for place, each in enumerate(parameters):
         yield each.name
-        if each.kind is not each.KEYWORD_ONLY:
+        if each.kind is each.VAR_KEYWORD:
+            # No caller depends on the place of `**options`, but the records have it, and a new keyword moves it back.
+            yield from (f"{each.name} at {earlier}" for earlier in range(place + 1))
+        elif each.kind is not each.KEYWORD_ONLY:
             yield f"{each.name} at {place}"
 
 

@@ -6,13 +6,15 @@ import json
 import os
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import httpx
 import pytest
 
+from common.domain.link import link_path
 from common.resources import ImageResource, ImageResult, Placeholder, RenditionResource
 from common.usecases.describe_event import EventResource
 from gateway.images.routes.listing import Folder
@@ -456,6 +458,38 @@ async def test_a_link_for_zero_seconds_does_not_last_for_ever(client: Either, se
         await client.link(ID, "resize:9", expires_in=0)
 
     assert json.loads(server.requests[0].content)["expires_in"] == 0
+
+
+async def test_private_is_sent_only_if_it_is_wanted(client, server):
+    """An earlier release refuses the field."""
+    server.on("POST", f"{IMAGE}/links", *(httpx.Response(201, json={"url": "a"}) for _ in range(2)))
+
+    await client.link(ID, "flip", 60)
+    await client.link(ID, "flip", 60, private=True)
+
+    assert [json.loads(request.content).get("private") for request in server.requests] == [None, True]
+
+
+def test_the_signer_makes_private_links_with_a_fixed_expiry():
+    signer, end = LinkSigner(URL, "ab" * 16), datetime(2030, 1, 1, tzinfo=UTC)
+    expected = URL + link_path(b"\xab" * 16, UUID(ID), "resize:9", end, private=True)
+
+    assert signer.link(ID, "resize:9", expires_at=end, private=True) == expected
+    assert signer.srcset(ID, [9], "", expires_at=1893456000.5, private=True) == f"{expected} 9w"
+    assert signer.link(ID, "resize:9", expires_at=0).endswith("/expires:0")
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"private": True}, "must expire"),
+        ({"expires_in": 9, "expires_at": 9}, "either"),
+        *(({"expires_at": wrong}, "since 1970") for wrong in (1893456000_000, -1, "soon", float("nan"))),
+    ],
+)
+def test_the_signer_refuses_a_wrong_expiry(options, message):
+    with pytest.raises(ValueError, match=message):
+        LinkSigner(URL, "ab" * 16).link(ID, "flip", **options)
 
 
 def test_a_fill_without_a_position_gets_the_images_focus():

@@ -57,6 +57,7 @@ def test_unsigned_urls_and_srcsets(monkeypatch):
 
     assert urls.url("a.jpg") == f"{ADDRESS}/a.jpg"
     assert urls.url("a.jpg", fp_x=0.3, q=None, expires_in=60) == f"{ADDRESS}/a.jpg?fp-x=0.3&expires=1060"
+    assert urls.srcset("a", [1], auto=None, expires_at=1200) == f"{ADDRESS}/a?fit=max&w=1&expires=1200 1w"
     assert urls.srcset("a", [1, 2], auto=None) == f"{ADDRESS}/a?fit=max&w=1 1w, {ADDRESS}/a?fit=max&w=2 2w"
     assert urls.srcset("a", [1], ar="4:3") == f"{ADDRESS}/a?auto=format&fit=min&ar=4%3A3&w=1 1w"
 
