@@ -394,6 +394,18 @@ class Tag(TestCase):
         assert b"VP8L" in made
         assert Image.open(io.BytesIO(made)).convert("RGB").getpixel((0, 0)) == (0, 255, 255)
 
+    def test_a_text_or_a_watermark_without_a_link_key_is_reported(self):
+        for arguments, name in (("text='Sale'", "text"), ("parameters='mark=logo.png'", "mark")):
+            with override_settings(DEBUG=True), pytest.raises(ImproperlyConfigured, match=f"{name} needs .*link_key"):
+                tag(f"'a.jpg' alt='' {arguments}")
+            with self.assertLogs("image_processor_client", "ERROR") as logs:
+                assert tag(f"'a.jpg' alt='' {arguments}")
+            assert len(logs.records) == 1
+        with override_settings(DEBUG=True), pytest.raises(ImproperlyConfigured, match="link_key"):
+            default_storage.url("a.jpg", steps="flip")
+
+    @override_settings(DEBUG=True)
+    @patch("image_processor_client.django.templatetags.image_processor.default_storage", ImageProcessorStorage(link_key=KEY))
     def test_a_text_becomes_a_step(self):
         [element] = tag("""'a.jpg' alt="" text=title text_options="size=6p" """, title='"|flip' + "a" * 300)
 

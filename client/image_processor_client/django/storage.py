@@ -3,7 +3,7 @@
 import copy
 import os
 import threading
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import cached_property
@@ -22,8 +22,10 @@ from django.utils import timezone
 from image_processor_client.clients import Client
 from image_processor_client.django.other_files import OtherFiles
 from image_processor_client.django.recognition import begins_as_pdf
+from image_processor_client.django.unsigned import report_unsigned
 from image_processor_client.errors import Refused
 from image_processor_client.files import Picture, opened
+from image_processor_client.links import Moment
 from image_processor_client.login import KEY_VARIABLE, key_from_environment
 from image_processor_client.resources import Image
 from image_processor_client.service import Login
@@ -110,17 +112,30 @@ class ImageProcessorStorage(Storage):
         """Returns the other storage if it has this file. The service may have a picture under any name."""
         return self._other.storage if self._other and self._other.has(_normal(name)) else None
 
-    def url(self, name: str | None, *, expires_in: int | None = None, **parameters: Parameter) -> str:
+    def url(
+        self, name: str | None, *, expires_in: int | None = None, expires_at: Moment | None = None, **parameters: Parameter
+    ) -> str:
         """Returns the source's URL, without a request. The other arguments are those of `SourceUrls.url`.
 
-        A file in the other storage gets that storage's URL, whatever the arguments are."""
+        A file in the other storage gets that storage's URL, whatever the arguments are. Parameters that need the missing
+        `link_key` raise ImproperlyConfigured with DEBUG, and are logged without it."""
         if other := self.other_storage_of(name or ""):
             return other.url(_normal(name or ""))
-        return self._urls.url(_normal(name or ""), expires_in=expires_in, **parameters)
+        self._check_signing(parameters)
+        return self._urls.url(_normal(name or ""), expires_in=expires_in, expires_at=expires_at, **parameters)
 
-    def srcset(self, name: str, widths: list[int], *, expires_in: int | None = None, **parameters: Parameter) -> str:
+    def srcset(
+        self,
+        name: str,
+        widths: list[int],
+        *,
+        expires_in: int | None = None,
+        expires_at: Moment | None = None,
+        **parameters: Parameter,
+    ) -> str:
         """Returns the `srcset` of an `<img>`, as `SourceUrls.srcset` does."""
-        return self._urls.srcset(_normal(name), widths, expires_in=expires_in, **parameters)
+        self._check_signing(parameters)
+        return self._urls.srcset(_normal(name), widths, expires_in=expires_in, expires_at=expires_at, **parameters)
 
     def save(self, name: str | None, content: IO[Any], max_length: int | None = None) -> str:
         """Stores the original, and returns its name. Never replaces a file. Raises Refused if the service refuses it."""
@@ -300,6 +315,10 @@ class ImageProcessorStorage(Storage):
             return SourceUrls(self._needed("source_url"), self._options.get("link_key"), source=self._options.get("source"))
         except ValueError as error:
             raise ImproperlyConfigured(f"Check the storage's source_url, link_key and source. {error}") from None
+
+    def _check_signing(self, parameters: Mapping[str, Parameter]) -> None:
+        if not self._options.get("link_key"):
+            report_unsigned(parameters)
 
     def _login(self) -> Login:
         try:

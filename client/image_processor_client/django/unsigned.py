@@ -1,0 +1,50 @@
+"""Reports parameters that no source allows without a signature. A browser would only show a broken picture."""
+
+import logging
+import re
+from collections.abc import Mapping
+
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+
+from image_processor_client.sources import Parameter
+from image_processor_client.steps import code_quoted
+
+# A source's `unsigned` can allow the parameter `steps` only for a plugin's steps, which have other names than these.
+BUILT_IN_STEP = re.compile(
+    r"""
+      resize | gr[ae]yscale | rotate | flip | mirror | blur | sharpen | crop | pad | trim | watermark | margin | corners
+    | brightness | contrast | saturation | pixelate | text | recolor
+    | format | quality | background | frame | page | gamut | effort | max-bytes
+    """,
+    re.VERBOSE,
+)
+logger = logging.getLogger(__name__)
+
+
+def needing_signature(parameters: Mapping[str, Parameter]) -> str | None:
+    """Names a parameter that surely needs a signature. Others, such as `blur` and `txt`, depend on the source's `unsigned`."""
+    given = {name.lower(): str(value).strip() for name, value in parameters.items() if value is not None}
+    if given.get("s"):
+        return None
+    for name in ("mark", "m", "mark64", "m64"):
+        if given.get(name):
+            return f"The parameter {name}"
+    steps = code_quoted(given.get("steps", "")).lower().replace(" ", "").split("|")
+    # This one may go with a plugin's steps.
+    for step in [each for each in steps if each != "format:auto"] or steps:
+        if BUILT_IN_STEP.fullmatch(name := step.partition(":")[0]):
+            return f"The step {name}"
+    return None
+
+
+def report_unsigned(parameters: Mapping[str, Parameter]) -> None:
+    """Raises ImproperlyConfigured with DEBUG. In production it logs an error, so that the rest of the page is still shown."""
+    if subject := needing_signature(parameters):
+        message = (
+            f"{subject} needs a signed URL, so the service will refuse this picture with 403. "
+            'Set IMAGE_PROCESSOR["link_key"] to the first of the service\'s LINK_KEYS.'
+        )
+        if settings.DEBUG:
+            raise ImproperlyConfigured(message)
+        logger.error(message)
