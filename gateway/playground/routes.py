@@ -12,7 +12,7 @@ from common.errors import InvalidParameter
 from gateway.auth import CallerOrReader
 from gateway.http.negotiation import require_json
 from gateway.images.get_image import image_id_of
-from gateway.playground.translate_url import needs_signature
+from gateway.playground.translate_url import needs_signature, read_query
 from gateway.problems import DOCUMENTED
 from gateway.requests.client import HttpClient
 from gateway.requests.parameters import DESCRIBED, linked, resolved
@@ -21,7 +21,7 @@ from gateway.state import InGateway
 
 PROCESSING = "/api/v1/processing"
 Text = Annotated[str | None, Query(description="as in an upload; with `image`, as in a link", json_schema_extra=DESCRIBED)]
-Url = Annotated[str | None, Query(description="a link or a source's URL, whose image and processing you want to know")]
+Url = Annotated[str | None, Query(description="a link or a source's URL to read, or with `image`, only a query such as ?w=400")]
 Image = Annotated[str | None, Query(description="the id of an image, for which you want the `source_url`")]
 
 
@@ -76,7 +76,10 @@ async def check_processing(
     settings, image_id, source_url = gateway.settings, None, None
     ignored: tuple[str, ...] = ()
     must_sign = False
-    if url is not None:
+    if url and url.startswith("?") and image is not None and processing is None:
+        found = await gateway.image(caller, image_id_of(image))
+        image_id, text, ignored, must_sign = read_query(settings.url_parser, found, url[1:])
+    elif url is not None:
         if processing is not None or image is not None:
             raise InvalidParameter("url", "names the image and the processing itself; leave `image` and `processing` out")
         client = HttpClient(request, settings.proxy_networks)

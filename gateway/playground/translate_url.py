@@ -7,7 +7,7 @@ from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 from uuid import UUID
 
-from common.dialects import Original
+from common.dialects import Original, imgix
 from common.dialects.canonical import canonical
 from common.dialects.ignored_names import ignored_names
 from common.dialects.imgix.from_processing import Parameters, format_word, proposed_parameters
@@ -92,6 +92,16 @@ class UrlTranslator:
                     if _shows(parser, path, query, original, wanted, picks_format):
                         return f"{path}?{query}" if query else path
         return None
+
+
+def read_query(parser: UrlParser, upload: Upload, query: str) -> Translation:
+    """Returns what a signed URL's parameters would make of any image. Raises InvalidParameter and InvalidProcessing."""
+    options = imgix.parse(query, parser.presets)
+    if options.marks:
+        raise InvalidParameter("mark", "names a file of a source, so it needs the picture's whole URL")
+    steps, picks_format = options.processing(Original.of(upload)), bool(options.auto_formats)
+    text = link.linked_text(replace(steps, format=None) if picks_format else steps, picks_format=picks_format)
+    return Translation(upload.id, text, tuple(ignored_names(options)))
 
 
 def needs_signature(parser: UrlParser, path: str, query: str) -> bool:

@@ -175,6 +175,16 @@ async def test_a_source_url_turns_defaults_off_and_is_never_signed_for_a_reader(
         assert slug(await ask(world, BOB, image=image_id, processing="resize:32")) == (404, "not-found")
 
 
+async def test_a_query_alone_is_read_for_an_image():
+    async with shop() as world:
+        image_id = await copy_of_cat(world)
+        read = (await ask(world, image=image_id, url="?w=32&h=16&fit=crop&auto=format&format=png")).json()
+        assert (read["image_id"], read["processing"], read["ignored"]) == (image_id, "resize:32x16:fill|format:auto", ["format"])
+        assert slug(await ask(world, BOB, image=image_id, url="?w=32")) == (404, "not-found")
+        for url in ("?w=wide", "?mark=logo.png", f"{CAT}?w=32"):
+            assert slug(await ask(world, image=image_id, url=url)) == (422, "validation"), url
+
+
 async def test_a_url_in_any_dialect_tells_only_its_owner_the_image_and_the_steps():
     async with shop(host="img.example.com") as world:
         image_id, origin = await copy_of_cat(world), "http://127.0.0.1:9/media/cat.jpg"
