@@ -30,9 +30,9 @@ const batch = {
 
 export const hasUnsent = () => batch.unsent().length > 0
 
-// Each of `files` is `{ file, path, ifTaken }`. Its path is below the open folder.
-export function add(files) {
-  if (!files.length) return
+// Each of `files` is `{ file, path, ifTaken }`. Its path is below the open folder. Returns their tasks once all are sent.
+export async function add(files) {
+  if (!files.length) return []
   if (!having("sending", "processing").length) clear()
   batch.ifTaken = null
   const placed = files.map(({ path, ...others }) => {
@@ -40,12 +40,12 @@ export function add(files) {
     const [, below, name] = path.normalize().match(/^(.*\/)?(.*)$/s)
     return { ...others, name, folder: openFolder() + (below ?? "") }
   })
-  for (const [index, row] of addUploads(placed).entries()) {
-    const task = new UploadTask(placed[index], row, batch)
-    tasks.add(task)
-    task.run()
-  }
+  const added = addUploads(placed).map((row, index) => new UploadTask(placed[index], row, batch))
+  for (const task of added) tasks.add(task)
+  const sent = Promise.all(added.map((task) => task.run()))
   scrollTo(0, 0)
+  await sent
+  return added
 }
 
 // An event of the stream.

@@ -1,6 +1,6 @@
-// Copies the opened picture as a link, an <img>, Markdown or a curl command: whole, in a shape, or as a size that was made.
+// Copies the opened picture as a link, a private link, an <img>, Markdown or a curl command: whole, in a shape, or as a size that was made.
 
-import { allowed, byPath, pathOf, patient, shown } from "./api.js"
+import { IMAGES, allowed, askedAs, byPath, pathOf, patient, service, shown } from "./api.js"
 import { isDamaged, loaded } from "./detail-picture.js"
 import { compare, onCompare } from "./detail-sizes.js"
 import { image, onShow, save } from "./detail-state.js"
@@ -14,9 +14,12 @@ const WIDTHS = [400, 800, 1200, USUAL_WIDTH, 2400]
 const FOLLOWS = "This address follows the picture: it shows a replacement or a new focus too, once a browser's stored copy has expired."
 const FOLLOWS_FILE = "This address follows the picture: it shows a replacement too, once a browser's stored copy has expired."
 const STAYS = "This link keeps showing this version. Copy it again after you replace the file or move the focus."
+export const PRIVATE = "Private link"
+export const PRIVATE_NOTE = "Anybody who has a private link can see and save the picture for one hour, without logging in."
+const PRIVATE_SECONDS = 3600
 
 const menu = find("copy-what")
-// Each is `{value, text, note, picture}`. `picture` returns what `snippets` needs.
+// Each is `{value, text, note, picture, steps}`. `picture` returns what `snippets` needs, and `steps` its processing.
 let choices = []
 // The user's choice also holds for the next picture.
 let wanted = null
@@ -38,14 +41,25 @@ function link(of, processing) {
   return links.get(key)
 }
 
+export async function privateLink(id, processing) {
+  const json = { processing, private: true, expires_in: PRIVATE_SECONDS }
+  return (await service.read(`${IMAGES}/${id}/links`, { method: "POST", json })).url
+}
+
+const widestOf = (of, ratio) => Math.max(1, Math.floor(of.width * (ratio ? cropOf(of, ratio).width : 1)))
+const heightOf = (of, ratio, w) => Math.max(1, Math.round(w / (ratio ?? of.width / of.height)))
+
+function stepsOf(of, ratio, w = Math.min(USUAL_WIDTH, widestOf(of, ratio)), format = "auto") {
+  return aroundFocus(`resize:${ratio ? `${w}x${heightOf(of, ratio, w)}:fill` : w}:down|format:${format}`, of.focus)
+}
+
 // The whole picture, or with a ratio its crop around the focus. Each width is made when somebody first asks for it.
 async function shaped(of, path, name, ratio) {
-  const widest = Math.max(1, Math.floor(of.width * (ratio ? cropOf(of, ratio).width : 1)))
+  const widest = widestOf(of, ratio)
   const sized = async (w, format = "auto") => {
-    const h = Math.max(1, Math.round(w / (ratio ?? of.width / of.height)))
+    const h = heightOf(of, ratio, w)
     const parameters = { w, ...(ratio && { h, fit: "crop" }), ...(format === "auto" ? { auto: "format" } : { fm: format }) }
-    const steps = aroundFocus(`resize:${ratio ? `${w}x${h}:fill` : w}:down|format:${format}`, of.focus)
-    return { width: w, height: h, url: path ? byPath(path, of, parameters) : await link(of, steps) }
+    return { width: w, height: h, url: path ? byPath(path, of, parameters) : await link(of, stepsOf(of, ratio, w, format)) }
   }
   const format = /png|gif|webp/.exec(usualType(of))?.[0] ?? "jpeg"
   const widths = new Set(WIDTHS.map((each) => Math.min(each, widest)))
@@ -79,20 +93,22 @@ async function choicesOf(of) {
   const [path, { presets, presetsOnly }] = await Promise.all([pathOf(of), allowed()])
   const sizes = results(of).map((result) => {
     const value = `size ${result.name}`
-    const picture = () => made(of, result, presetsOnly || user().isReader || value === compared)
-    return { value, text: `${result.name}, ${result.width} × ${result.height}`, note: STAYS, picture }
+    const ignoresFocus = () => presetsOnly || user().isReader || value === compared
+    const picture = () => made(of, result, ignoresFocus())
+    const steps = async () => (await askedAs(aroundFocus(result.processing, ignoresFocus() ? null : of.focus))) ?? result.processing
+    return { value, text: `${result.name}, ${result.width} × ${result.height}`, note: STAYS, picture, steps }
   })
   // A reader can't sign links.
   if (user().isReader && (!path || presetsOnly)) return sizes
   if (presetsOnly) {
     const ordered = [...new Set([...wholePresets(presets), ...presets])].filter(({ processing }) => !processing.includes("format:tif"))
     const note = path ? FOLLOWS_FILE : STAYS
-    const offered = ordered.map((each) => ({ value: `@${each.name}`, text: each.name, note, picture: () => preset(of, path, each, presets) }))
+    const offered = ordered.map((each) => ({ value: `@${each.name}`, text: each.name, note, picture: () => preset(of, path, each, presets), steps: () => `@${each.name}` }))
     return [...offered, ...sizes]
   }
   const note = path ? FOLLOWS : STAYS
-  const crop = ([shape, ratio]) => ({ value: shape, text: `Cropped to ${shape}`, note, picture: () => shaped(of, path, shape.replace(":", "x"), ratio) })
-  return [{ value: "whole", text: "Whole picture", note, picture: () => shaped(of, path) }, ...Object.entries(SHAPES).map(crop), ...sizes]
+  const crop = ([shape, ratio]) => ({ value: shape, text: `Cropped to ${shape}`, note, picture: () => shaped(of, path, shape.replace(":", "x"), ratio), steps: () => stepsOf(of, ratio) })
+  return [{ value: "whole", text: "Whole picture", note, picture: () => shaped(of, path), steps: () => stepsOf(of) }, ...Object.entries(SHAPES).map(crop), ...sizes]
 }
 
 const chosenOf = (all) => all.find(({ value }) => value === (compared ?? wanted)) ?? all[0]
@@ -100,13 +116,14 @@ const chosenOf = (all) => all.find(({ value }) => value === (compared ?? wanted)
 function showNote() {
   const none = user().isReader ? "This picture has no link yet, and your key can't make one." : "This service makes only presets, and has none that browsers show."
   find("copy-note").textContent = chosenOf(choices)?.note ?? none
-  menu.hidden = find("copy-as").hidden = !choices.length
+  menu.hidden = find("copy-as").hidden = find("copy-private").hidden = !choices.length
 }
 
 async function snippet(of, what) {
   // A source must know the focus before anybody asks for the crop.
   await save(of.id, ["focus"])
-  return snippets(of, await chosenOf(await choicesOf(of)).picture())[what]
+  const chosen = chosenOf(await choicesOf(of))
+  return what === PRIVATE ? privateLink(of.id, await chosen.steps()) : snippets(of, await chosen.picture())[what]
 }
 
 // Safari lets a page write to the clipboard only during the click, so it gets a promise of the text.
@@ -122,6 +139,7 @@ export async function copyLater(text, what) {
 }
 
 find("copy-as").append(...["Link", "<img>", "Markdown", "curl"].map((what) => button(what, () => copyLater(snippet(image, what), what), { className: what === "Link" ? "main" : "" })))
+find("copy-private").append(button(PRIVATE, () => copyLater(snippet(image, PRIVATE), PRIVATE)), make("p", { className: "note" }, PRIVATE_NOTE))
 menu.onchange = () => {
   wanted = menu.value
   if (compared) compare(wanted.startsWith("size ") ? wanted.slice("size ".length) : null)

@@ -22,7 +22,6 @@ const about = ({ width, height, content_type, size_bytes }) => `${width} × ${he
 
 export function compare(name) {
   compared = name
-  if (name) find("playground").open = false
   showSizes()
 }
 
@@ -53,7 +52,7 @@ async function remove(name) {
   await refresh(id)
   say(`The size “${name}” is deleted.`)
   // Its button is gone.
-  if (image?.id === id) find(find("made").hidden ? "playground" : "made").querySelector("summary").focus()
+  if (image?.id === id) (find("made").hidden ? find("view-details") : find("made").querySelector("summary")).focus()
 }
 
 function showSizes() {

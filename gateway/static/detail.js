@@ -5,6 +5,7 @@ import "./detail-focus.js"
 import "./detail-labels.js"
 import "./detail-sizes.js"
 import "./playground.js"
+import { addressOf, addressed as address } from "./address.js"
 import { IMAGES, askedAs, service } from "./api.js"
 import { dropPicture, isDamaged } from "./detail-picture.js"
 import { refreshButton, refreshed } from "./detail-refresh.js"
@@ -21,7 +22,7 @@ const STEPS = { ArrowLeft: -1, ArrowRight: 1 }
 
 const dialog = find("detail")
 
-const addressed = () => location.hash.slice(1)
+const addressed = () => address().id
 
 export async function openAddressed() {
   const id = addressed()
@@ -50,7 +51,7 @@ export async function openAddressed() {
 // Replaces the address, so that Back leads to the list.
 async function go(step) {
   const id = await neighbour(addressed(), step)
-  if (id && dialog.open) location.replace(`#${id}`)
+  if (id && dialog.open) location.replace(addressOf(id, address().steps))
 }
 
 // A button that is disabled would lose the focus.

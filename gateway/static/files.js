@@ -1,5 +1,6 @@
 // Takes the files and folders that somebody chooses, drops or pastes.
 
+import { addressOf } from "./address.js"
 import { add } from "./batch.js"
 import { find, make, say, sayError } from "./dom.js"
 
@@ -19,7 +20,10 @@ export function takeFiles() {
       target.value = ""
     }
   }
-  find("try-sample").onclick = async () => add([loose(await sample())])
+  find("try-sample").onclick = async () => {
+    const [{ image }] = await add([loose(await sample())])
+    if (image) location.hash = addressOf(image.id, "")
+  }
   addEventListener("paste", ({ clipboardData, defaultPrevented }) => defaultPrevented || add([...clipboardData.files].map(pasted)))
   addEventListener("dragover", (event) => {
     if (!event.dataTransfer.types.includes("Files") || event.defaultPrevented) return

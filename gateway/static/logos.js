@@ -11,8 +11,11 @@ const PLAIN_SHARE = 0.9
 // Drawing a larger picture would hold the page up.
 const MAX_PIXELS = 4_000_000
 
-/** @param {{ content_type: string }} image */
-export const isGraphic = ({ content_type }) => /png|gif|svg|icon|pdf/.test(content_type)
+/**
+ * A PNG or a GIF may be a photo, so only its pixels tell.
+ * @param {{ content_type: string }} image
+ */
+export const isGraphic = ({ content_type }) => /svg|icon|pdf/.test(content_type)
 
 /** @param {Size} image */
 export const isLong = ({ width, height }) => Math.max(width / height, height / width) > LONGEST_PHOTO

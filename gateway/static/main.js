@@ -11,6 +11,7 @@ import { rereadFolders } from "./folders.js"
 import { watchKeys } from "./keys.js"
 import { readList, tell as tellList } from "./list.js"
 import { watchDragging } from "./move.js"
+import { openUrl } from "./playground.js"
 import { watchProgress } from "./progress.js"
 import { watchColleagues } from "./recheck.js"
 import { narrowSelection, watchSelection } from "./selection.js"
@@ -59,6 +60,16 @@ function watchFrame() {
   onbeforeunload = () => hasUnsent() || isSending() || isWorking() || null
 }
 
+// The picture from the banner of `standalone --source`. The demo user "other" can't see a source's pictures.
+function offerExample() {
+  const url = settings.example_url
+  if (!url || !(viewer.isAdmin || viewer.name === DEMO_USERS[0])) return
+  const { pathname, search } = new URL(url)
+  const picture = make("img", { src: url, alt: "", loading: "lazy", onerror: () => picture.remove() })
+  const words = make("span", {}, make("b", {}, "Try your source's picture"), make("code", {}, pathname + search))
+  find("empty").append(make("button", { type: "button", id: "try-source", onclick: () => openUrl(url).catch(sayError) }, picture, words))
+}
+
 function onFilter() {
   narrowSelection()
   readList().then(() => scrollTo(0, 0), sayError)
@@ -96,6 +107,7 @@ async function reached(action) {
 const showConnection = (state) => (find("connection").textContent = CONNECTION[state])
 
 async function start() {
+  find("open-help").onclick = () => find("help").showModal()
   watchLogin()
   if (!(await reached(returned))) return
   await reached(token)
@@ -107,6 +119,7 @@ async function start() {
   if (!viewer.isReader) watchDragging()
   watchFolderMenu()
   watchFrame()
+  offerExample()
   watchFilter(onFilter)
   watchSelection()
   watchKeys()

@@ -1,7 +1,7 @@
 // The playground's controls: one card for each step of a processing.
 
 import { button, field, find, make } from "./dom.js"
-import { formOf, nameOf, stepsOf, worded } from "./playground-steps.js"
+import { formOf, labelOf, nameOf, stepsOf, worded } from "./playground-steps.js"
 import { MIDDLE, cropOf, within } from "./shapes.js"
 
 /**
@@ -48,16 +48,34 @@ function inputOf({ label, kind, minimum, maximum, hint = "" }, set) {
   const span = (maximum ?? Infinity) - (minimum ?? -Infinity)
   const slider = isNumber && span <= LONGEST_SLIDER && { type: "range", ...range, step: kind === "integer" ? 1 : span > 2 ? 0.1 : 0.01 }
   const picker = slider || (kind === "color" && { type: "color" })
-  // A colour keeps its opacity.
-  const pick = () => set(slider ? aid.value : aid.value.slice(1) + input.value.replace("#", "").slice(6))
+  const pick = () => set(slider ? aid.value : aid.value.slice(1))
   const aid = picker && make("input", { ...picker, "aria-label": `${label}: ${slider ? "slider" : "picker"}`, oninput: pick })
-  const element = make("div", { className: slider || kind === "lines" ? "whole" : kind }, field(label, input), aid)
+  const element = make("div", { className: slider ? "slider" : kind === "lines" ? "whole" : kind }, field(label, input), aid)
   return {
     element,
     show({ own }) {
       // Setting it would move the caret, and drop a number that is half typed.
       if (input.value !== own) input.value = own
       if (aid) aid.value = slider ? own || hint : `#${/[\da-f]{6}/i.exec(own || hint)?.[0] ?? "000000"}`
+    },
+  }
+}
+
+/**
+ * A length is in pixels, or with `p` in percent of the picture's width.
+ * @type {(spec: Field, set: Setter) => Control}
+ */
+function lengthOf({ label, hint = "" }, set) {
+  const oninput = () => set(input.value && input.value + unit.value)
+  const input = make("input", { type: "number", min: 0, step: "any", placeholder: hint.replace(/p$/, ""), "aria-label": label, oninput })
+  const units = [make("option", { value: "p" }, "%"), make("option", { value: "" }, "px")]
+  const unit = make("select", { "aria-label": `${label}: unit`, title: "Percent of the picture's width, or pixels", oninput }, ...units)
+  return {
+    element: make("div", { className: "length" }, field(label, input), unit),
+    show({ own }) {
+      const number = own.replace(/p$/i, "")
+      if (input.value !== number) input.value = number
+      if (own) unit.value = number === own ? "" : "p"
     },
   }
 }
@@ -97,7 +115,7 @@ function pointOf({ label }, set, image) {
 }
 
 /** @type {Partial<Record<Field["kind"], typeof pointOf>>} */
-const KINDS = { choice: menuOf, switch: switchOf, point: pointOf }
+const KINDS = { choice: menuOf, switch: switchOf, length: lengthOf, point: pointOf }
 
 /**
  * Fills the list with the cards of a processing.
@@ -145,10 +163,9 @@ export function showControls(list, processing, context, onChange) {
     const earlier = () => rearrange(steps.toSpliced(index - 1, 2, steps[index], steps[index - 1]), index - 1)
     /** @type {(sign: string, text: string, action: () => void) => HTMLElement} */
     const tool = (sign, text, action) => button(sign, action, { className: "plain", title: text, ariaLabel: text })
-    const tools = [index > 0 && tool("↑", `Run ${name} earlier`, earlier), tool("✕", `Remove ${name}`, () => rearrange(steps.toSpliced(index, 1), index))]
-    const heading = make("div", { className: "heading" }, make("h3", { title: known?.description ?? "" }, worded(name)), ...tools)
-    const hint = name === "watermark" && !context.marks.length && make("p", { className: "note whole" }, "Upload a logo, and give it the tag “watermark”.")
-    return make("div", { role: "group", ariaLabel: worded(name) }, heading, ...controls.map(({ element }) => element), hint)
+    const tools = [index > 0 && tool("↑", `Run ${labelOf(name)} earlier`, earlier), tool("✕", `Remove ${labelOf(name)}`, () => rearrange(steps.toSpliced(index, 1), index))]
+    const heading = make("div", { className: "heading" }, make("h3", { title: known?.description ?? "" }, labelOf(name)), ...tools)
+    return make("div", { role: "group", ariaLabel: labelOf(name) }, heading, ...controls.map(({ element }) => element))
   }
 
   list.replaceChildren(...steps.map(card))

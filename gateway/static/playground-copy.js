@@ -1,6 +1,8 @@
-// Gives the playground's picture as a link, a source's URL, an <img>, or a program.
+// Gives the playground's picture as a link, a private link, a source's URL, an <img>, or a program.
 
 import { service } from "./api.js"
+import { PRIVATE, privateLink } from "./detail-copy.js"
+import { make } from "./dom.js"
 import { nameOf, stepsOf } from "./playground-steps.js"
 import { settings, user } from "./session.js"
 import { snippets } from "./snippets.js"
@@ -10,24 +12,43 @@ import { snippets } from "./snippets.js"
  * @property {{ id: string, is_copy: boolean }} image
  * @property {string} processing as it was asked for
  * @property {string | null} sourceUrl
+ * @property {boolean} needsSignature whether `sourceUrl` does, in production
  * @property {string} type
  * @property {number} [width] unknown if browsers can't show the format
  * @property {number} [height]
  * @property {Promise<string>} [link]
  */
 
-export const BY_PATH = "?w=…"
-export const WAYS = ["Link", BY_PATH, "<img>", "Python", "JavaScript"]
+export const BY_PATH = "URL by path"
+export const WAYS = ["Link", BY_PATH, PRIVATE, "<img>", "Python", "JavaScript"]
 const SMALLER_WIDTHS = [400, 800, 1200]
 
-/** @type {(id: string, processing: string, signal?: AbortSignal) => Promise<{ processing: string, source_url: string | null }>} */
+/** @type {(id: string, processing: string, signal?: AbortSignal) => Promise<{ processing: string, source_url: string | null, needs_signature: boolean }>} */
 export const explained = (image, processing, signal) => service.read("api/v1/processing", { query: { processing, image }, signal })
 
 /**
  * Returns whether showing the preview in this way needs a new link.
  * @type {(preview: Preview, way: string) => boolean}
  */
-export const needsLink = ({ sourceUrl, link }, way) => !link && (way === "Link" || (way === "<img>" && !sourceUrl))
+export const needsLink = ({ sourceUrl, link }, way) => way === PRIVATE || (!link && (way === "Link" || (way === "<img>" && !sourceUrl)))
+
+/** @type {(preview: Preview) => string[]} */
+export const waysOf = ({ sourceUrl, width }) => WAYS.filter((way) => (way !== BY_PATH || sourceUrl) && (way !== "<img>" || width))
+
+/** @type {(preview: Preview, chosen: string) => string} */
+export const wayOf = (preview, chosen) => [chosen, BY_PATH].find((way) => waysOf(preview).includes(way)) ?? "Link"
+
+/** @type {(preview: Preview, way: string) => boolean} */
+export const isByPath = ({ sourceUrl }, way) => Boolean(sourceUrl) && (way === BY_PATH || way === "<img>")
+
+/**
+ * Returns the parts of a sentence about a URL that needs a signature.
+ * @param {string} url
+ */
+export function signatureNote(url) {
+  const why = /[?&]s=/.test(url) ? "This URL is signed. After a change, or for another server, it needs a new signature" : "In production, this URL needs a signature"
+  return [`${why}. To get one, run `, make("code", {}, "image-processor sign URL"), " with that server's settings."]
+}
 
 // With the id in place of the image, the client adds no focus that the preview didn't have.
 /** @param {Preview} preview */
@@ -82,6 +103,7 @@ console.log(await service.link(${literal(image.id)}, ${literal(processing)}))
 export async function written(preview, way, image) {
   if (way === "Python") return python(preview)
   if (way === "JavaScript") return javascript(preview)
+  if (way === PRIVATE) return privateLink(preview.image.id, preview.processing)
   const url = (way !== "Link" && preview.sourceUrl) || (await linkOf(preview))
   if (way !== "<img>") return url
   const { width, height, type } = preview

@@ -8,7 +8,7 @@ import { format } from "./words.js"
  * @typedef {object} Field
  * @property {string} name
  * @property {string} label
- * @property {"integer" | "number" | "choice" | "color" | "switch" | "line" | "lines" | "point"} kind
+ * @property {"integer" | "number" | "choice" | "color" | "length" | "switch" | "line" | "lines" | "point"} kind
  * @property {number | null} [minimum]
  * @property {number | null} [maximum]
  * @property {[value: string, text: string][]} [choices]
@@ -28,6 +28,35 @@ const PLACES = ["center", "top", "bottom", "left", "right", "top-left", "top-rig
 
 /** @param {string} name */
 export const worded = (name) => name.replace(/[-_]/g, " ").replace(/^./, (first) => first.toUpperCase())
+
+// What a designer calls a step, or as "step argument" one of its arguments. Others keep their names.
+/** @type {Record<string, string>} */
+const LABELS = {
+  trim: "Trim borders",
+  flip: "Flip vertically",
+  mirror: "Flip horizontally",
+  grayscale: "Black and white",
+  recolor: "Colour effect",
+  pad: "Canvas size",
+  corners: "Round corners",
+  frame: "First frame only",
+  gamut: "Wide colours",
+  "max-bytes": "File size limit",
+  effort: "Compression",
+  "brightness percent": "Amount, %",
+  "contrast percent": "Amount, %",
+  "saturation percent": "Amount, %",
+  "blur sigma": "Radius, px",
+  "pixelate side": "Block size, px",
+  "background color": "Colour",
+  "page number": "Page",
+  "frame number": "Frame",
+  "gamut space": "Colour space",
+  "max-bytes bytes": "Bytes at most",
+}
+
+/** @type {(step: string, argument?: string) => string} */
+export const labelOf = (step, argument) => Object.entries(LABELS).find(([key]) => key === (argument ? `${step} ${argument}` : step))?.[1] ?? worded(argument ?? step)
 
 /** @param {string} processing */
 export const stepsOf = (processing) => (processing.match(/(?:"[^"]*"|[^|])+/g) ?? []).map((step) => step.trim()).filter(Boolean)
@@ -92,8 +121,8 @@ const RESIZE = {
     whole("height", "Height", { minimum: 1, hint: "auto" }),
     choice("shape", "Shape", [], { choices: [["", "As it is"], ...(choice("", "", Object.keys(RATIOS)).choices ?? []), ["own", "Other"]] }),
     choice("fit", "Fit", [], { choices: [["", "Inside"], ["fill", "Crop"], ["stretch", "Stretch"]], when: isBox }),
-    choice("keep", "Keep", [], { choices: [["", "Center"], ["auto", "Automatic"], ["face", "Face"], ["faces", "All faces"], ...(choice("", "", PLACES.slice(1)).choices ?? [])], when: isCrop }),
-    { name: "zoom", label: "Room, in faces", kind: "number", minimum: 1, hint: "2", when: (values) => isCrop(values) && values.keep === "face" },
+    choice("keep", "Focus on", [], { choices: [["", "Center"], ["auto", "Automatic"], ["face", "Face"], ["faces", "All faces"], ...(choice("", "", PLACES.slice(1)).choices ?? [])], when: isCrop }),
+    { name: "zoom", label: "Zoom out", kind: "number", minimum: 1, hint: "2", when: (values) => isCrop(values) && values.keep === "face" },
     { name: "keep", label: "Click what must stay", kind: "point", when: isCrop },
     { name: "down", label: "Never enlarge", kind: "switch" },
   ],
@@ -118,30 +147,55 @@ const RESIZE = {
   },
 }
 
-/** @type {Field[]} */
-const TEXT_OPTIONS = [
-  { name: "size", label: "Size (p is %)", kind: "line", hint: "5p" },
-  choice("at", "Place", PLACES, { hint: "bottom-left" }),
-  choice("weight", "Weight", ["normal", "bold"], { hint: "normal" }),
-  { name: "color", label: "Colour", kind: "color", hint: "ffffff" },
-  { name: "background", label: "Box", kind: "color", hint: "none" },
-  choice("align", "Align", ["left", "center", "right"], { hint: "as placed" }),
-  { name: "pad", label: "From the edge", kind: "line", hint: "3p" },
-  { name: "width", label: "Wrap at", kind: "line", hint: "the edge" },
-  { name: "font", label: "Font", kind: "line", hint: "bundled" },
-]
+/** @type {(name: string, label: string, when?: Field["when"]) => Field} */
+const opacity = (name, label, when) => whole(name, label, { maximum: 100, hint: "100", when })
+/** @param {Values} values */
+const isBoxed = ({ boxed }) => boxed
+const TEXT_OPTIONS = ["size", "at", "weight", "color", "background", "align", "pad", "width", "font"]
+
+/**
+ * Splits `RRGGBBAA` into a colour and its opacity in percent.
+ * @type {(name: string, value?: string) => Values}
+ */
+function splitColor(name, value = "") {
+  const [, color = value, alpha] = /^#?([\da-f]{6})([\da-f]{2})$/i.exec(value) ?? []
+  return { [name]: color, [`${name}Opacity`]: alpha ? String(Math.round(Number.parseInt(alpha, 16) / 2.55)) : "" }
+}
+
+/** @type {(color: string, usual: string, percent: string) => string} */
+const joinColor = (color, usual, percent) => (percent ? (color || usual) + Math.round((Number(percent) * 255) / 100).toString(16).padStart(2, "0") : color)
 
 /** @type {Form} */
 const TEXT = {
-  fields: [{ name: "text", label: "Words", kind: "lines" }, ...TEXT_OPTIONS],
+  fields: [
+    { name: "text", label: "Words", kind: "lines" },
+    { name: "size", label: "Font size", kind: "length", hint: "5p" },
+    choice("weight", "Weight", ["normal", "bold"], { hint: "normal" }),
+    { name: "font", label: "Font", kind: "line", hint: "standard" },
+    choice("at", "Position", PLACES, { hint: "bottom-left" }),
+    { name: "pad", label: "Margin", kind: "length", hint: "3p" },
+    choice("align", "Alignment", ["left", "center", "right"], { hint: "automatic" }),
+    { name: "color", label: "Text colour", kind: "color", hint: "ffffff" },
+    opacity("colorOpacity", "Text opacity, %"),
+    { name: "boxed", label: "Background behind the text", kind: "switch" },
+    { name: "background", label: "Background colour", kind: "color", hint: "000000", when: isBoxed },
+    opacity("backgroundOpacity", "Background opacity, %", isBoxed),
+    { name: "width", label: "Line width", kind: "length", hint: "full" },
+  ],
   read(text) {
     const [first = "", ...options] = text.match(/(?:"[^"]*"|[^:])+/g) ?? []
     const pairs = options.map((option) => [option.replace(/=.*/s, "").trim(), unquoted(option.replace(/^[^=]*=/, "").trim())])
     const values = Object.fromEntries([...pairs, ["text", unquoted(first.trim())]])
-    const isKnown = pairs.every(([given]) => TEXT_OPTIONS.some(({ name }) => name === given))
-    return isKnown && !Object.values(values).includes(undefined) ? values : undefined
+    if (!pairs.every(([given = ""]) => TEXT_OPTIONS.includes(given)) || Object.values(values).includes(undefined)) return undefined
+    return { ...values, ...splitColor("color", values.color), ...splitColor("background", values.background), boxed: values.background ? "on" : "" }
   },
-  write: (values) => joined(quoted(values.text), ...TEXT_OPTIONS.map(({ name }) => values[name] && `${name}=${name === "font" ? quoted(values[name]) : values[name]}`)),
+  write(values) {
+    const color = joinColor(values.color, "ffffff", values.colorOpacity)
+    const background = values.boxed && joinColor(values.background || "000000", "", values.backgroundOpacity)
+    /** @type {Values} */
+    const options = { ...values, color, background, font: values.font && quoted(values.font) }
+    return joined(quoted(values.text), ...TEXT_OPTIONS.map((name) => options[name] && `${name}=${options[name]}`))
+  },
 }
 
 /** @type {(...effects: string[]) => Field["when"]} */
@@ -152,9 +206,9 @@ const RECOLOR_FIELDS = [
   choice("effect", "Effect", ["sepia", "invert", "hue", "gamma", "duotone"]),
   whole("degrees", "Degrees", { minimum: -360, maximum: 360, hint: "90", when: onlyFor("hue") }),
   { name: "gamma", label: "Gamma", kind: "number", minimum: 0.1, maximum: 10, hint: "2.2", when: onlyFor("gamma") },
-  { name: "dark", label: "Dark", kind: "color", hint: "400060", when: onlyFor("duotone") },
-  { name: "light", label: "Light", kind: "color", hint: "ffd0a0", when: onlyFor("duotone") },
-  whole("percent", "Percent", { maximum: 100, hint: "100", when: onlyFor("sepia", "duotone") }),
+  { name: "dark", label: "Shadows", kind: "color", hint: "400060", when: onlyFor("duotone") },
+  { name: "light", label: "Highlights", kind: "color", hint: "ffd0a0", when: onlyFor("duotone") },
+  whole("percent", "Amount, %", { maximum: 100, hint: "100", when: onlyFor("sepia", "duotone") }),
 ]
 /** @param {Values} values */
 const effectFields = (values) => RECOLOR_FIELDS.filter(({ when }) => !when || when(values))
@@ -186,7 +240,7 @@ const FORMS = {
     write: ({ width, height, x, y }) => `${width}x${height}+${x || 0}+${y || 0}`,
   },
   pad: {
-    fields: [whole("width", "Width"), whole("height", "Height"), choice("place", "Place", PLACES, { hint: "center" })],
+    fields: [whole("width", "Width"), whole("height", "Height"), choice("place", "Position", PLACES, { hint: "center" })],
     read: matching(/^(?<width>\d*)x(?<height>\d*)(:(?<place>[\w.-]+))?$/),
     write: ({ width, height, place }) => joined(`${width}x${height}`, place),
   },
@@ -214,21 +268,41 @@ function around(labels) {
   return { ...form, write: ({ a, b, c, d }) => (b || c || d ? joined(a || "0", b || a || "0", c || a || "0", d || b || a || "0") : a) }
 }
 
-/** @type {(marks: Mark[]) => Form} */
-const watermark = (marks) =>
-  inOrder([
+/** @type {(values: Values, factor: number) => Values} */
+function scaled(values, factor) {
+  /** @param {string} value */
+  const times = (value) => (Number(value) ? String(Number((Number(value) * factor).toFixed(6))) : value)
+  return { ...values, scale: times(values.scale), opacity: times(values.opacity) }
+}
+
+/**
+ * The step has fractions, and its controls have percentages.
+ * @type {(marks: Mark[]) => Form}
+ */
+function watermark(marks) {
+  const fields = [
     choice("mark", "Logo", [], { choices: marks.map(({ id, filename }) => [id, filename]) }),
-    choice("place", "Place", PLACES, { hint: "bottom-right" }),
-    { name: "scale", label: "Scale", kind: "number", minimum: 0.01, maximum: 1, hint: "0.2" },
-    { name: "opacity", label: "Opacity", kind: "number", minimum: 0, maximum: 1, hint: "1" },
-  ])
+    choice("place", "Position", PLACES, { hint: "bottom-right" }),
+    whole("scale", "Size, %", { minimum: 1, maximum: 100, hint: "20" }),
+    opacity("opacity", "Opacity, %"),
+  ]
+  const form = inOrder(fields.map((each) => (each.name === "scale" ? { ...each, hint: "0.2" } : each)))
+  return {
+    fields,
+    read(text) {
+      const values = form.read(text)
+      return values && scaled(values, 100)
+    },
+    write: (values) => form.write(scaled(values, 0.01)),
+  }
+}
 
 /** @type {Form} */
 const AS_TEXT = { fields: [{ name: "text", label: "Arguments", kind: "line" }], read: (text) => ({ text }), write: ({ text }) => text }
 
-/** @type {(argument: Argument) => Field} */
-const fieldOf = ({ name, kind, minimum, maximum, choices, default: usual }) => ({
-  ...choice(name, worded(name), (choices ?? []).map(String)),
+/** @type {(step: string, argument: Argument) => Field} */
+const fieldOf = (step, { name, kind, minimum, maximum, choices, default: usual }) => ({
+  ...choice(name, labelOf(step, name), (choices ?? []).map(String)),
   ...{ kind, minimum, maximum, hint: usual === null || usual === undefined ? undefined : String(usual) },
 })
 
@@ -242,7 +316,7 @@ const fieldOf = ({ name, kind, minimum, maximum, choices, default: usual }) => (
 export function formOf(step, known, marks) {
   const [name, text] = [nameOf(step), step.replace(/^[^:]*:?/, "")]
   const own = name === "watermark" ? watermark(marks) : known && FORMS[name]
-  const form = own ?? (known?.arguments ? inOrder(known.arguments.map(fieldOf)) : AS_TEXT)
+  const form = own ?? (known?.arguments ? inOrder(known.arguments.map((each) => fieldOf(name, each))) : AS_TEXT)
   const values = form.read(text)
   return values ? { form, values } : { form: AS_TEXT, values: { text } }
 }

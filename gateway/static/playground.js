@@ -1,17 +1,19 @@
-// The playground of the opened picture. The text of the processing is its only state: the controls write it, and the preview follows it.
+// The playground of the opened picture. Its field is its only state: the controls write it, and the preview and the address follow it.
 
-import { IMAGES, askedAs, service } from "./api.js"
-import { copyLater } from "./detail-copy.js"
+import { addressOf, addressed } from "./address.js"
+import { IMAGES, service } from "./api.js"
+import { PRIVATE, PRIVATE_NOTE, copyLater } from "./detail-copy.js"
 import { isDamaged, loaded } from "./detail-picture.js"
 import { compare } from "./detail-sizes.js"
-import { onShow, refresh } from "./detail-state.js"
-import { blobAddress, button, find, make, say, sayError } from "./dom.js"
+import { onShow } from "./detail-state.js"
+import { blobAddress, button, find, icon, make, say, sayError } from "./dom.js"
 import { showControls } from "./playground-controls.js"
-import { BY_PATH, WAYS, explained, needsLink, written } from "./playground-copy.js"
-import { nameOf, quoted, stepsOf } from "./playground-steps.js"
+import { BY_PATH, WAYS, explained, isByPath, needsLink, signatureNote, wayOf, waysOf, written } from "./playground-copy.js"
+import { suggestName, watchKeeping } from "./playground-keep.js"
+import { howToGetMark, markStep, recipesFor } from "./playground-recipes.js"
+import { labelOf, nameOf, stepsOf } from "./playground-steps.js"
+import { URL_ALONE, isSteps, translated } from "./playground-urls.js"
 import { user } from "./session.js"
-import { aroundFocus } from "./shapes.js"
-import { title } from "./snippets.js"
 import { bytes, format } from "./words.js"
 
 /**
@@ -20,25 +22,29 @@ import { bytes, format } from "./words.js"
  */
 
 const PAUSE_MILLISECONDS = 200
-const URL_ALONE = /^https?:\/\/\S+$/i
+const FACES = /:fill:faces?(:[\d.]+)?/gi
 const USUAL = "resize:800:down|format:webp"
 
-const panel = /** @type {HTMLDetailsElement} */ (find("playground"))
 const [text, snippet] = ["steps", "snippet"].map((id) => /** @type {HTMLTextAreaElement} */ (find(id)))
-const [adding, name] = ["add-step", "size-name"].map((id) => /** @type {HTMLInputElement} */ (find(id)))
-const [figure, facts, problem, recipes, cards, ways, copying, keeping, kept] = ["preview", "preview-facts", "preview-problem", "recipes", "cards", "ways", "copy-preview", "keep-size", "kept"].map(
-  (id) => /** @type {HTMLElement} */ (find(id)),
-)
+const adding = /** @type {HTMLSelectElement} */ (find("add-step"))
+/** @param {string} id */
+const part = (id) => /** @type {HTMLElement} */ (find(id))
+const [dialog, figure, facts, problem, recipes, cards] = ["detail", "preview", "preview-facts", "preview-problem", "recipes", "cards"].map(part)
+const [remarks, ways, advice, copying, kept] = ["remarks", "ways", "advice", "copy-preview", "kept"].map(part)
 const picture = /** @type {HTMLImageElement} */ (figure.querySelector("img"))
 
 /** @type {Opened} */
 let image
-/** @type {{ steps: import("./playground-steps.js").Step[], presets: Record<string, string>, presets_only: boolean }} */
+/** @type {import("./playground-recipes.js").Offer} */
 let offer = { steps: [], presets: {}, presets_only: false }
 /** @type {import("./playground-steps.js").Mark[]} */
 let marks = []
 // The id of the picture that the controls are for.
 let prepared = ""
+// The steps that the address had last. If it has others, somebody went there.
+let known = ""
+// A URL whose picture is being opened. The field keeps it.
+let opening = { id: "", url: "" }
 let asking = new AbortController()
 // What is shown, or about to be. Null if that failed.
 /** @type {Promise<Preview | null>} */
@@ -48,47 +54,46 @@ let chosenWay = ""
 /** @type {(path: string, options?: object) => Promise<any>} */
 const read = (path, options) => service.read(path, options)
 
-/** @returns {Record<string, string>} */
-function recipesFor() {
-  const presets = Object.entries(offer.presets).map(([each, steps]) => [`@${each}`, offer.presets_only ? `@${each}` : steps])
-  if (offer.presets_only) return Object.fromEntries(presets)
-  const words = quoted([...title(image)].slice(0, 80).join(""))
-  return {
-    ...(image.pages ? { "Document preview": "page:1|resize:400|format:webp" } : {}),
-    Avatar: "resize:256x256:fill:face|corners:128|format:webp",
-    "Responsive hero": "resize:1600x700:fill:auto|format:auto",
-    "Social card": aroundFocus(`resize:1200x630:fill|text:${words}:size=6p:weight=bold:background=00000080|format:jpeg`, image.focus),
-    "Product on white": "trim|resize:900x900|pad:1000x1000|background:ffffff|format:jpeg",
-    Screenshot: "resize:1600:down|quality:lossless|format:webp",
-    Watermark: `resize:1200:down|${markStep()}`,
-    ...Object.fromEntries(presets),
-  }
+// Opens or closes the playground, as the address says.
+function follow() {
+  const { id, steps } = addressed()
+  if (!dialog.hasAttribute("open") || (id && id !== image.id)) return
+  const isOffered = !user().isReader && !isDamaged(/** @type {any} */ (image))
+  const isOpen = isOffered && steps !== null
+  part("views").hidden = !isOffered
+  dialog.classList.toggle("playing", isOpen)
+  Object.assign(part("view-details"), { href: addressOf(image.id, null), ariaCurrent: isOpen ? null : "page" })
+  Object.assign(part("view-playground"), { href: addressOf(image.id, ""), ariaCurrent: isOpen ? "page" : null })
+  if (!isOpen) return clear()
+  if (prepared === id && steps === known) return
+  const wanted = steps || known
+  known = steps
+  compare(null)
+  prepare(wanted)
 }
 
-const markStep = () => `watermark:${marks[0]?.id ?? ""}`
-
-async function prepare() {
-  if (!panel.open || !image || prepared === image.id) return
+/** @param {string} steps */
+async function prepare(steps) {
   const { id, owner } = image
-  prepared = id
   clear()
+  prepared = id
   try {
-    const query = { tag: "watermark", limit: 100, ...(user().isAdmin && { owner }) }
+    const query = { tag: "watermark", limit: 100, ...((user().isAdmin || owner !== user().id) && { owner }) }
     const [offered, { items }] = await Promise.all([offer.steps.length ? offer : read("api/v1/processing"), read(IMAGES, { query })])
     if (prepared !== id) return
     ;[offer, marks] = [offered, items]
   } catch (error) {
     if (prepared !== id) return
-    prepared = ""
-    return fail(/** @type {Error} */ (error), prepare)
+    return fail(/** @type {Error} */ (error), button("Try again", () => prepare(steps)))
   }
-  const all = Object.entries(recipesFor())
-  panel.classList.toggle("presets-only", offer.presets_only)
-  recipes.replaceChildren(...all.map(([label, steps]) => button(label, () => use(steps), { title: steps })))
-  const options = offer.steps.map((step) => make("option", { value: step.name, title: step.description }, step.name))
+  const all = recipesFor(image, offer, marks)
+  dialog.classList.toggle("presets-only", offer.presets_only)
+  recipes.replaceChildren(...all.map(([label, each]) => button(label, () => use(each), { title: each })))
+  const options = offer.steps.map((step) => make("option", { value: step.name, title: step.description }, labelOf(step.name)))
   adding.replaceChildren(make("option", { value: "" }, "Choose a step …"), ...options)
   if (offer.presets_only && !all.length) return fail(new Error("This service makes only presets, and has none. Ask its operator for one."))
-  use(text.value || (offer.presets_only ? all[0][1] : USUAL))
+  use((opening.id === id && opening.url) || steps || (offer.presets_only ? all[0][1] : USUAL))
+  opening = { id: "", url: "" }
 }
 
 /** @param {string} processing */
@@ -98,12 +103,17 @@ function use(processing) {
 }
 
 function onTyped() {
-  if (URL_ALONE.test(text.value.trim())) return ask()
-  showControls(cards, text.value, { image, steps: offer.steps, marks }, (processing) => {
-    text.value = processing
+  if (isSteps(text.value.trim())) showCards(text.value)
+  ask()
+}
+
+/** @param {string} steps */
+function showCards(steps) {
+  cards.dataset.steps = steps
+  showControls(cards, steps, { image, steps: offer.steps, marks }, (processing) => {
+    text.value = cards.dataset.steps = processing
     ask()
   })
-  ask()
 }
 
 // A newer preview replaces one that still waits.
@@ -114,25 +124,57 @@ function ask() {
   figure.dataset.state = "waiting"
   kept.textContent = ""
   latest = previewed(text.value.trim(), signal).catch((error) => {
-    if (!signal.aborted) fail(error, error.status === 422 ? undefined : ask)
+    if (!signal.aborted) fail(error, remedy(error, ask))
     return null
   })
   showSnippet()
 }
 
-/** @type {(processing: string, signal: AbortSignal) => Promise<Preview | null>} */
-async function previewed(processing, signal) {
+/**
+ * Opens the playground with a URL's picture.
+ * @param {string} url
+ */
+export async function openUrl(url) {
+  const { id, processing } = await translated(url)
+  if (id === prepared) return use(url)
+  opening = { id, url }
+  location.hash = addressOf(id, processing)
+}
+
+/** @type {(typed: string, signal: AbortSignal) => Promise<Preview | null>} */
+async function previewed(typed, signal) {
   await new Promise((resolve) => setTimeout(resolve, PAUSE_MILLISECONDS))
   signal.throwIfAborted()
-  if (!processing) throw Object.assign(new Error("Choose a recipe, or add a step."), { status: 422 })
-  if (!marks.length && stepsOf(processing).includes(markStep())) {
-    throw Object.assign(new Error("Upload a logo, and give it the tag “watermark”."), { status: 422 })
+  remarks.replaceChildren()
+  const asSteps = { id: image.id, processing: typed, ignored: [], needsSignature: false }
+  const { id, processing, ignored, needsSignature } = isSteps(typed) ? asSteps : await translated(typed, image.id, signal)
+  signal.throwIfAborted()
+  // The user has just gone elsewhere.
+  if (addressed().id !== image.id || addressed().steps === null) return null
+  if (id !== image.id) {
+    opening = { id, url: typed }
+    location.hash = addressOf(id, processing)
+    return null
   }
-  if (URL_ALONE.test(processing)) return openUrl(processing, signal).then(() => null)
+  known = processing
+  history.replaceState(null, "", addressOf(id, processing))
+  if (!isSteps(typed)) showCards(processing)
+  if (ignored.length) remarks.append(make("p", {}, "Ignored parameters: ", make("code", {}, ignored.join(", ")), ". They change nothing in this picture."))
+  if (!processing) throw Object.assign(new Error("Choose a recipe, or add a step."), { status: 422 })
+  if (!marks.length && stepsOf(processing).includes(markStep(marks))) {
+    throw Object.assign(new Error(howToGetMark(image)), { status: 422 })
+  }
+  const preview = await rendered(processing, signal)
+  if (needsSignature && !preview.needsSignature) remarks.append(make("p", {}, ...signatureNote(typed)))
+  return preview
+}
+
+/** @type {(processing: string, signal: AbortSignal) => Promise<Preview>} */
+async function rendered(processing, signal) {
   const of = image
   const request = { query: { processing }, headers: { Accept: "image/avif,image/webp,*/*" }, signal }
   const blob = await (await service.request(`${IMAGES}/${of.id}/preview`, request)).blob()
-  const { source_url: sourceUrl } = await explained(of.id, processing, signal)
+  const { source_url: sourceUrl, needs_signature: needsSignature } = await explained(of.id, processing, signal)
   const src = blobAddress(blob)
   const shown = await loaded(src).catch(() => undefined)
   URL.revokeObjectURL(signal.aborted || !shown ? src : picture.src)
@@ -141,50 +183,71 @@ async function previewed(processing, signal) {
   else picture.removeAttribute("src")
   const [width, height] = [shown?.naturalWidth, shown?.naturalHeight]
   facts.textContent = [shown ? `${width} × ${height}` : "This format can't be shown here", format(blob.type), bytes(blob.size)].join(" · ")
-  name.placeholder = [format(blob.type).toLowerCase(), shown && `${width}x${height}`].filter(Boolean).join("-")
-  figure.dataset.state = "shown"
-  problem.replaceChildren()
-  return { image: of, processing, sourceUrl, type: blob.type, width, height }
+  suggestName(blob.type, width, height)
+  return { image: of, processing, sourceUrl, needsSignature, type: blob.type, width, height }
 }
 
-/** @type {(error: Error, again?: () => void) => void} */
-function fail({ message }, again) {
+/** @type {(error: Error & { status?: number }, again: () => void) => HTMLElement | undefined} */
+function remedy({ status, message }, again) {
+  if (status !== 422) return button("Try again", again)
+  if (!message.includes("models install") || offer.presets_only) return undefined
+  return button("Crop automatically instead", () => use(known.replace(FACES, ":fill:auto")))
+}
+
+/** @type {(error: Error, way?: HTMLElement) => void} */
+function fail({ message }, way) {
   figure.dataset.state = "failed"
-  facts.textContent = ""
-  problem.replaceChildren(make("p", {}, message), again ? button("Try again", again) : "")
+  copying.ariaDisabled = "true"
+  // The service writes commands between backticks.
+  const words = message.split("`").map((each, index) => (index % 2 ? make("code", {}, each) : each))
+  problem.replaceChildren(make("strong", {}, icon("warning"), "This can't be made"), make("p", {}, ...words), way ?? "")
 }
 
 function clear() {
+  prepared = ""
   asking.abort()
   latest = Promise.resolve(null)
   URL.revokeObjectURL(picture.src)
   picture.removeAttribute("src")
-  for (const each of [facts, problem, cards, kept]) each.replaceChildren()
+  figure.dataset.state = "waiting"
+  for (const each of [facts, problem, cards, remarks, advice, kept]) each.replaceChildren()
   snippet.value = ""
 }
-
-/** @type {(preview: Preview) => string[]} */
-const waysOf = ({ sourceUrl, width }) => WAYS.filter((way) => (way !== BY_PATH || sourceUrl) && (way !== "<img>" || width))
-/** @param {Preview} preview */
-const wayOf = (preview) => [chosenWay, BY_PATH, "Link"].find((way) => waysOf(preview).includes(way)) ?? "Link"
 
 async function showSnippet() {
   const [awaited, wanted] = [latest, chosenWay]
   const preview = await awaited
   const isCurrent = () => awaited === latest && wanted === chosenWay
   if (!isCurrent()) return
-  copying.ariaDisabled = String(!preview)
   Object.assign(snippet, { value: "", placeholder: "" })
+  advice.replaceChildren()
   if (!preview) return
-  const way = wayOf(preview)
+  const way = wayOf(preview, chosenWay)
   for (const each of ways.querySelectorAll("button")) Object.assign(each, { hidden: !waysOf(preview).includes(each.value), ariaPressed: each.value === way })
   // A link makes a source's copy the owner's work, which the service no longer deletes by itself.
   if (preview.image.is_copy && needsLink(preview, way)) {
     snippet.placeholder = "Copy makes the link. From then on, this copy of a source's picture is kept like an upload."
-    return
-  }
-  const result = await written(preview, way, image).then((value) => ({ value }), ({ message }) => ({ placeholder: message }))
-  if (isCurrent()) Object.assign(snippet, result)
+  } else if ((await write(preview).catch(() => null)) === null || !isCurrent()) return
+  if (way === PRIVATE) advice.append(PRIVATE_NOTE)
+  else if (preview.needsSignature && isByPath(preview, way)) advice.append(...signatureNote(preview.sourceUrl ?? ""))
+  figure.dataset.state = "shown"
+  copying.ariaDisabled = "false"
+  problem.replaceChildren()
+}
+
+/**
+ * Shows and returns the text to paste. The service may refuse a link to a picture that it has previewed.
+ * @param {Preview} preview
+ */
+async function write(preview) {
+  const [awaited, wanted] = [latest, chosenWay]
+  const isCurrent = () => awaited === latest && wanted === chosenWay
+  const value = await written(preview, wayOf(preview, chosenWay), image).catch((error) => {
+    if (isCurrent()) fail(error, remedy(error, showSnippet))
+    throw error
+  })
+  if (isCurrent()) snippet.value = value
+  return value
 }
 
 // Waits for a preview that is on its way, so that nobody gets a picture that they won't see.
@@ -196,29 +259,6 @@ async function shownPreview() {
   return preview
 }
 
-async function keep() {
-  const { image: of, processing, type } = await shownPreview()
-  const called = name.value.trim().toLowerCase() || name.placeholder
-  if (Object.hasOwn(image.renditions, called)) throw new Error(`This picture has a size named “${called}”. Choose another name, or delete that size first.`)
-  // A size has one format: the one that is shown.
-  const steps = stepsOf(processing).map((step) => step.replace(/^format\s*:\s*auto$/i, `format:${format(type).toLowerCase()}`))
-  await service.addRendition(of.id, called, steps.join("|"))
-  await refresh(of.id)
-  name.value = ""
-  Object.assign(find("made") ?? {}, { open: true })
-  return `Kept as “${called}”.`
-}
-
-/** @type {(url: string, signal?: AbortSignal) => Promise<void>} */
-async function openUrl(url, signal) {
-  const { image_id: id, processing } = await read("api/v1/processing", { query: { url }, signal })
-  text.value = (await askedAs(processing)) ?? processing ?? ""
-  prepared = ""
-  panel.open = !user().isReader
-  if (location.hash === `#${id}`) await prepare()
-  else location.hash = id
-}
-
 ways.append(...WAYS.map((value) => button(value, () => choose(value), { value, hidden: value === BY_PATH, "aria-pressed": false })))
 
 /** @param {string} way */
@@ -228,46 +268,31 @@ function choose(way) {
 }
 
 text.oninput = onTyped
-copying.onclick = () => copyLater(shownPreview().then((preview) => written(preview, wayOf(preview), image).finally(showSnippet)), "The text")
-keeping.onsubmit = async (event) => {
-  event.preventDefault()
-  Object.assign(kept, await keep().then((textContent) => ({ textContent, className: "" }), ({ message }) => ({ textContent: message, className: "bad" })))
-}
+copying.onclick = () => (figure.dataset.state === "failed" ? say("There is nothing to copy until the error is corrected.") : copyLater(shownPreview().then(write), "The text"))
+watchKeeping(shownPreview)
 Object.assign(find("adding") ?? {}, {
   onsubmit(/** @type {Event} */ event) {
     event.preventDefault()
-    const known = offer.steps.find((step) => step.name === adding.value)
-    if (!known) return say("Choose a step first.")
-    const steps = stepsOf(text.value)
+    const chosen = offer.steps.find((step) => step.name === adding.value)
+    if (!chosen) return say("Choose a step first.")
+    const steps = stepsOf(cards.dataset.steps ?? "")
     const at = nameOf(steps.at(-1) ?? "") === "format" ? steps.length - 1 : steps.length
-    use(steps.toSpliced(at, 0, known.name === "watermark" ? markStep() : (known.examples[0] ?? known.name)).join("|"))
+    use(steps.toSpliced(at, 0, chosen.name === "watermark" ? markStep(marks) : (chosen.examples[0] ?? chosen.name)).join("|"))
     adding.value = ""
     const first = cards.children[at].querySelector("input, select, textarea")
     if (first instanceof HTMLElement) first.focus()
+    // Typing replaces the example.
+    if (first instanceof HTMLTextAreaElement || first instanceof HTMLInputElement) first.select()
   },
 })
 
-panel.ontoggle = () => {
-  if (panel.open) {
-    // A pasted URL opens the panel before its picture has come.
-    if (location.hash !== `#${image?.id}` || !figure.closest("dialog")?.open) return
-    compare(null)
-    prepare()
-  } else {
-    prepared = ""
-    clear()
-  }
-}
-find("detail")?.addEventListener("close", ({ target }) => {
-  if (!(/** @type {HTMLDialogElement} */ (target).open)) panel.open = false
+addEventListener("hashchange", follow)
+dialog.addEventListener("close", () => {
+  if (!dialog.hasAttribute("open")) clear()
 })
-
-onShow((/** @type {Opened} */ opened, /** @type {boolean} */ isNew) => {
+onShow((/** @type {Opened} */ opened) => {
   image = opened
-  if (isNew) prepared = ""
-  panel.hidden = isDamaged(/** @type {any} */ (opened))
-  if (panel.hidden) panel.open = false
-  prepare()
+  follow()
 })
 
 // A URL that is pasted into the search, into the steps, or outside of any field opens its picture.

@@ -197,7 +197,8 @@ def test_with_presets_only_and_pictures_that_are_not_ones_own(page, strict):
     expect(detail.locator("#preview-facts")).to_contain_text("300 × 150 · WebP")
     expect(detail.get_by_label("Another step")).to_be_hidden()
     assert Image.open(io.BytesIO(strict.http.get(copied(page, "Copy")).content)).size == (300, 150)
-    detail.get_by_text("Playground").click()
+    detail.get_by_role("link", name="Details").click()
+    assert Image.open(io.BytesIO(strict.http.get(copied(page, "Private link")).content)).size == (300, 150)
     page.set_input_files("#replacement", file("new.jpg"))
     expect(detail.locator("#replacing")).to_contain_text("Replaced.")
     assert listed(strict, "strict")[0]["processing"] == image["processing"]

@@ -126,15 +126,19 @@ def test_a_tile_shows_a_logo_whole_and_is_filled_by_a_photo(page, stack):
         "tall.jpg": ("resize:200", logo(200, 600, "JPEG")),
         "plain.jpg": ("none", logo(600, 400, "JPEG")),
         "clear.webp": ("none", logo(600, 400, "WEBP", (0, 0, 0, 0))),
+        "clear.png": ("resize:200x200:fill", logo(600, 400, "PNG", (0, 0, 0, 0))),
         "drawn.svg": ("none", SVG),
     }
-    for name, (processing, content) in (logos | {"photo.jpg": ("none", photo_jpeg(600, 400))}).items():
+    Image.open(io.BytesIO(photo_jpeg(600, 400))).save(png := io.BytesIO(), "PNG")
+    photos = {"photo.jpg": ("none", photo_jpeg(600, 400)), "photo.png": ("none", png.getvalue())}
+    for name, (processing, content) in (logos | photos).items():
         stored(stack, name, processing, content, key=f"logos/{name}")
     page.goto(f"{stack.url}/?folder=logos")
-    expect(page.locator(".thumb .loaded")).to_have_count(6)
+    expect(page.locator(".thumb .loaded")).to_have_count(8)
 
     assert [name for name in logos if not shows_both_ends(row(page, name).locator(".thumb"))] == []
-    expect(row(page, "photo.jpg").locator("img")).to_have_css("object-fit", "cover")
+    for name in photos:
+        expect(row(page, name).locator("img")).to_have_css("object-fit", "cover")
     assert (
         len({(round(box["width"]), round(box["height"])) for each in page.locator(".thumb").all() if (box := each.bounding_box())})
         == 1

@@ -23,8 +23,13 @@ def test_a_first_visit(page: Page, stack: Stack) -> None:
 
     page.get_by_role("button", name="Try a sample").click()
 
+    expect(page.locator("#preview-facts")).to_contain_text("800 × 533")
+    page.keyboard.press("Escape")
     expect_done(page, "sample.jpg")
     expect(page.get_by_role("button", name="Try a sample")).to_be_hidden()
+    page.get_by_role("button", name="Help").click()
+    description = page.get_by_role("link", name="API's description").evaluate("(link) => link.href")
+    assert "swagger" in stack.http.get(description).text
 
 
 def test_many_pictures_are_dropped_at_once(opened: Page) -> None:

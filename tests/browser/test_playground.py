@@ -4,23 +4,26 @@ import base64
 import io
 import json
 import re
+import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 from PIL import Image
 from playwright.sync_api import expect
 
 from tests.browser.accessibility import assert_accessible
-from tests.browser.actions import CLIENT
+from tests.browser.actions import CLIENT, ROOT
 from tests.browser.detail_view import MARKUP, SMALL, colour_in_a_shop, copied, halves, listed, opened, read, stored
 from tests.browser.services import embedded
 from tests.support.node import run_in
 from tests.support.polling import wait_until
+from tests.support.stack import Stack
 
 
 def playground(page, stack, image):
     opened(page, stack, image).get_by_text("Playground").click()
     expect(page.locator("#preview")).to_have_attribute("data-state", "shown")
-    return page.locator("#playground")
+    return page.locator("#playground, #using")
 
 
 def paste(page, text):
@@ -53,22 +56,24 @@ def test_controls_and_text_follow_each_other_and_a_size_is_kept_and_deleted(page
     expect(page.locator("#preview-problem")).to_contain_text("blur")
     expect(panel.get_by_role("button", name="Copy")).to_be_disabled()
     panel.get_by_role("group", name="Blur").get_by_role("spinbutton").fill("2")
-    panel.get_by_label("Run blur earlier").click()
+    panel.get_by_label("Run Blur earlier").click()
     expect(steps).to_have_value("blur:2|resize:90")
     panel.get_by_label("Keep it as").fill("Soft")
     panel.get_by_role("button", name="Keep").click()
-    expect(page.get_by_role("listitem").filter(has_text="soft")).to_contain_text("90 × 30")
+    expect(page.locator("#kept")).to_contain_text("Kept as “soft”")
     steps.fill("resize:60")
     panel.get_by_label("Keep it as").fill("soft")
     panel.get_by_role("button", name="Keep").click()
-    expect(panel).to_contain_text("has a size named “soft”")
+    expect(page.locator("#kept")).to_contain_text("has a size named “soft”")
+    page.get_by_role("link", name="Details").click()
+    expect(page.get_by_role("listitem").filter(has_text="soft")).to_contain_text("90 × 30")
     page.get_by_label("Delete the size soft").click()
     expect(page.locator("#made-count")).to_have_text("1")
 
     page.keyboard.press("Escape")
     paste(page, by_path)
     expect(facts).to_contain_text("120 × 120")
-    expect(panel.get_by_label("Keep", exact=True)).to_have_value("0.8x0.5")
+    expect(panel.get_by_label("Focus on")).to_have_value("0.8x0.5")
 
 
 def test_every_recipe_and_step_gives_a_picture_and_the_programs_run(page, stack, tmp_path, capsys):
@@ -81,17 +86,26 @@ def test_every_recipe_and_step_gives_a_picture_and_the_programs_run(page, stack,
         expect(preview).to_contain_text(size)
     panel.get_by_role("button", name="Watermark").click()
     expect(preview).to_contain_text("400 × 200")
+    panel.get_by_role("spinbutton", name="Opacity, %").fill("35")
+    expect(steps).to_have_value(re.compile(r":bottom-right:0\.2:0\.35$"))
 
     # A step that only has a field for its arguments' text has no controls.
     for step in stack.http.get("/api/v1/processing", headers=stack.as_user()).json()["steps"]:
         steps.fill("|".join(step["examples"]))
-        assert panel.get_by_role("group", name=step["name"].replace("-", " ")).first.get_by_label("Arguments").count() == 0, step
+        expect(panel.locator("#cards > div")).to_have_count(len(step["examples"]))
+        assert panel.get_by_label("Arguments").count() == 0, step
 
     words = MARKUP + ' \\ ä|"'
     steps.fill("format:png")
     panel.get_by_label("Another step").select_option("text")
     panel.get_by_role("button", name="Add").click()
-    panel.get_by_label("Words").fill(words)
+    page.keyboard.insert_text(words)
+    expect(panel.get_by_label("Words")).to_have_value(words)
+    panel.get_by_label("Font size", exact=True).fill("30")
+    panel.get_by_label("Font size: unit").select_option("px")
+    panel.get_by_label("Background colour: picker").fill("#ff0000")
+    panel.get_by_role("spinbutton", name="Text opacity").fill("20")
+    expect(steps).to_have_value(re.compile(r":size=30:color=ffffff33:background=ff000080\|format:png$"))
     link = copied(page, "Copy")
     assert base64.urlsafe_b64decode(re.search(r"text:~([\w-]+)", link)[1] + "==").decode() == words
     assert Image.open(io.BytesIO(stack.http.get(link).content)).size == (400, 200)
@@ -113,7 +127,7 @@ def test_every_recipe_and_step_gives_a_picture_and_the_programs_run(page, stack,
 
 def test_lossless_gamut_and_each_recolor_have_controls(page, stack):
     panel = playground(page, stack, stored(stack, "colours.png", "none", halves("red", "blue")))
-    steps, recolor = panel.get_by_label("Steps"), panel.get_by_role("group", name="Recolor")
+    steps, recolor = panel.get_by_label("Steps"), panel.get_by_role("group", name="Colour effect")
     lossless, quality = panel.get_by_label("Lossless"), panel.get_by_role("spinbutton", name="Quality")
 
     panel.get_by_role("button", name="Screenshot").click()
@@ -126,23 +140,23 @@ def test_lossless_gamut_and_each_recolor_have_controls(page, stack):
     expect(steps).to_have_value("quality:60")
 
     for effect, label, value, first, changed in (
-        ("sepia", "Percent", "80", "sepia", "sepia:80"),
+        ("sepia", "Amount, %", "80", "sepia", "sepia:80"),
         ("hue", "Degrees", "-45", "hue:90", "hue:-45"),
         ("gamma", "Gamma", "0.5", "gamma:2.2", "gamma:0.5"),
-        ("duotone", "Light", "00ff00", "duotone:400060:ffd0a0", "duotone:400060:00ff00"),
+        ("duotone", "Highlights", "00ff00", "duotone:400060:ffd0a0", "duotone:400060:00ff00"),
     ):
         steps.fill("recolor:invert")
         expect(recolor.locator("input:visible")).to_have_count(0)
-        recolor.get_by_label("Effect").select_option(effect)
+        recolor.get_by_label("Effect", exact=True).select_option(effect)
         expect(steps).to_have_value(f"recolor:{first}")
         recolor.get_by_label(label, exact=True).fill(value)
         expect(steps).to_have_value(f"recolor:{changed}")
         steps.fill(f"recolor: {changed.replace(effect, effect.upper())}")
-        expect(recolor.get_by_label("Effect")).to_have_value(effect)
+        expect(recolor.get_by_label("Effect", exact=True)).to_have_value(effect)
         expect(recolor.get_by_label(label, exact=True)).to_have_value(value)
     assert_accessible(page)
 
-    recolor.get_by_label("Effect").select_option("invert")
+    recolor.get_by_label("Effect", exact=True).select_option("invert")
     steps.fill(f"resize:500|{steps.input_value()}|quality:lossless|format:webp")
     panel.get_by_label("Another step").select_option("gamut")
     panel.get_by_role("button", name="Add").click()
@@ -152,6 +166,71 @@ def test_lossless_gamut_and_each_recolor_have_controls(page, stack):
     assert Image.open(io.BytesIO(made)).convert("RGB").getpixel((0, 0)) == (0, 255, 255)
     panel.get_by_role("button", name="<img>").click()
     assert " 400w" in copied(page, "Copy")
+
+
+def test_the_address_keeps_the_steps_of_a_query_and_a_private_link_expires(page, stack):
+    page.set_viewport_size({"width": 320, "height": 640})
+    image = stored(stack, "kept.jpg", "none")
+    panel = playground(page, stack, image)
+    steps, facts = panel.get_by_label("Steps"), page.locator("#preview-facts")
+
+    steps.fill("w=100&h=80&fit=crop&format=webp")
+    expect(facts).to_contain_text("100 × 80 · JPEG")
+    expect(page.locator("#remarks")).to_contain_text("Ignored parameters: format.")
+    expect(panel.get_by_label("Height")).to_have_value("80")
+    typed = 'resize:90|text:"50 % + #1 & ä"'
+    steps.fill(typed)
+    expect(facts).to_contain_text("90 × 45")
+    page.reload()
+    expect(steps).to_have_value(typed)
+    expect(facts).to_contain_text("90 × 45")
+    assert page.locator("#detail").evaluate("(dialog) => dialog.scrollWidth <= dialog.clientWidth")
+    assert_accessible(page)
+
+    panel.get_by_role("button", name="Private link").click()
+    links = {copied(page, "Copy"): (90, 45)}
+    page.go_back()
+    page.get_by_label("What to copy").select_option("1:1")
+    links[copied(page, "Private link")] = (200, 200)
+    for link, size in links.items():
+        response = stack.http.get(link)
+        assert (Image.open(io.BytesIO(response.content)).size, "private" in response.headers["Cache-Control"]) == (size, True)
+        assert 3000 < int(re.search(r"expires:(\d+):private$", link)[1]) - time.time() < 3700
+
+
+class WithSamples(Stack):
+    def command(self):
+        return ["standalone", "--source", f"photos={ROOT / 'samples'}"]
+
+
+def test_a_newcomer_tries_the_sources_picture_and_gets_an_avatar_without_the_face_models(page, tmp_path):
+    with closing(WithSamples(tmp_path, {"MODELS_DIR": str(tmp_path / "none")}, None)) as stack:
+        stack.start()
+        page.emulate_media(color_scheme="dark")
+        page.goto(stack.url)
+        expect(page.get_by_role("button", name="Try your source's picture")).to_be_visible()
+        assert_accessible(page)
+        page.get_by_role("button", name="Try your source's picture").click()
+        steps, facts, advice = page.locator("#steps"), page.locator("#preview-facts"), page.locator("#advice")
+        expect(facts).to_contain_text("400 × 267")
+
+        url = f"{stack.url}/s/photos/sample.jpg?w=400&h=300&fit=crop&auto=format"
+        steps.fill(url)
+        assert copied(page, "Copy") == url
+        expect(advice).to_be_empty()
+        steps.fill(f"{url}&blur=20")
+        expect(advice).to_contain_text("In production, this URL needs a signature. To get one, run image-processor sign URL")
+
+        page.keyboard.press("Escape")
+        playground(page, stack, stored(stack, "me.jpg", "none")).get_by_role("button", name="Avatar").click()
+        expect(page.locator("#preview-problem")).to_contain_text("models install")
+        expect(page.get_by_alt_text("Preview")).to_be_hidden()
+        expect(page.locator("#copy-preview")).to_be_disabled()
+        assert_accessible(page)
+        page.get_by_role("button", name="Crop automatically instead").click()
+        avatar = Image.open(io.BytesIO(stack.http.get(copied(page, "Copy")).content))
+        assert (avatar.size, avatar.getpixel((0, 0))[3], avatar.getpixel((128, 128))[3]) == ((256, 256), 0, 255)
+        page.goto("about:blank")
 
 
 def test_a_newer_preview_replaces_a_waiting_one_and_a_copy_gets_no_link_by_itself(page, tmp_path):
@@ -173,7 +252,7 @@ def test_a_newer_preview_replaces_a_waiting_one_and_a_copy_gets_no_link_by_itsel
             panel.get_by_label("Width").fill("60")
 
         expect(page.locator("#preview-facts")).to_contain_text("60 × 30")
-        panel.get_by_role("button", name="Link").click()
+        panel.get_by_role("button", name="Link", exact=True).click()
         expect(panel.get_by_label("What is copied")).to_have_attribute("placeholder", re.compile("Copy makes the link"))
         assert set(asked) == {"GET"}
         assert copied(page, "Copy").endswith("/resize:60:down/format:webp")

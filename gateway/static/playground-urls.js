@@ -1,0 +1,19 @@
+// Turns a URL or a query in the playground's field into steps.
+
+import { askedAs, service } from "./api.js"
+
+export const URL_ALONE = /^(https?:\/\/|\/[is]\/)\S+$/i
+const QUERY = /^\??[\w-]+=/
+
+/** @param {string} typed */
+export const isSteps = (typed) => !URL_ALONE.test(typed) && !QUERY.test(typed)
+
+/**
+ * Returns the image and the steps of a URL, or those of a query for this image.
+ * @type {(typed: string, image?: string, signal?: AbortSignal) => Promise<{ id: string, processing: string, ignored: string[], needsSignature: boolean }>}
+ */
+export async function translated(typed, image, signal) {
+  const query = QUERY.test(typed) ? { url: typed.replace(/^\??/, "?"), image } : { url: typed }
+  const { image_id: id, processing, ignored, needs_signature: needsSignature } = await service.read("api/v1/processing", { query, signal })
+  return { id, processing: (await askedAs(processing)) ?? processing, ignored, needsSignature }
+}
