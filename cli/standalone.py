@@ -19,10 +19,12 @@ from cli.embedded.settings import embedded_settings, on_free_port, only_user_of,
 from cli.embedded.source_options import how_to_see
 from cli.gateway import SWITCH_SECONDS
 from cli.messages import RequestFailed
+from cli.push.command import with_default
 from cli.push.report import PushReport
 from cli.push.send_files import PushOptions, push
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME
+from common.domain.steps import Grayscale
 from common.errors import WrongConfiguration
 from common.runtime.http_server import listen
 from common.wiring import migrate, open_dev_issuer
@@ -47,6 +49,7 @@ async def run_standalone(
             options = PushOptions(pictures, out, {DEFAULT_NAME: processing or ""}, again=True)
             async with connect(settings, address, login) as client:
                 try:
+                    options = await with_default(client, options) if settings.default_renditions else options
                     are_sent = await push(client, options, report, stop)
                 except RequestFailed as error:
                     if once:
@@ -54,7 +57,7 @@ async def run_standalone(
                     # If the quota is used up, the service is needed to delete images.
                     typer.echo(str(error), err=True)
         if not once:
-            _say_how_to_use(settings)
+            typer.echo(start_message(settings))
             await stop.wait()
             typer.echo("Finishing the pictures that are being made …", err=True)
     if once and (report.failed or not are_sent):
@@ -99,19 +102,25 @@ def _prepare(settings: Settings) -> "DevIssuer":
     return open_dev_issuer(settings)
 
 
-def _say_how_to_use(settings: Settings) -> None:
+def start_message(settings: Settings) -> str:
     url = address_of(settings)
-    typer.echo(f"""
+    return f"""
 The service is running. Open {url} in a browser, and drop pictures on the page.
-
-Or use it from a terminal ({url}/docs describes the API):
+{how_to_see(settings)}
+To upload from a terminal ({url}/docs describes the API):
 
   TOKEN=$(curl -s -d grant_type=password -d client_id={settings.keycloak_client_id} -d username=user -d password=password \\
     {settings.issuer}/protocol/openid-connect/token | grep -o '"access_token":"[^"]*' | cut -d'"' -f4)
-  ID=$(curl -s -H "Authorization: Bearer $TOKEN" -F image=@samples/sample.jpg {url}/api/v1/upload \\
-    | tee /dev/stderr | grep -o '"id":"[^"]*' | cut -d'"' -f4)
-  LINK=$(curl -s -H "Authorization: Bearer $TOKEN" -H "Prefer: wait=30" {url}/api/v1/images/$ID \\
-    | grep -o '"url":"[^"]*' | head -n 1 | cut -d'"' -f4)
-  curl -sSf "$LINK" -o result.jpg && echo "Everybody can see the picture at $LINK"
-{how_to_see(settings)}
-The service keeps its data in the folder {settings.data_dir}. Ctrl-C stops it.""")
+  curl -s -H "Authorization: Bearer $TOKEN" -H "Prefer: wait=30" -F image=@samples/sample.jpg {url}/api/v1/images
+
+{_about_the_result(settings)}
+
+The service keeps its data in the folder {settings.data_dir}. Ctrl-C stops it."""
+
+
+def _about_the_result(settings: Settings) -> str:
+    link, option = "`result.url` in the response is a link that anybody can open.", "-F processing=resize:800"
+    if (default := settings.default_renditions.get(DEFAULT_NAME)) is None:
+        return f"That only stores the file. Add {option}, and {link}"
+    is_gray = any(isinstance(step, Grayscale) for step in default.steps)
+    return f"{link}\nThe default result is gray. For colour, add {option}." if is_gray else link

@@ -1,4 +1,4 @@
-"""`--source`: reads sources from the command line, records them for `doctor`, and shows their URLs in the start message."""
+"""`--source`: reads sources from the command line, records them for `doctor`, and finds a URL for the start message."""
 
 import json
 import os
@@ -37,6 +37,13 @@ def with_sources(settings: Settings, options: Sequence[str]) -> Settings:
         raise WrongConfiguration(OPTION, error.detail.removeprefix("SOURCES: ")) from None
 
 
+def with_samples(settings: Settings, folder: Path) -> Settings:
+    """Adds the quickstart's source `photos`. Nobody asked for it, so it gives way to settings that conflict with it."""
+    with suppress(WrongConfiguration):
+        return with_sources(settings, [f"photos={folder}"])
+    return settings
+
+
 def named_sources(known: Mapping[str, SourceFields], options: Sequence[str], *, is_public: bool) -> dict[str, SourceFields]:
     """Returns the known sources, and one for each option. Raises WrongConfiguration."""
     sources = dict(known)
@@ -68,21 +75,22 @@ def _named(option: str, is_public: bool) -> tuple[str, SourceFields]:
 
 def example_url(settings: Settings) -> str | None:
     """Returns the URL of a picture in one of the public folders of `standalone`, or None."""
-    for name, source in settings.sources.items() if settings.mode == "embedded" else ():
+    # The demo user can open a trial source's picture in the playground.
+    trials_first = sorted(settings.sources.items(), key=lambda named: not isinstance(named[1], TrialSource))
+    for name, source in trials_first if settings.mode == "embedded" else ():
         if source.public and source.folder and (path := _example(source.folder, own_folders(source, settings, settings.data_dir))):
             return f"{settings.base_url}{PREFIX}{name}/{path}?w=400"
     return None
 
 
 def how_to_see(settings: Settings) -> str:
-    """Returns a paragraph with a URL for each public source, or an empty text."""
-    lines = []
-    for name, source in settings.sources.items():
-        if source.public:
-            path = _example(source.folder, own_folders(source, settings, settings.embedded_dir)) if source.folder else None
-            note = "" if path else f"   (PATH: a picture in {source.address})" if source.address else "   (PATH: a key's end)"
-            lines.append(f"  {settings.base_url}{PREFIX}{name}/{path or 'PATH'}?w=400{note}\n")
-    return f"\nSee a source's pictures by their path, in any size:\n\n{''.join(lines)}" if lines else ""
+    """Returns a line with one URL of a public source, and a line that names the others. Without any, the text is empty."""
+    roots = [f"{settings.base_url}{PREFIX}{name}/" for name, source in settings.sources.items() if source.public]
+    if not roots:
+        return ""
+    url = example_url(settings) or f"{roots[0]}PATH?w=400"
+    others = ", ".join(f"{root}PATH" for root in roots if not url.startswith(root))
+    return f"Or see a picture by its path, in any size: {url}\n" + (f"The other sources are at {others}\n" if others else "")
 
 
 def _example(root: Path, hidden: Sequence[Path]) -> str | None:

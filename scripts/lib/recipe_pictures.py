@@ -65,9 +65,10 @@ def fill_folder(photos: Path, wheel: Path) -> None:
     with Image.open(photos / "coffee.png") as coffee, Image.open(photos / "chelsea.png") as cat:
         cut_out_cup(coffee).save(photos / "cup.png")
         draw_document(cat).save(photos / "manual.pdf", quality=95)
-    shutil.copy(DOCS / "images/prometheus-backlog.png", photos / "screenshot.png")
+    shutil.copy("samples/screenshot.png", photos)
     draw_logo().save(photos / "logo.png", optimize=True)
-    shutil.copy(photos / "logo.png", DOCS / "images/recipes")
+    for folder in ("samples", DOCS / "images/recipes"):
+        shutil.copy(photos / "logo.png", folder)
 
 
 @contextmanager
@@ -77,6 +78,7 @@ def standalone(folder: Path) -> Iterator[httpx.Client]:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
     command = [str(Path(sys.executable).with_name("image-processor")), "standalone", "--port", str(port)]
+    command += ["--source", "photos=./samples"]
     with (
         subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as service,  # noqa: S603 - our own program
         httpx.Client(base_url=f"http://localhost:{port}", headers={"Accept": "image/webp"}, timeout=60, trust_env=False) as client,
@@ -108,7 +110,7 @@ def pictures_of(page: str) -> Iterator[tuple[str, str]]:
 def main(folder: Path) -> None:
     for name in ("home", "recipes"):
         (DOCS / "images" / name).mkdir(exist_ok=True)
-    photos = folder / "photos"
+    photos = folder / "samples"
     fill_folder(photos, next(folder.glob("*.whl")))
     shutil.copy("samples/sample.jpg", photos)
     with standalone(folder) as client:

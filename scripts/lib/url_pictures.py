@@ -22,7 +22,6 @@ from PIL import Image, ImageChops, ImageStat
 PAGES = [Path("docs/reference", name) for name in ("parameters.md", "imgproxy.md", "thumbor.md")]
 FOLDER = Path("docs/images/urls")
 EXAMPLE = re.compile(r"!\[[^]]*\]\(\.\./images/urls/([^)]+)\) \| `([^`]+)`")
-SOURCES = re.compile(r"SOURCES='([^']+)'")
 SIGNING_KEY = b"development key!"
 START_SECONDS = 120
 # The dialects' default qualities differ. So pictures are compared in blocks, which may differ by so many levels on average.
@@ -34,9 +33,10 @@ def standalone() -> Iterator[httpx.Client]:
     """Runs the service with the source that the first page tells its readers to set up, and yields a client for it."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
-    settings = {"SOURCES": SOURCES.findall(PAGES[0].read_text())[0], "LINK_KEYS": SIGNING_KEY.hex()}
+    settings = {"LINK_KEYS": SIGNING_KEY.hex()}
     with TemporaryDirectory() as data, httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=60, trust_env=False) as client:
         command = [str(Path(sys.executable).with_name("image-processor")), "standalone", "--port", str(port), "--data", data]
+        command += ["--source", "photos=./samples"]
         with subprocess.Popen(command, env=os.environ | settings, stdout=subprocess.DEVNULL) as service:  # noqa: S603  # our own program
             try:
                 wait_for_start(service, client)

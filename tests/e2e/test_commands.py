@@ -1,8 +1,10 @@
 """The commands as a person types them: what they print, what they leave, how they end."""
 
+import json
 import os
 import subprocess
 import sys
+from io import BytesIO
 from pathlib import Path
 
 import httpx
@@ -208,14 +210,15 @@ def test_it_serves_although_its_picture_has_no_room_and_the_lines_that_it_prints
 
         # when a person pastes its lines
         commands = "\n".join(line for line in said.splitlines() if line.startswith("  "))
-        pasted = run("bash", "-euo", "pipefail", "-c", commands.replace("result.jpg", str(tmp_path / "result.jpg")), cwd=ROOT)
+        pasted = run("bash", "-euo", "pipefail", "-c", commands, cwd=ROOT)
+        assert pasted.returncode == 0, pasted.stderr
+        picture = httpx.get(json.loads(pasted.stdout)["result"]["url"], trust_env=False)
     finally:
         service.kill()
 
     # then
-    assert pasted.returncode == 0, pasted.stderr
-    assert f"Everybody can see the picture at http://localhost:{port}/i/" in pasted.stdout
-    with Image.open(tmp_path / "result.jpg") as result:
+    assert len(commands.splitlines()) == 3
+    with Image.open(BytesIO(picture.content)) as result:
         assert (result.mode, result.width) == ("L", 800)
 
 

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from cli.embedded.settings import embedded_settings
-from cli.embedded.source_options import how_to_see, with_sources
+from cli.embedded.source_options import how_to_see, with_samples, with_sources
+from cli.standalone import start_message
 from common.errors import WrongConfiguration
 from tests.support.settings import (
     ROOT,
@@ -63,6 +64,25 @@ def test_the_start_message_has_the_url_of_a_picture_that_the_source_shows():
 
     message = how_to_see(given("all=.", "empty"))
 
-    assert "  http://localhost:4000/s/all/my%20cats/b%20%231.jpg?w=400\n" in message
-    assert "  http://localhost:4000/s/empty/PATH?w=400 " in message
+    assert " http://localhost:4000/s/all/my%20cats/b%20%231.jpg?w=400\n" in message
+    assert message.endswith(" are at http://localhost:4000/s/empty/PATH\n")
+    assert how_to_see(given("empty")).endswith(" http://localhost:4000/s/empty/PATH?w=400\n")
     assert how_to_see(given()) == ""
+
+
+def test_the_quickstart_shows_the_sample_photo_unless_the_settings_have_its_source():
+    message = start_message(with_samples(given(), ROOT / "samples"))
+    assert message.strip().splitlines()[1].endswith(" http://localhost:4000/s/photos/sample.jpg?w=400")
+
+    Path("config.yaml").write_text("sources:\n  photos: https://example.com/\n")
+    assert with_samples(given(), ROOT / "samples").named_sources["photos"].origin == "https://example.com/"
+
+
+@pytest.mark.parametrize(
+    ("more", "is_gray", "only_stores"),
+    [({}, True, False), ({"default_processing": "resize:900"}, False, False), ({"default_processing": "none"}, False, True)],
+)
+def test_the_start_message_says_what_the_default_result_is(more, is_gray, only_stores):
+    message = start_message(embedded_settings(4000, **more))
+
+    assert ("is gray" in message, "only stores" in message) == (is_gray, only_stores)

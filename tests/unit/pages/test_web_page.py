@@ -54,6 +54,7 @@ async def test_the_page_knows_where_to_log_in() -> None:
     assert told(page) == {
         "embedded": False,
         "has_keys": False,
+        "example_url": None,
         "issuer": 'https://login.example.com/a"b/realms/ImageProcessor',
         "client_id": "<&$'>",
         "roles_claim": "realm_access.roles",

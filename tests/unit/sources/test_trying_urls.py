@@ -1,15 +1,10 @@
 """Trying URLs: `unsigned: [all]`, the demo user's access to a trial source, and what a response says about a URL."""
 
-import json
-import re
-from html import unescape
-
 import pytest
 
 from common.config.source_fields import TrialSource
 from common.domain.principal import Principal, subject_of
-from gateway.app import create_app
-from tests.support.gateway import BOB, running, slug
+from tests.support.gateway import BOB, slug
 from tests.support.previews import ask
 from tests.support.sources import CAT, OLD, made, shop, shown, signed
 
@@ -89,12 +84,3 @@ async def test_a_response_names_ignored_parameters_from_a_fixed_list():
             assert (response.status_code, again.status_code) == (200, 304)
             assert [each.headers.get("Ignored-Parameters") for each in (response, again)] == [names, names], url
             assert (", ".join((await ask(world, url=url)).json()["ignored"]) or None) == names
-
-
-@pytest.mark.parametrize("url", [None, f"http://localhost:3000{CAT}?w=400"])
-async def test_the_page_gets_the_example_url(url):
-    async with running() as world:
-        world.http._transport.app = create_app(world.settings, world.ports, example_url=url)
-
-        (known,) = re.findall(r'"(\{&quot;[^"]*)"', (await world.http.get("/")).text)
-        assert json.loads(unescape(known))["example_url"] == url
