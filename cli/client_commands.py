@@ -8,11 +8,11 @@ import typer
 
 from cli.help import Commands
 from cli.running import run
-from common.domain.processing import DEFAULT
 
 OUT = Annotated[Path, typer.Option(metavar="DIR", help="the folder for the pictures; replaces nothing but earlier results")]
 PROCESSING = Annotated[
-    str | None, typer.Option(metavar="STEPS", help=f"what to do, as in 'resize:400x400:fill|format:webp'; default: {DEFAULT}")
+    str | None,
+    typer.Option(metavar="STEPS", help="what to do, as in 'resize:400x400:fill|format:webp'; default: DEFAULT_PROCESSING"),
 ]
 RENDITION = Annotated[
     list[str] | None,

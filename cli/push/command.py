@@ -2,17 +2,20 @@
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import replace
 
 from cli.api_client import Login
-from cli.messages import WrongUsage
+from cli.messages import RequestFailed, WrongUsage
 from cli.push.report import PushReport
 from cli.push.send_files import PushOptions, push
 from cli.session import check_steps, exit_if_incomplete, logged_in
 from common.config.settings import Settings
-from common.domain.image import DEFAULT_NAME
+from common.domain.image import DEFAULT_NAME, NO_PROCESSING
 from common.domain.labels import checked_tags
+from common.domain.processing import DEFAULT
 from common.domain.upload_options import check_name
 from common.errors import InvalidParameter
+from image_processor_client import AsyncClient, ImageProcessorError
 
 
 def requested_renditions(processing: str | None, given: Sequence[str]) -> dict[str, str]:
@@ -41,6 +44,20 @@ def requested_tags(given: Sequence[str]) -> tuple[str, ...]:
         raise WrongUsage(f"--{error.detail}") from None
 
 
+async def with_default(client: AsyncClient, options: PushOptions) -> PushOptions:
+    """Adds the service's DEFAULT_PROCESSING if the user named no steps. Raises WrongUsage and RequestFailed."""
+    if options.renditions != {DEFAULT_NAME: ""}:
+        return options
+    try:
+        default = await client.default_processing()
+    except ImageProcessorError as error:
+        raise RequestFailed(str(error)) from None
+    if default == NO_PROCESSING:
+        raise WrongUsage("--processing: name the steps, as in resize:1600:down; this service makes no result by default")
+    # Earlier notes have no steps for DEFAULT, and must stay valid.
+    return options if default == DEFAULT else replace(options, default=default)
+
+
 async def run_push(
     settings: Settings, url: str | None, login: Login, options: PushOptions, stop: asyncio.Event, *, as_json: bool
 ) -> None:
@@ -48,6 +65,7 @@ async def run_push(
     report = PushReport(as_json=as_json)
     async with logged_in(settings, url, login, stop) as client:
         await check_steps(client, options.renditions.values())
+        options = await with_default(client, options)
         try:
             is_done = await push(client, options, report, stop)
         finally:

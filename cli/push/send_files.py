@@ -38,7 +38,8 @@ class PushOptions:
     """What a user asks `push` to do.
 
     `given`: files and folders. `out`: the folder of the results. `renditions`: what to make from each picture, by name.
-    `again`: also make what is there already. `pdf`: also send PDFs."""
+    `again`: also make what is there already. `pdf`: also send PDFs.
+    `default`: the service's DEFAULT_PROCESSING, if the uploads leave the steps to it. It is in the notes like steps of the user."""
 
     given: Sequence[Path]
     out: Path
@@ -47,6 +48,7 @@ class PushOptions:
     tags: Sequence[str] = ()
     exclude: Sequence[str] = ()
     pdf: bool = False
+    default: str = ""
 
 
 async def push(client: AsyncClient, options: PushOptions, report: PushReport, stop: asyncio.Event) -> bool:
@@ -115,7 +117,7 @@ class _Pushing:
                 return
             fingerprint = _fingerprint(source)
             self._notes.follow(source.path, fingerprint)
-            versions = {name: fingerprint + steps for name, steps in self._options.renditions.items()}
+            versions = {name: fingerprint + (self._options.default or steps) for name, steps in self._options.renditions.items()}
             there = {} if self._options.again else await self._there(source, versions)
             missing = {name: version for name, version in versions.items() if name not in there}
             if not missing:
@@ -188,7 +190,7 @@ class _Pushing:
                 # It was deleted, or belongs to another user or service.
                 if error.slug != "not-found":
                     raise
-        renditions = {name: self._options.renditions[name] for name in versions}
+        renditions = None if self._options.default else {name: self._options.renditions[name] for name in versions}
         async with self._uploads:
             image = await self._client.upload(source.path, renditions=renditions, idempotency_key=key, tags=self._options.tags)
         self._notes.note_image(source.path, image["id"])
