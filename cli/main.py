@@ -6,12 +6,10 @@ Each command imports what it needs when it runs, so that it doesn't pay for the 
 import asyncio
 import gc
 import sys
-from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from importlib.metadata import version
 from pathlib import Path
 from typing import Annotated
-from uuid import UUID
 
 import typer
 
@@ -20,12 +18,11 @@ from cli.client_commands import OUT, PROCESSING
 from cli.copying import command as copying
 from cli.failed import command
 from cli.help import Commands
-from cli.installation import DATA, configure_logging, quiet_settings, settings_for, signing_settings
+from cli.installation import DATA, configure_logging, quiet_settings, settings_for
 from cli.keys import command as keys
 from cli.messages import FORESEEN, last_words
 from cli.renditions import command as renditions
 from cli.running import run
-from common.domain.link import canonical_linked, with_bars
 from common.observability.tracing import propagate_w3c_alone
 
 app = Commands(
@@ -115,15 +112,18 @@ def standalone(
             help="pictures for /s/NAME/PATH?w=400, with any effect and no signature; also takes an address; repeatable",
         ),
     ] = None,
+    samples: Annotated[Path | None, typer.Option(hidden=True, help="for scripts/quickstart: the source without --source")] = None,
 ) -> None:
     """Try everything in one process, on this machine alone.
 
     It needs no other service, and logs a demo user in. For production, use `serve`."""
-    from cli.embedded.source_options import with_sources
+    from cli.embedded.source_options import with_samples, with_sources
     from cli.standalone import embedded_settings, run_standalone
     from common.config.settings import load_draft, warn_of_overridden
 
     settings = with_sources(embedded_settings(port, data), source or [])
+    if samples and not source:
+        settings = with_samples(settings, samples)
     configured = load_draft(mode="embedded", gateway_port=settings.gateway_port, data_dir=settings.data_dir)
     warn_of_overridden(configured, settings, "in the embedded mode")
     run("standalone", settings, lambda stop: run_standalone(settings, pictures or [], out, processing, stop, once=once))
@@ -221,14 +221,25 @@ def sweep(
 
 @app.command()
 def sign(
-    image_id: Annotated[UUID, typer.Argument(metavar="ID", help="the image")],
-    steps: Annotated[str, typer.Argument(metavar="STEPS", help="the processing, as in 'resize:400x300:fill|format:auto'")],
-    expires_in: Annotated[int | None, typer.Option(min=1, metavar="SECONDS", help="when the link ends; default: never")] = None,
+    target: Annotated[
+        str, typer.Argument(metavar="URL_OR_ID", help="a source's URL, whole or from /s/ on; or the id of an image, for a link")
+    ],
+    steps: Annotated[
+        str | None, typer.Argument(metavar="[STEPS]", help="after an id: the processing, as in 'resize:400|format:auto'")
+    ] = None,
+    expires_in: Annotated[
+        int | None, typer.Option(min=1, max=10**10, metavar="SECONDS", help="when it stops working; default: never")
+    ] = None,
+    private: Annotated[bool, typer.Option("--private", help="no CDN or proxy may cache the link; needs --expires-in")] = False,
     data: DATA = None,
 ) -> None:
-    """Print a link by which anybody can see a picture made from an image. The picture is made when the link is first used."""
-    expires_at = None if expires_in is None else datetime.now(UTC) + timedelta(seconds=expires_in)
-    typer.echo(signing_settings(data).link(image_id, canonical_linked(with_bars(steps)), expires_at))
+    """Sign a source's URL, or make a link to an uploaded image.
+
+    Put a URL in quotes, as in `sign '/s/photos/sample.jpg?w=400&blur=20'`. It is printed with its signature, which replaces an
+    earlier one. Anybody who has the result can see the picture."""
+    from cli.sign import sign as signed
+
+    typer.echo(signed(target, steps, expires_in, data, private=private))
 
 
 class Dialect(StrEnum):
