@@ -31,11 +31,13 @@ class SourceUrls:
         `path` is plain text, without percent-encoding. `parameters` are the source's, as in `w=400, auto="format"`. Write `fp_x`
         for `fp-x`. None leaves one out. The service checks them when the URL is used.
 
-        Raises ValueError for a path that can't lie in a source, and for a wrong expiry."""
+        Raises ValueError for a path that can't lie in a source, for a wrong expiry, and for `private`."""
         segments = path.removeprefix("/").split("/")
         # A browser would resolve these, and then send something else than was signed.
         if {"", ".", ".."} & set(segments):
             raise ValueError(f"{path!r} isn't the path of a picture, such as shoes/red.jpg. No part may be empty, . or ..")
+        if parameters.get("private"):
+            raise ValueError("A source's URL can't be private. Upload the picture, and sign a link to it.")
         if (end := expiry(expires_in, expires_at)) is not None:
             parameters["expires"] = end
         pairs = [f"{_encoded(name.replace('_', '-'))}={_encoded(value)}" for name, value in parameters.items() if value is not None]

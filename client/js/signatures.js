@@ -92,6 +92,7 @@ export class SourceUrls {
   async url(path, { expiresIn, expiresAt, ...parameters } = {}) {
     const segments = typeof path === "string" ? path.replace(/^\//, "").split("/") : [""]
     if (!isInSource(segments)) throw new TypeError(`"${path}" isn't the path of a picture, such as shoes/red.jpg. No part may be empty, . or ..`)
+    if (parameters.private) throw new TypeError("A source's URL can't be private. Upload the picture, and sign a link to it.")
     const expires = expiry(expiresIn, expiresAt)
     const query = queryOf(expires == null ? parameters : { ...parameters, expires })
     const rest = segments.map(encoded).join("/") + query

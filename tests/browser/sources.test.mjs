@@ -28,6 +28,7 @@ test("unsigned URLs, srcsets and mistakes", async () => {
   assert.match(await urls.srcset("a", [1], { ar: "4:3", expiresIn: 60 }), /a\?auto=format&fit=min&ar=4%3A3&w=1&expires=\d{10} 1w$/)
   assert.equal(await urls.url("a", { expiresAt: new Date(60_500) }), `${ADDRESS}/a?expires=60`)
   for (const path of ["", "a/../b.jpg", undefined]) await assert.rejects(urls.url(path), /isn't the path/)
+  await assert.rejects(urls.url("a", { expiresIn: 60, private: true }), /can't be private/)
   assert.throws(() => new SourceUrls("https://img.example.com", KEY), /give its name/)
   assert.throws(() => createLoader(undefined), /must be like/)
   assert.throws(() => createLoader(ADDRESS, { origin: "/media/" }), /full URL/)

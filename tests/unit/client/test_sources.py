@@ -74,3 +74,8 @@ def test_unsigned_urls_and_srcsets(monkeypatch):
 def test_mistakes_get_clear_errors(address, key, path, message):
     with pytest.raises(ValueError, match=message):
         SourceUrls(address, key).url(path)
+
+
+def test_a_sources_url_is_not_passed_off_as_private():
+    with pytest.raises(ValueError, match="can't be private"):
+        SourceUrls("http://localhost:3000/s/photos").url("a.jpg", expires_in=60, private=True)
