@@ -2,6 +2,8 @@
 
 import { askedAs, service } from "./api.js"
 
+/** @typedef {{ image_id: string, processing: string, ignored: string[], needs_signature: boolean }} Translation */
+
 export const URL_ALONE = /^(https?:\/\/|\/[is]\/)\S+$/i
 const QUERY = /^\??[\w-]+=/
 
@@ -14,6 +16,7 @@ export const isSteps = (typed) => !URL_ALONE.test(typed) && !QUERY.test(typed)
  */
 export async function translated(typed, image, signal) {
   const query = QUERY.test(typed) ? { url: typed.replace(/^\??/, "?"), image } : { url: typed }
-  const { image_id: id, processing, ignored, needs_signature: needsSignature } = await service.read("api/v1/processing", { query, signal })
+  const response = /** @type {Translation} */ (await service.read("api/v1/processing", { query, signal }))
+  const { image_id: id, processing, ignored, needs_signature: needsSignature } = response
   return { id, processing: (await askedAs(processing)) ?? processing, ignored, needsSignature }
 }

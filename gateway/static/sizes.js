@@ -6,11 +6,13 @@ import { SizeForm } from "./size-form.js"
 
 const USUAL = { large: "resize:1600:down|format:webp", medium: "resize:800:down|format:webp", thumb: "resize:200x200:fill|format:webp" }
 const EXAMPLES = ["resize:1200", "resize:400x400:fill:auto|format:webp", "resize:800|grayscale", "format:avif|quality:60|effort:high", "trim|pad:1000x1000"]
+const DEFAULTS = { none: "only the original", "resize:800|grayscale": "one gray picture, 800 pixels wide" }
 
 let available = {}
 
 export async function showSizes() {
-  const { presets, presets_only } = await service.read("api/v1/processing")
+  const { presets, presets_only, default_processing } = await service.read("api/v1/processing")
+  find("sizes").dataset.default = DEFAULTS[default_processing] ?? default_processing
   const named = Object.keys(presets).map((name) => [renditionName(name), `@${name}`])
   const offered = named.length || presets_only ? named : Object.entries(USUAL)
   const isAllowed = ([, steps]) => (steps.startsWith("@") ? steps.slice(1) in presets : !presets_only)
@@ -53,5 +55,5 @@ const checkedNames = () => [...find("sizes").querySelectorAll(":checked")].map((
 // Sizes that the user added and doesn't use any more are forgotten.
 const save = () => localStorage.setItem("sizes", JSON.stringify(Object.fromEntries(chosenSizes())))
 
-// As [name, steps]. If there are none, the service makes one gray picture.
+// As [name, steps]. If there are none, the service uses its DEFAULT_PROCESSING.
 export const chosenSizes = () => checkedNames().map((name) => [name, available[name]])
