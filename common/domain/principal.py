@@ -22,7 +22,7 @@ class Principal:
     """Who a valid token or API key speaks for. `subject` is the account, which owns images.
 
     `expires_at`: when the token or key does, in seconds since 1970. `key_name`: None for a token.
-    `also_sees`: other accounts whose images the caller may see."""
+    `also_sees`: other accounts whose images the caller may see and change."""
 
     subject: str
     roles: frozenset[str] = field(default_factory=frozenset)

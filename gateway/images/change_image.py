@@ -33,7 +33,7 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
     if change.tags or change.metadata or change.focus:
         await keep_original(ports, found)
     try:
-        changed = await ports.images.change(found.id, None if principal.is_admin else principal.subject, change)
+        changed = await ports.images.change(found.id, None if principal.may_see(found.owner) else principal.subject, change)
     except PreconditionFailed:
         # The caller reads the image again, and the cache may not have its newest version.
         if current := await ports.images.get(found.id):

@@ -31,7 +31,10 @@ async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> No
     """Deletes an image. If only the object store is unavailable, the image is still hidden, and a worker removes its objects later.
 
     Raises ImageNotFound if the caller can't see the image, and Unavailable if the database or the object store is unavailable."""
-    jobs = await ports.images.mark_deleted(image_id, None if principal.is_admin else principal.subject, GRACE)
+    owner = None if principal.is_admin else principal.subject
+    if principal.also_sees:
+        owner = (await get_image(ports, principal, image_id)).owner
+    jobs = await ports.images.mark_deleted(image_id, owner, GRACE)
     if not jobs:
         raise ImageNotFound
     log.info("image deleted", image_id=str(image_id), status=image_of(jobs).status)

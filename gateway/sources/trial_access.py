@@ -1,4 +1,4 @@
-"""Lets the demo user of `standalone` see, try and purge the images of the sources that `--source` names."""
+"""Lets the demo user of `standalone` work with the images of the sources that `--source` names, as an admin does."""
 
 from collections.abc import Iterable
 from dataclasses import replace

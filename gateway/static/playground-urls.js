@@ -4,7 +4,9 @@ import { askedAs, service } from "./api.js"
 
 /** @typedef {{ image_id: string, processing: string, ignored: string[], needs_signature: boolean }} Translation */
 
-export const URL_ALONE = /^(https?:\/\/|\/[is]\/)\S+$/i
+// People leave out the scheme, and type spaces into a title. A browser's address bar accepts both.
+const WITHOUT_SCHEME = /^[\w.-]+(:\d+)?\/[is]\//
+export const URL_ALONE = new RegExp(`(^https?://|^/[is]/|${WITHOUT_SCHEME.source})\\S.*$`, "i")
 const QUERY = /^\??[\w-]+=/
 
 /** @param {string} typed */
@@ -15,7 +17,7 @@ export const isSteps = (typed) => !URL_ALONE.test(typed) && !QUERY.test(typed)
  * @type {(typed: string, image?: string, signal?: AbortSignal) => Promise<{ id: string, processing: string, ignored: string[], needsSignature: boolean }>}
  */
 export async function translated(typed, image, signal) {
-  const query = QUERY.test(typed) ? { url: typed.replace(/^\??/, "?"), image } : { url: typed }
+  const query = QUERY.test(typed) ? { url: typed.replace(/^\??/, "?"), image } : { url: WITHOUT_SCHEME.test(typed) ? `http://${typed}` : typed }
   const response = /** @type {Translation} */ (await service.read("api/v1/processing", { query, signal }))
   const { image_id: id, processing, ignored, needs_signature: needsSignature } = response
   return { id, processing: (await askedAs(processing)) ?? processing, ignored, needsSignature }

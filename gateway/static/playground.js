@@ -49,7 +49,8 @@ let asking = new AbortController()
 // What is shown, or about to be. Null if that failed.
 /** @type {Promise<Preview | null>} */
 let latest = Promise.resolve(null)
-let chosenWay = ""
+// A reload keeps the choice, so that a private link doesn't turn into a public one.
+let chosenWay = sessionStorage.getItem("way") ?? ""
 
 /** @type {(path: string, options?: object) => Promise<any>} */
 const read = (path, options) => service.read(path, options)
@@ -230,6 +231,7 @@ async function showSnippet() {
   } else if ((await write(preview).catch(() => null)) === null || !isCurrent()) return
   if (way === PRIVATE) advice.append(PRIVATE_NOTE)
   else if (preview.needsSignature && isByPath(preview, way)) advice.append(...signatureNote(preview.sourceUrl ?? ""))
+  else if (!isByPath(preview, way)) advice.append("This link is public, and never expires.")
   figure.dataset.state = "shown"
   copying.ariaDisabled = "false"
   problem.replaceChildren()
@@ -264,11 +266,12 @@ ways.append(...WAYS.map((value) => button(value, () => choose(value), { value, h
 /** @param {string} way */
 function choose(way) {
   chosenWay = way
+  sessionStorage.setItem("way", way)
   showSnippet()
 }
 
 text.oninput = onTyped
-copying.onclick = () => (figure.dataset.state === "failed" ? say("There is nothing to copy until the error is corrected.") : copyLater(shownPreview().then(write), "The text"))
+copying.onclick = () => (figure.dataset.state === "failed" ? say("There is nothing to copy until the error is corrected.") : copyLater(shownPreview().then(write), "Text"))
 watchKeeping(shownPreview)
 Object.assign(find("adding") ?? {}, {
   onsubmit(/** @type {Event} */ event) {

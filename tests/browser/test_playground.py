@@ -187,7 +187,10 @@ def test_the_address_keeps_the_steps_of_a_query_and_a_private_link_expires(page,
     assert page.locator("#detail").evaluate("(dialog) => dialog.scrollWidth <= dialog.clientWidth")
     assert_accessible(page)
 
+    expect(page.locator("#advice")).to_contain_text("never expires")
     panel.get_by_role("button", name="Private link").click()
+    page.reload()
+    expect(facts).to_contain_text("90 × 45")
     links = {copied(page, "Copy"): (90, 45)}
     page.go_back()
     page.get_by_label("What to copy").select_option("1:1")
@@ -218,6 +221,8 @@ def test_a_newcomer_tries_the_sources_picture_and_gets_an_avatar_without_the_fac
         steps.fill(url)
         assert copied(page, "Copy") == url
         expect(advice).to_be_empty()
+        steps.fill(f"{stack.url.removeprefix('http://')}/s/photos/sample.jpg?w=600&txt=Hello world")
+        expect(facts).to_contain_text("600 × 400")
         steps.fill(f"{url}&blur=20")
         expect(advice).to_contain_text("In production, this URL needs a signature. To get one, run image-processor sign URL")
 

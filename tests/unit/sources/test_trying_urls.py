@@ -45,6 +45,16 @@ async def test_the_demo_user_sees_tries_and_purges_the_images_of_a_trial_source(
         assert (await world.http.get("/api/v1/images", headers=DEMO)).json()["items"] == []
 
 
+async def test_the_demo_user_changes_and_deletes_them_as_the_page_offers():
+    async with shop({"mode": "embedded"}, TRIAL) as world:
+        log_demo_user_in(world)
+        image = f"/api/v1/images/{(await ask(world, DEMO, url=CAT)).json()['image_id']}"
+
+        for who, statuses in (BOB, (404, 404)), (DEMO, (200, 200)):
+            changed = await world.http.patch(image, headers=who, json={"tags": ["cat"]})
+            assert (changed.status_code, (await world.http.delete(image, headers=who)).status_code) == statuses
+
+
 @pytest.mark.parametrize(("mode", "sources"), [("embedded", None), ("server", TRIAL), ("distributed", TRIAL)])
 async def test_the_demo_user_has_no_access_to_other_sources_or_in_other_modes(mode, sources):
     async with shop({"mode": mode, "link_keys": "ab" * 32}, sources, owner=None) as world:
