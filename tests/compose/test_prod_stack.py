@@ -17,9 +17,9 @@ from tests.browser.actions import expect_done, file, log_in, send
 from tests.browser.conftest import started_browser
 from tests.support.docker_engine import ROOT, ProductionStack, docker
 from tests.support.logins import code_after, cookies_of, login_page
+from tests.support.pasted_upload import paste_upload
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.readme import paste_upload
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -293,7 +293,7 @@ def test_there_are_no_demo_users_until_somebody_makes_them(stack: ProductionStac
     assert stack.as_user()
 
 
-def test_the_readmes_upload_comes_back_gray_and_800_pixels_wide(stack, tmp_path):
+def test_the_manuals_upload_comes_back_gray_and_800_pixels_wide(stack, tmp_path):
     addresses = {"localhost:8080/": f"localhost:{stack.ports['KEYCLOAK_PORT']}/"}
     addresses |= {"localhost:3000/": f"localhost:{stack.ports['GATEWAY_PORT']}/"}
 

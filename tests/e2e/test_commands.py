@@ -12,9 +12,9 @@ import pytest
 from PIL import Image
 
 from tests.support.commands import run_command
+from tests.support.pasted_upload import paste_upload
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.readme import paste_upload
 from tests.support.stack import PROGRAM, Process, Stack, free_port
 
 pytestmark = pytest.mark.slow
@@ -149,7 +149,7 @@ def test_token_and_push_work_on_an_embedded_service(embedded_stack: Stack, tmp_p
     assert not_ours.stderr.endswith("is not an image processor. Check the address and its port.\n")
 
 
-def test_the_readmes_upload_comes_back_gray_and_800_pixels_wide(embedded_stack: Stack, tmp_path: Path) -> None:
+def test_the_manuals_upload_comes_back_gray_and_800_pixels_wide(embedded_stack: Stack, tmp_path: Path) -> None:
     replacements = {
         "docker compose run --rm -T secrets show administrator_password": "echo password",
         "username=administrator": "username=user",

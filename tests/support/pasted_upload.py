@@ -1,4 +1,4 @@
-"""The README's upload, run as a person pastes it."""
+"""The upload under "Try it" in docs/operations/deployment.md, run as a person pastes it."""
 
 import os
 import re
@@ -12,7 +12,7 @@ ROOT = Path(__file__).parents[2]
 
 def paste_upload(folder: Path, replacements: dict[str, str], environment: dict[str, str]) -> tuple[str, int]:
     """Returns the mode and the width of the result. `replacements` adapt the commands to the service under test."""
-    [commands] = re.findall(r"```sh\n(PASSWORD=.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
+    [commands] = re.findall(r"```sh\n(PASSWORD=.*?)```", (ROOT / "docs/operations/deployment.md").read_text(), re.DOTALL)
     for old, new in (replacements | {"result.jpg": str(folder / "result.jpg")}).items():
         assert old in commands
         commands = commands.replace(old, new)
