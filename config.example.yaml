@@ -44,16 +44,16 @@
 ## timeout for one upload's body; default: none while the bytes keep coming
 # upload_seconds:
 
-## maximum uploads at once in a gateway process; twice as many may wait; one caller gets at most nine tenths
+## maximum uploads at once in a gateway process; twice as many may wait; one account gets at most nine tenths
 # max_concurrent_uploads: 200
 
 ## memory for the connections of a gateway process; it accepts one connection for each 48 KiB
 # max_connections_bytes: 402653184
 
-## maximum requests that wait (Prefer: wait) in a gateway process; one caller gets at most nine tenths
+## maximum requests that wait (Prefer: wait) in a gateway process; one account gets at most nine tenths
 # max_concurrent_waits: 5000
 
-## maximum requests of a caller, as in 100/second; off: no limit, the default of the embedded mode
+## maximum requests of an account, as in 100/second; off: no limit, the default of `standalone`
 # rate_limit: 6000/minute
 
 ## addresses and networks of the proxies that may name a client in X-Forwarded-For, or private; default: none
@@ -135,7 +135,7 @@
 ## largest file of a result
 # max_result_bytes: 104857600
 
-## maximum bytes that a caller may have stored, originals and results together; default: no limit
+## maximum bytes that an account may have stored, originals and results together; default: no limit
 # max_stored_bytes:
 
 ## maximum pictures that are made from one upload

@@ -29,7 +29,7 @@ def settings_for(data: Path | None) -> "Settings":
     if data is None:
         return load()
     if not (data / "images.db").exists():
-        raise WrongConfiguration("--data", f"{data} holds no data of the embedded mode")
+        raise WrongConfiguration("--data", f"{data} holds no data of `standalone` or `serve`")
     return folder_settings(data)
 
 

@@ -50,7 +50,7 @@ def running_embedded_folder() -> Path | None:
         return None
     if not (address := service_using(settings.data_dir)):
         return None
-    typer.echo(f"Checking the embedded service at {address}, as with --data {settings.data_dir}.", err=True)
+    typer.echo(f"Checking the standalone service at {address}, as with --data {settings.data_dir}.", err=True)
     return settings.data_dir
 
 

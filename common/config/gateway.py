@@ -35,7 +35,7 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
     max_concurrent_uploads: int = Field(
         200,
         ge=1,
-        description="maximum uploads at once in a gateway process; twice as many may wait; one caller gets at most nine tenths",
+        description="maximum uploads at once in a gateway process; twice as many may wait; one account gets at most nine tenths",
     )
     max_connections_bytes: int = Field(
         384 << 20,
@@ -45,10 +45,10 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
     max_concurrent_waits: int = Field(
         5000,
         ge=1,
-        description="maximum requests that wait (Prefer: wait) in a gateway process; one caller gets at most nine tenths",
+        description="maximum requests that wait (Prefer: wait) in a gateway process; one account gets at most nine tenths",
     )
     rate_limit: str = Field(
-        "6000/minute", description="maximum requests of a caller, as in 100/second; off: no limit, the default of the embedded mode"
+        "6000/minute", description="maximum requests of an account, as in 100/second; off: no limit, the default of `standalone`"
     )
     gateway_proxies: list[str] = Field(
         [],

@@ -26,7 +26,7 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     max_total_pixels: int = Field(200_000_000, ge=1, description="maximum pixels of all frames of an animation together")
     max_result_bytes: int = Field(104_857_600, ge=1, description="largest file of a result")
     max_stored_bytes: int | None = Field(
-        None, ge=1, description="maximum bytes that a caller may have stored, originals and results together; default: no limit"
+        None, ge=1, description="maximum bytes that an account may have stored, originals and results together; default: no limit"
     )
     max_renditions: int = Field(100, ge=1, le=1000, description="maximum pictures that are made from one upload")
     presets: dict[str, str] = Field({}, description="names for processings, as in thumb=resize:200x200; clients write @name")

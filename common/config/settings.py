@@ -133,7 +133,7 @@ class Settings(
             check_authority(name.upper(), value)
         if self.environment == "production" and not _is_draft.get():
             if self.mode == "embedded":
-                raise WrongConfiguration("ENVIRONMENT", "the embedded mode is for development; in production, run `serve`")
+                raise WrongConfiguration("ENVIRONMENT", "`standalone` is for development; in production, run `serve`")
             for name in SECRETS:
                 if name in unused or getattr(self, name) is None or (name.startswith("minio") and not self.uses_minio_keys):
                     continue
@@ -250,7 +250,7 @@ def warn_of_unused(settings: Settings) -> None:
     is_demo, is_server = settings.mode == "embedded", settings.mode == "server"
     is_local, has_bucket = settings.storage_type != "s3", any(source.bucket for source in settings.sources.values())
     rules = (
-        ("oidc_.*|jwks_.*|api_keys_only", is_demo, "in the embedded mode"),
+        ("oidc_.*|jwks_.*|api_keys_only", is_demo, "with `standalone`"),
         ("oidc_.*|keycloak_.*|jwks_.*", settings.api_keys_only and not is_demo, "with API_KEYS_ONLY"),
         ("oidc_.*|keycloak_.*|jwks_.*", not settings.has_issuer, "without OIDC_ISSUER or KEYCLOAK_URL"),
         ("oidc_(?!roles_claim|owner_claim).*", not is_demo and not settings.oidc_issuer, "without OIDC_ISSUER"),

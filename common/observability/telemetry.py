@@ -104,12 +104,12 @@ SOURCE_HANDOVERS = _counter(
     "New small sizes by whether the gateway got them from the worker",
     result=["taken", "missed"],
 )
-RATE_LIMITED = Counter("image_processor_rate_limited_total", "Requests refused because they were over their caller's rate")
+RATE_LIMITED = Counter("image_processor_rate_limited_total", "Requests refused because they were over their account's rate")
 RATE_UNKNOWN = Counter("image_processor_rate_unknown_total", "Requests let through because the rate could not be looked up")
 UPLOADS_SHED = Counter("image_processor_uploads_shed_total", "Uploads refused because too many were under way")
 QUOTA_USED = Histogram(
     "image_processor_quota_used_ratio",
-    "How much of MAX_STORED_BYTES a caller has used, at each upload and with it; above 1 the upload was refused",
+    "How much of MAX_STORED_BYTES an account has used, at each upload and with it; above 1 the upload was refused",
     buckets=(0.5, 0.75, 0.9, 1),
 )
 REPLAYED = Counter(

@@ -64,7 +64,7 @@ def events_router() -> APIRouter:
 async def read_events(
     caller: CallerOrReader, gateway: InGateway, request: Request, after: After = None, types: Types = None
 ) -> Response:
-    """What became final or was deleted since the position, or from now on. The caller's images; with the role `admin`, everybody's.
+    """What became final or was deleted since the position, or from now on. Your images; with the role `admin`, everybody's.
 
     With `Accept: application/json`, a page of the events that there are now."""
     as_stream, wanted = wants_stream(request.headers), _types(types)

@@ -28,9 +28,7 @@ def wrong_host(scope: Scope) -> Misdirected | None:
     hosts = Headers(scope=scope).getlist("Host")
     if len(hosts) <= 1 and all(map(_HOST.fullmatch, hosts)):
         return None
-    return Misdirected(
-        "The embedded mode only serves this machine, as localhost. To serve others, run `serve` or the production stack."
-    )
+    return Misdirected("`standalone` only serves this machine, as localhost. To serve others, run `serve` or the full stack.")
 
 
 def is_forwarded_from_elsewhere(headers: Headers) -> bool:

@@ -132,7 +132,7 @@ def _client(request: Request, form: dict[str, str]) -> tuple[str, str]:
 
 def _unknown_client(issuer: DevIssuer, status: int) -> Response:
     known = f"users send client_id={issuer.client_id}, backends client_id={BACKEND} and client_secret={BACKEND_SECRET}"
-    return _refusal("invalid_client", f"Invalid client or secret. In the embedded mode, {known}", status)
+    return _refusal("invalid_client", f"Invalid client or secret. With `standalone`, {known}", status)
 
 
 async def _form(request: Request) -> dict[str, str]:

@@ -126,7 +126,7 @@ async def create(caller: Caller, gateway: InGateway, request: Request) -> Respon
 
 
 async def read_all(caller: Caller, gateway: InGateway, request: Request) -> Response:
-    """The caller's webhooks, the oldest first; with the role `admin`, also those that get everybody's events."""
+    """Your webhooks, the oldest first; with the role `admin`, also those that get everybody's events."""
     require_json(request.headers)
     found = await manage_webhooks.list_webhooks(gateway.ports, gateway.limits, caller)
     return _response(WebhookList(items=[WebhookResource.of(webhook) for webhook in found]))

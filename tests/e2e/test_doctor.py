@@ -167,7 +167,7 @@ def test_an_embedded_service(own_stack: Stack) -> None:
     for status, found, said in (doctor({}, "--data", data), doctor({"DATA_DIR": data})):
         assert (status, levels(found)) == (0, {}), said
         assert not {"issuer", "encryption"} & set(found)
-    assert f"Checking the embedded service at {own_stack.url}" in said
+    assert f"Checking the standalone service at {own_stack.url}" in said
 
 
 def test_without_services_it_says_how_to_check_an_embedded_one(tmp_path: Path) -> None:
@@ -184,5 +184,5 @@ def test_a_folder_that_is_none_is_refused_with_a_line(tmp_path: Path) -> None:
     status, _, said = doctor({}, "--data", str(tmp_path))
 
     assert status == 2
-    assert said.strip() == f"image-processor: --data: {tmp_path} holds no data of the embedded mode"
+    assert said.strip() == f"image-processor: --data: {tmp_path} holds no data of `standalone` or `serve`"
     assert list(tmp_path.iterdir()) == []

@@ -129,4 +129,4 @@ def test_an_unavailable_object_store_is_reported_in_one_line(migrated_environmen
 def test_a_folder_that_is_none_is_refused(tmp_path: Path) -> None:
     status, lines, said = sweep("--data", str(tmp_path))
     assert (status, lines) == (2, [])
-    assert said == f"image-processor: --data: {tmp_path} holds no data of the embedded mode\n"
+    assert said == f"image-processor: --data: {tmp_path} holds no data of `standalone` or `serve`\n"

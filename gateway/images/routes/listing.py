@@ -75,7 +75,7 @@ class FolderPage(BaseModel):
 class UsageResource(BaseModel):
     """`stored_bytes`: originals and results together. `max_stored_bytes` is null if there is no limit.
 
-    `account` and `role` are the caller's, also if the figures are another owner's."""
+    `account` and `role` are your own, also if the figures are another owner's."""
 
     account: str
     role: Role
@@ -111,7 +111,7 @@ async def list_page(
     trashed: Trashed = False,
     earlier: Earlier = True,
 ) -> Response:
-    """The caller's images, newest first unless `order` says otherwise; with the role `admin`, everybody's."""
+    """Your images, newest first unless `order` says otherwise; with the role `admin`, everybody's."""
     require_json(request.headers)
     tags, key, words = checked_tags(tag, "tag"), checked_key(key), checked_words(q)
     key_prefix, sha256 = checked_key(key_prefix, "key_prefix"), sha256 and sha256.lower()
@@ -156,7 +156,7 @@ async def tag_page(
     owner: Owner = None,
     earlier: Earlier = True,
 ) -> Response:
-    """The caller's tags, sorted, each with its number of images; with the role `admin`, everybody's."""
+    """Your tags, sorted, each with its number of images; with the role `admin`, everybody's."""
     require_json(request.headers)
     query = (caller.subject, owner) if earlier else (caller.subject, owner, "current")
     after = None if cursor is None else tag_in(cursor, *query)
@@ -176,7 +176,7 @@ async def folder_page(
     cursor: FolderCursor = None,
     owner: Owner = None,
 ) -> Response:
-    """The next level of the caller's keys, up to the first slash after `key_prefix`, sorted; with the role `admin`, everybody's."""
+    """The next level of your image keys, up to the first slash after `key_prefix`, sorted; with the role `admin`, everybody's."""
     require_json(request.headers)
     prefix = checked_key(key_prefix, "key_prefix") or ""
     after = None if cursor is None else folder_in(cursor, prefix, caller.subject, owner)
@@ -188,7 +188,7 @@ async def folder_page(
 
 
 async def usage(caller: CallerOrReader, gateway: InGateway, request: Request, owner: Owner = None) -> Response:
-    """How much the caller has stored, and may store. An upload that would exceed the limit is refused with `409`."""
+    """How much your account has stored, and may store. An upload that would exceed the limit is refused with `409`."""
     require_json(request.headers)
     async with gateway.limits.searches.slot(caller.subject):
         found = await get_usage(gateway.ports, caller, owner)

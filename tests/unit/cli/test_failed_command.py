@@ -21,7 +21,7 @@ from tests.support.failed_images import failed
         ("list --newer-than soon", "such as 30m, 12h or 7d"),
         ("list --newer-than 7", "such as 30m, 12h or 7d"),
         ("show me", "invalid character"),
-        ("list --data .", "--data: . holds no data of the embedded mode"),
+        ("list --data .", "--data: . holds no data of `standalone` or `serve`"),
     ],
 )
 def test_wrong_usage_exits_with_2_and_says_what_is_right(
