@@ -1,5 +1,9 @@
 """pic-scale makes what Pillow makes, apart from rounding. These tests use it on both Pillows."""
 
+import platform
+import runpy
+
+import PIL
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -12,18 +16,20 @@ from worker.imaging.steps.resampling import resampled
 pic_scale = pytest.importorskip("pic_scale", reason="pic-scale has no wheel for this machine")
 PHOTO = photo(321, 213)
 WHOLE = (0, 0, 321, 213)
+IS_RIGHT_HERE = platform.machine() == "x86_64" or engine.pic_scale_keeps_levels()
+where_it_is_right = pytest.mark.skipif(not IS_RIGHT_HERE, reason="pic-scale changes levels on this processor")
 
 
 @pytest.fixture(autouse=True)
 def sizes(monkeypatch):
-    """Turns pic-scale on, and returns the sizes that it makes."""
+    """Turns pic-scale on where it is right, and returns the sizes that it makes."""
     made, resize = [], pic_scale.resize
 
     def noted(image, size, *arguments, **options):
         made.append(size)
         return resize(image, size, *arguments, **options)
 
-    monkeypatch.setattr(engine, "USES_PIC_SCALE", True)
+    monkeypatch.setattr(engine, "USES_PIC_SCALE", IS_RIGHT_HERE)
     monkeypatch.setattr(pic_scale, "resize", noted)
     return made
 
@@ -33,6 +39,7 @@ def difference(ours, pillows):
     return max(ImageChops.difference(*bands).getextrema()[1] for bands in zip(ours.split(), pillows.split(), strict=True))
 
 
+@where_it_is_right
 @pytest.mark.parametrize("mode", ["L", "LA", "La", "RGB", "RGBA", "RGBa"])
 @pytest.mark.parametrize(
     ("size", "part", "made"),
@@ -80,3 +87,18 @@ def test_pillow_resizes_when_copies_take_too_much_memory(name, value, monkeypatc
 
     assert resampled(PHOTO, (100, 67)).tobytes() == PHOTO.resize((100, 67), Image.Resampling.LANCZOS).tobytes()
     assert sizes == []
+
+
+@where_it_is_right
+@pytest.mark.parametrize("wrong_mode", [None, "L", "LA", "RGB", "RGBA"])
+def test_pillow_resizes_where_pic_scale_brightens(wrong_mode, monkeypatch):
+    resize = pic_scale.resize
+
+    def with_rdm(image, *arguments, **options):
+        resized = resize(image, *arguments, **options)
+        return resized.point(lambda level: round(level * 257 / 256)) if image.mode == wrong_mode else resized
+
+    monkeypatch.setattr(pic_scale, "resize", with_rdm)
+    monkeypatch.setattr(PIL, "__version__", "13.0.0")
+
+    assert runpy.run_path(engine.__file__)["USES_PIC_SCALE"] is (wrong_mode is None)

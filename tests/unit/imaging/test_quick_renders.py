@@ -107,6 +107,8 @@ def test_speed_of_avif(is_quick, speed, tmp_path, monkeypatch):
 @pytest.mark.parametrize("steps", ["resize:300", "resize:700", "resize:250x250:fill", "resize:300x90:fill", "resize:300|grayscale"])
 def test_pic_scale_shrinks_alone_and_shows_the_same(steps, tmp_path, monkeypatch):
     pytest.importorskip("pic_scale", reason="pic-scale has no wheel for this machine")
+    if not lanczos.pic_scale_keeps_levels():
+        pytest.skip("pic-scale changes levels on this processor")
     exact = Image.open(io.BytesIO(render(tmp_path, PHOTO, f"{steps}|format:bmp")[1]))
     sizes, resize = [], lanczos._with_pic_scale
     monkeypatch.setattr(lanczos, "USES_PIC_SCALE", True)

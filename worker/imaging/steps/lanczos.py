@@ -1,6 +1,6 @@
 """Lanczos resizing with vector instructions: pillow-simd's if it is installed, else pic-scale's.
 
-Stock Pillow has none. It still does what pic-scale can't, and everything on a machine for which pic-scale has no wheel.
+Stock Pillow has none. It still does what pic-scale can't, and everything on a machine where pic-scale is missing or wrong.
 """
 
 import mmap
@@ -19,7 +19,6 @@ except ModuleNotFoundError:
 Box = tuple[float, float, float, float]
 # Only pillow-simd has versions like 12.1.1.post0.
 IS_PILLOW_SIMD = ".post" in PIL.__version__
-USES_PIC_SCALE = pic_scale is not None and not IS_PILLOW_SIMD
 # Where a side shrinks by a factor in this range, pic-scale's photos are within two or three levels of Pillow's. Below it, single
 # pixels differ by up to 7 levels, and by 27 at the border of an enlargement. Far above it, the rounding of its weights shows.
 _LEAST_FACTOR, _MAX_FACTOR = 2, 256
@@ -98,3 +97,16 @@ def _with_pic_scale(image: Image.Image, size: Size) -> Image.Image:
     image.load()
     resized: Image.Image = pic_scale.resize(_Source(image), size, pic_scale.Resampling.LANCZOS, premultiply_alpha=False, workers=1)
     return resized if resized.mode == image.mode else Image.frombytes(image.mode, size, resized.tobytes())
+
+
+def pic_scale_keeps_levels() -> bool:
+    """Returns whether pic-scale leaves flat pictures as they are on this processor. It has other code for each number of channels.
+
+    On ARMv8.1 and later, version 0.7.12 shrinks by factors below 8 with RDM instructions. That code multiplies levels by 257 and
+    divides them by 256 in each direction, so 200 becomes 202. Its Python package has no option that avoids this."""
+    flat = (Image.new(mode, (96, 24), (200,) * len(mode)) for mode in ("L", "LA", "RGB", "RGBA"))
+    return all(set(_with_pic_scale(image, (32, 8)).tobytes()) == {200} for image in flat)
+
+
+# The fork server finds this out once, for all its render processes.
+USES_PIC_SCALE = pic_scale is not None and not IS_PILLOW_SIMD and pic_scale_keeps_levels()
