@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import re
 from functools import wraps
-from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
 
 from fastapi import FastAPI, Request, Response
@@ -17,6 +16,7 @@ from common.config.settings import Settings
 from common.domain.cloudinary import API_PREFIX
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
+from common.runtime.distribution import installed_version
 from common.runtime.lazy_imports import without_extras
 from common.usecases.check_dependencies import Dependencies
 from common.usecases.guard_database import DatabaseGuard
@@ -112,7 +112,7 @@ def create_app(
     waiting = [Middleware(AwaitDatabase, guard)] if guard else []
     app = _Api(
         title="Image processor",
-        version=version("image-processor"),
+        version=installed_version(),
         description=DESCRIPTION,
         openapi_url=None,
         docs_url=None,

@@ -1,11 +1,10 @@
 """This service's own engine, as a worker's child process runs it."""
 
-from importlib.metadata import version
-
 from measure import PICTURE, RESULT, STEPS, measured
 
 from common.domain.processing import parse
 from common.formats import Limits
+from common.runtime.distribution import installed_version
 from worker.imaging.rendering import render_file
 from worker.imaging.shared_decode import share
 from worker.pool.files import open_files, shared_beside
@@ -38,4 +37,4 @@ def five() -> None:
 
 
 keep_freed_memory()
-measured({"five alone": five_alone, "five": five}.get(STEPS, work), f"image-processor {version('image-processor')}")
+measured({"five alone": five_alone, "five": five}.get(STEPS, work), f"image-processor {installed_version()}")

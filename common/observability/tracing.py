@@ -9,7 +9,6 @@ import os
 import threading
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from importlib.metadata import version
 from typing import TYPE_CHECKING, Literal
 
 from opentelemetry import trace
@@ -19,6 +18,7 @@ from opentelemetry.trace import SpanKind, StatusCode, Tracer
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from common.errors import WrongConfiguration
+from common.runtime.distribution import installed_version
 
 if TYPE_CHECKING:
     from opentelemetry.sdk.trace import TracerProvider
@@ -56,7 +56,7 @@ def exporting(endpoint: str | None, program: str) -> Iterator[None]:
 
     named = {} if "OTEL_SERVICE_NAME" in os.environ else {SERVICE_NAME: f"image-processor-{program}"}
     try:
-        resource = Resource.create({**named, SERVICE_VERSION: version("image-processor")})
+        resource = Resource.create({**named, SERVICE_VERSION: installed_version()})
         provider = TracerProvider(resource=resource, shutdown_on_exit=False)
         provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter(f"{endpoint}/v1/traces", timeout=FLUSH_SECONDS)))
     except ValueError as error:

@@ -7,6 +7,7 @@ Prints a line for each problem, and exits with code 1. It works offline, and doe
 
 import re
 import sys
+import tomllib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from importlib.metadata import distributions
@@ -19,7 +20,8 @@ from packaging.utils import canonicalize_name
 ENTRY = re.compile(r"(?P<name>[\w.-]+)==(?P<version>[^\s;]+)(?:\s*;(?P<marker>.+?))?(?P<hashes>(?:\s+--hash=\S+)*)\s*", re.ASCII)
 HASH = re.compile(r"--hash=sha256:[0-9a-f]{64}")
 # The project and its client, and what every environment is made with.
-UNLOCKED = {"image-processor", "image-processor-client", "pip"}
+PROJECTS = [Path(__file__).parents[2] / folder / "pyproject.toml" for folder in (".", "client")]
+UNLOCKED = {canonicalize_name(tomllib.loads(file.read_text(encoding="utf-8"))["project"]["name"]) for file in PROJECTS} | {"pip"}
 
 
 def problems(files: Iterable[Path]) -> list[str]:

@@ -18,7 +18,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).with_name("uv")
 PHOTO = ROOT / "samples/sample.jpg"
-VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
+SERVICE, CLIENT = (tomllib.loads((folder / "pyproject.toml").read_text())["project"] for folder in (ROOT, ROOT / "client"))
+VERSION = SERVICE["version"]
 
 
 def run(*command, cwd=None):
@@ -111,12 +112,12 @@ def test_the_client_works_alone_and_beside_the_service(repository, wheel, progra
     run(UV, "pip", "install", f"git+{repository.as_uri()}#subdirectory=client")
     own = imported_client()
     installed = run(UV, "pip", "list", "--format", "freeze")
-    assert f"image-processor-client=={VERSION}" in installed
+    assert f"{CLIENT['name']}=={VERSION}" in installed
     assert "pillow" not in installed
 
     # The service comes and goes, and the client stays.
     run(UV, "pip", "install", wheel)
-    run(UV, "pip", "uninstall", "image-processor")
+    run(UV, "pip", "uninstall", SERVICE["name"])
     assert imported_client() == own
 
     # The commands don't use that client, whose version may be another.
@@ -129,5 +130,5 @@ def test_the_client_works_alone_and_beside_the_service(repository, wheel, progra
     assert nobody in token.stderr
 
     # The client goes, and the service's copy takes its place.
-    run(UV, "pip", "uninstall", "image-processor-client")
+    run(UV, "pip", "uninstall", CLIENT["name"])
     assert imported_client().is_file()

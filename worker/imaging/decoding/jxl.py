@@ -80,7 +80,7 @@ def codec() -> Any:
     except (ImportError, OSError) as error:
         detail = (
             "This installation can't read or write JPEG XL, because the extra `jxl` is missing. "
-            "Use another format, or ask the operator to install image-processor[jxl]."
+            "Use another format, or ask the operator to install the service with that extra."
         )
         # This code concerns one rendition, and doesn't call the file damaged.
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail) from error
