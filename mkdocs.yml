@@ -34,7 +34,6 @@ nav:
       - By path: guides/sources.md
       - By link: guides/links.md
       - Private pictures: guides/private.md
-      - Avatars: guides/avatars.md
       - Put a title on a picture: guides/text.md
       - Show a document's pages: guides/pdf.md
       - Move from imgproxy, thumbor or imgix: guides/move.md
@@ -64,6 +63,7 @@ nav:
       - reference/configuration.md
       - reference/performance.md
       - Benchmarks: repository/bench/README.md
+      - reference/compatibility.md
       - reference/glossary.md
   - Operations:
       - operations/deployment.md

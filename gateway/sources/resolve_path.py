@@ -33,7 +33,9 @@ class PathResolver:
         self._ports, self._limits, self._records = ports, limits, records
 
     def is_unambiguous(self, asked: SourcePath, version: str) -> bool:
-        """Whether the path is known to mean only the file that it spells."""
+        """Whether the path is known to mean only the file that it spells.
+
+        A web server may treat `a+b.jpg` and `a%2Bb.jpg` as different files, so `candidates` tries both."""
         if asked.source.is_folder:
             return self._known_target(asked, version) == asked.path
         return asked.written.replace("+", "%2B") != quote(asked.path)
