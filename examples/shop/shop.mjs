@@ -5,7 +5,7 @@ import { createServer } from "node:http"
 // After `npm install PATH/client/js`, this is "image-processor-client".
 import { Client, InvalidWebhook, Links, verifyWebhook } from "../../client/js/index.js"
 
-// The defaults are those of the embedded mode.
+// The defaults are those of `standalone`.
 const { SERVICE_URL = "http://localhost:3000", CLIENT_ID = "my-backend", CLIENT_SECRET = "secret" } = process.env
 const { LINK_KEYS = "646576656c6f706d656e74206b657921", SHOP_PORT = "4000", SHOP_HOSTS = "localhost" } = process.env
 const { WEBHOOK_URL = `http://localhost:${SHOP_PORT}/webhook` } = process.env
