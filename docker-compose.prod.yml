@@ -14,7 +14,7 @@
 # and docs/operations/security.md the commands that change a password.
 #
 # Every setting in `.env` (docs/reference/configuration.md) reaches the gateway and the workers, except those in STACK_OVERRIDES below.
-# docs/operations/deployment.md lists the stack's own variables, for ports, sizes and images, and proxy.md those of nginx.
+# docs/operations/deployment.md lists the stack's variables for ports and images, scaling.md those for sizes, and proxy.md nginx's.
 #
 # The realm that is imported has one user, `administrator`, who sees every image. docs/operations/deployment.md says how to make the demo users for a trial.
 name: image-processor

@@ -1,4 +1,4 @@
-"""How much work one gateway process does at once. docs/operations/limits.md describes this for operators."""
+"""How much work one gateway process does at once. docs/operations/limits.md lists the limits that clients meet."""
 
 import asyncio
 import hashlib
