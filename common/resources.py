@@ -72,7 +72,10 @@ class RenditionResource(BaseModel):
 
 
 class Placeholder(BaseModel):
-    """What a page shows while the picture loads: its mean colour, and a ThumbHash in base64."""
+    """What a page shows while the picture loads: its mean colour, and a ThumbHash in base64.
+
+    After `processing=none`, it describes the first picture that is made. If that was cropped, turned or recoloured, it changes
+    once more, with the first picture that is only resized."""
 
     color: str
     thumbhash: str
