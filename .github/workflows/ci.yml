@@ -1,0 +1,78 @@
+# Checks and tests every change. For a tag, it also builds the packages and the images, and keeps them as artifacts. It publishes nothing.
+name: CI
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    # The oldest supported Python. As root on Debian, the scripts install the system packages that the tests need.
+    container:
+      image: python:3.11-bookworm
+      options: --init --shm-size 1g
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0 # tests run the code of earlier releases
+          persist-credentials: false
+      # The checkout belongs to the runner's user, so git would refuse it to root.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
+
+  packages:
+    if: github.ref_type == 'tag'
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - name: Check that the tag names the version
+        run: grep -xF "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
+      - run: scripts/release
+      - uses: actions/upload-artifact@v7
+        with:
+          name: packages
+          path: dist/
+          if-no-files-found: error
+
+  images:
+    needs: packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      matrix:
+        program: [api, worker]
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: docker/setup-qemu-action@v4
+        with:
+          platforms: arm64
+      - uses: docker/setup-buildx-action@v4
+      - id: version
+        run: echo "number=${GITHUB_REF_NAME#v}" >> "$GITHUB_OUTPUT"
+      # The archive has the image for both platforms, each with its SBOM.
+      - uses: docker/build-push-action@v7
+        with:
+          context: .
+          file: Dockerfile.${{ matrix.program }}
+          platforms: linux/amd64,linux/arm64
+          tags: image-processor-${{ matrix.program }}:${{ steps.version.outputs.number }}
+          sbom: true
+          outputs: type=oci,dest=${{ runner.temp }}/image-processor-${{ matrix.program }}.tar
+      - uses: actions/upload-artifact@v7
+        with:
+          path: ${{ runner.temp }}/image-processor-${{ matrix.program }}.tar
+          archive: false
+          if-no-files-found: error
