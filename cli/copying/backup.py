@@ -28,6 +28,7 @@ from common.adapters.files.store import BACKUP_ID, holding_deleted, open_held
 from common.adapters.sql.snapshot import Snapshot, StoredObject, copy_database, open_snapshot
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.blob_store import CHUNK_BYTES, Bucket
+from common.runtime.disk import flush_to_disk
 
 SMALL_FILES = (LINK_KEY, RECORD, "issuer.pem")
 WORK = ".partial"
@@ -158,7 +159,7 @@ def _copy(data: Path, target: Path, stored: StoredObject) -> bool:
             digest.update(chunk)
             copy.write(chunk)
         copy.flush()
-        os.fsync(copy.fileno())
+        flush_to_disk(copy.fileno())
     if digest.hexdigest() != stored.sha256:
         unfinished.unlink()
         return False

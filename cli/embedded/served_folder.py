@@ -13,6 +13,7 @@ from typing import Any
 from common.config.settings import Settings
 from common.config.storage import SHARED_BUCKET
 from common.errors import WrongConfiguration
+from common.runtime.disk import flush_to_disk
 
 DATABASE = "images.db"
 BLOBS = "blobs"
@@ -138,6 +139,6 @@ def write_durably(path: Path, content: bytes) -> None:
 def sync(path: Path) -> None:
     handle = os.open(path, os.O_RDONLY)
     try:
-        os.fsync(handle)
+        flush_to_disk(handle)
     finally:
         os.close(handle)

@@ -23,6 +23,7 @@ SCHEMA = """
 PRAGMA locking_mode = EXCLUSIVE;
 PRAGMA journal_mode = WAL;
 PRAGMA synchronous = NORMAL;
+PRAGMA fullfsync = ON;
 CREATE TABLE IF NOT EXISTS uploads (source TEXT PRIMARY KEY, version TEXT NOT NULL, key TEXT NOT NULL, image_id TEXT) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS results (
     target TEXT PRIMARY KEY COLLATE NOCASE, source TEXT NOT NULL, name TEXT NOT NULL, version TEXT NOT NULL

@@ -114,7 +114,7 @@ from common.ports.blob_store import Bucket
 def killed(*_):
     os.kill(os.getpid(), signal.SIGKILL)
 
-os.fsync = killed
+sys.modules["common.adapters.files.store"].flush_to_disk = killed
 asyncio.run(FileBlobStore(Path(sys.argv[1])).put(Bucket.RAW, "key", Path(sys.argv[2]), "image/png"))
 """
 
@@ -243,7 +243,7 @@ async def test_the_transfers_of_two_callers_do_not_wait_for_each_other_on_a_slow
 def synced(monkeypatch):
     """Returns a function that says which of the given paths were synced."""
     inodes = set()
-    monkeypatch.setattr(os, "fsync", lambda handle: inodes.add(os.fstat(handle).st_ino))
+    monkeypatch.setattr("common.adapters.files.store.flush_to_disk", lambda handle: inodes.add(os.fstat(handle).st_ino))
     return lambda paths: [path for path in paths if path.stat().st_ino in inodes]
 
 

@@ -255,9 +255,9 @@ async def test_sqlite_makes_its_folder_and_keeps_what_it_committed(tmp_path: Pat
     async with opened(url) as store, store._engine.connect() as connection:
         pragmas = [
             (await connection.exec_driver_sql(f"PRAGMA {name}")).scalar()
-            for name in ("journal_mode", "synchronous", "foreign_keys", "busy_timeout", "temp_store")
+            for name in ("journal_mode", "synchronous", "fullfsync", "foreign_keys", "busy_timeout", "temp_store")
         ]
-    assert pragmas == ["wal", 2, 1, 10_000, 2]
+    assert pragmas == ["wal", 2, 1, 1, 10_000, 2]
 
 
 async def test_sqlite_locked_for_too_long_is_unavailable_and_then_works(sqlite_url: str) -> None:

@@ -26,6 +26,7 @@ from common.adapters.files.listing import sorted_files
 from common.adapters.threads import THREADS, run_to_end
 from common.errors import DISK_FULL, BlobNotFound, Full, Unavailable
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head, UploadLink
+from common.runtime.disk import flush_to_disk
 
 T = TypeVar("T")
 
@@ -60,7 +61,7 @@ class FileBlobStore:
     async def sync(self, bucket: Bucket, key: str) -> None:
         def flush() -> None:
             with self._opened(bucket, key, None)[0] as file:
-                os.fsync(file.fileno())
+                flush_to_disk(file.fileno())
             self._sync_folders(self._path_of(bucket, key))
 
         await self._call(flush)
@@ -201,7 +202,7 @@ class FileBlobStore:
                 with suppress(OSError):
                     _place(os.link, path, target)
                     return
-            os.fsync(file.fileno())
+            flush_to_disk(file.fileno())
             _place(os.replace, path, target)
         self._sync_folders(target)
 
@@ -313,7 +314,7 @@ def _read(file: BinaryIO, count: int) -> bytes:
 def _sync(folder: Path) -> None:
     """Makes sure that the folder's list of names is on the disk."""
     with suppress(FileNotFoundError), _descriptor_of(folder) as handle:  # a delete may just have emptied it
-        os.fsync(handle)
+        flush_to_disk(handle)
 
 
 def _remove_leftovers(incoming: Path) -> None:

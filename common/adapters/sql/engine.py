@@ -126,6 +126,7 @@ def _configure(connection: Any) -> None:
     cursor = connection.cursor()
     # FULL: a commit has reached the disk when it returns. WAL alone would write it later.
     cursor.execute("PRAGMA synchronous = FULL")
+    cursor.execute("PRAGMA fullfsync = ON")  # otherwise macOS leaves it in the drive's cache
     cursor.execute("PRAGMA foreign_keys = ON")
     # Larger transactions need temporary files otherwise, and a read-only container has no place that SQLite knows.
     cursor.execute("PRAGMA temp_store = MEMORY")

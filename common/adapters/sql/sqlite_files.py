@@ -1,11 +1,11 @@
 """Checks SQLite and a database's files before anything writes to them, and copies them before a migration. All calls block."""
 
-import os
 import sqlite3
 from contextlib import closing, suppress
 from pathlib import Path
 
 from common.errors import Unavailable, WrongConfiguration
+from common.runtime.disk import flush_to_disk
 
 # The first version with RETURNING.
 LEAST_VERSION = (3, 35)
@@ -55,7 +55,7 @@ def revision_of(database: Path) -> str | None:
     if not database.exists():
         return None
     try:
-        with closing(sqlite3.connect(database)) as connection:
+        with closing(_connect(database)) as connection:
             if not connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'alembic_version'").fetchone():
                 return None
             revision: str | None = connection.execute("SELECT max(version_num) FROM alembic_version").fetchone()[0]
@@ -71,14 +71,21 @@ def copy_aside(database: Path, revision: str) -> Path:
     try:
         draft.unlink(missing_ok=True)
         draft.touch(0o600)
-        with closing(sqlite3.connect(database)) as source, closing(sqlite3.connect(draft)) as target:
+        with closing(_connect(database)) as source, closing(sqlite3.connect(draft)) as target:
             source.backup(target)
             # Like a backup, so that `has_foreign_log` recognizes it when it is put back.
             target.execute("PRAGMA journal_mode = DELETE")
         with draft.open("rb") as file:
-            os.fsync(file.fileno())
+            flush_to_disk(file.fileno())
         draft.replace(copy)
     except (sqlite3.Error, OSError) as error:
         draft.unlink(missing_ok=True)
         raise Unavailable("database", f"cannot copy it to {copy} before the migration: {error}. Make room there") from error
     return copy
+
+
+def _connect(database: Path) -> sqlite3.Connection:
+    """The last connection that closes moves the log into the database. On macOS, only `fullfsync` makes that safe."""
+    connection = sqlite3.connect(database)
+    connection.execute("PRAGMA fullfsync = ON")
+    return connection
