@@ -9,10 +9,10 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-import pillow_avif  # type: ignore[import-untyped] # noqa: F401 - tells Pillow how AVIF is written
 from PIL import Image, ImageChops, ImageCms, ImageDraw
 
 from tests.support.rendering import RED
+from worker.imaging.decoding import libavif  # noqa: F401 - lets Pillow read and save AVIF
 
 PNG_SIGNATURE = b"\x89PNG\r\n\x1a\n"
 _STORED = Path(__file__).parents[1] / "data" / "pictures"

@@ -137,5 +137,7 @@ def test_bad_files_are_refused(body, code, words, rendered):
 def test_an_installation_without_resvg_says_so(rendered, monkeypatch):
     monkeypatch.setitem(sys.modules, "resvg", None)
 
-    with pytest.raises(PictureRefused, match="resvg is missing"):
+    with pytest.raises(PictureRefused, match="resvg is missing") as refused:
         rendered(svg(HALVES), "format:png")
+
+    assert refused.value.failure_code is FailureCode.LIMIT_EXCEEDED

@@ -4,7 +4,6 @@ import random
 from dataclasses import replace
 from io import BytesIO
 
-import pillow_avif  # noqa: F401 - writes AVIF
 import pytest
 
 from common.domain.quality import same_look
@@ -13,6 +12,7 @@ from common.formats.photo_detection import is_opaque_and_lossy
 from tests.support.gateway import ALICE, running
 from tests.support.links import CHROME, SMALL, made, signed
 from tests.support.pictures import linear_profile, photo
+from worker.imaging.decoding import libavif  # noqa: F401 - lets Pillow read and save AVIF
 
 
 def file(kind, alpha=None, **options):

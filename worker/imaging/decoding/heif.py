@@ -16,7 +16,6 @@ from dataclasses import replace
 
 import pillow_heif
 from PIL import Image
-from pillow_avif import _avif  # type: ignore[import-untyped] # its plugin looks through all of a file's EXIF, however large
 
 from common.domain.processing import Processing
 from common.errors import UnsupportedMedia
@@ -25,6 +24,7 @@ from common.formats.heif import HeifHeader, Layer, Tile
 from worker.imaging.decoding.colour import to_target
 from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
 from worker.imaging.decoding.embedded_profiles import profile_for
+from worker.imaging.decoding.libavif import open_decoder
 from worker.imaging.decoding.picture import Frame, still, turned_upright
 
 # By words in the libraries' errors.
@@ -197,8 +197,7 @@ def _decoded_by_libheif(content: bytes, size: Size) -> Image.Image:
 def _decoded_by_libavif(data: bytes, header: HeifHeader) -> Iterator[Frame]:
     check_memory(_BYTES_PER_PIXEL * header.coded_size[0] * header.coded_size[1])
     with _causes_are_named(data, header), errors_as_damage():
-        decoder = _avif.AvifDecoder(data, "auto", "auto", 1)
-        width, height, frames, mode, *_ = decoder.get_info()
+        decoder, (width, height), frames, mode = open_decoder(data)
     if (width, height) != header.coded_size or frames < header.frames:
         raise Damaged("its parts do not agree on its size")
     for number in range(header.frames):

@@ -5,12 +5,12 @@ from functools import cache
 from math import hypot
 from typing import Any
 
-import pillow_avif  # type: ignore[import-untyped] # noqa: F401 - writes AVIF, which only some builds of Pillow do themselves
 from PIL import Image, ImageFile
 
 from common.domain.encoder_effort import Effort, level_of
 from common.domain.quality import FULL_COLOUR_QUALITY
 from common.formats import Format
+from worker.imaging.decoding import libavif  # noqa: F401 - lets Pillow save AVIF
 from worker.imaging.decoding.damage import check_memory
 from worker.imaging.encoding.graphics import Demand, has_memory, suits_graphics_encoder
 from worker.imaging.encoding.preparation import has_alpha

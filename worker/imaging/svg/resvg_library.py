@@ -7,7 +7,7 @@ from importlib import import_module
 from typing import Any
 
 from common.domain.rendition import FailureCode
-from common.errors import PictureRefused, UnsupportedMedia
+from common.errors import PictureRefused
 from worker.imaging.text import fonts
 
 # In the sandbox, only these can be used, because each is a module.
@@ -28,7 +28,7 @@ _BROWSERS_FONT_SIZE = 16
 
 
 def load(fonts_folder: str | None) -> None:
-    with suppress(UnsupportedMedia):
+    with suppress(PictureRefused):
         resvg()
     for name in _ENCODINGS:
         codecs.lookup(name)
@@ -36,13 +36,15 @@ def load(fonts_folder: str | None) -> None:
 
 
 def resvg() -> Any:
-    """Raises UnsupportedMedia if it isn't installed."""
+    """Raises PictureRefused if it isn't installed."""
     try:
         return import_module("resvg")
     except (ImportError, OSError) as error:
-        raise UnsupportedMedia(
+        detail = (
             "This installation can't draw SVG, because the package resvg is missing. Send a PNG, or ask the operator to install it."
-        ) from error
+        )
+        # This code concerns one rendition, and doesn't call the file damaged.
+        raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail) from error
 
 
 @contextmanager
