@@ -28,6 +28,7 @@ from worker.jobs.claim_job import JobSlots
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, notice_lost_messages
 from worker.jobs.process_job import ProcessPolicy, process_job
 from worker.pool.renderer import RENDER, RENDER_WITH_CREDIT, RenderPool
+from worker.pool.sandbox import SANDBOX_NEEDS
 from worker.renders.serve_call import RequestRenderer
 from worker.selftest import check_rendering
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores
@@ -47,7 +48,7 @@ async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
         if not renderer.is_sandboxed:
             # On another system, nobody can do anything about it.
             level = log.warning if sys.platform == "linux" else log.info
-            level("render processes have no sandbox: it needs Linux and libseccomp, on a processor that isn't emulated")
+            level(f"render processes have no sandbox: it needs {SANDBOX_NEEDS}")
         if not renderer.has_face_models:
             log.info(f"fill:face needs models: run `{INSTALL_MODELS}`", models_dir=str(settings.models_dir))
         yield renderer

@@ -27,10 +27,24 @@ _PLUGIN_SIDE = 256
 _READ_BACK = parse(f"resize:{_SIDE}|grayscale|format:bmp")
 # The gray levels that red, green, blue and white must have (BT.601), and how far lossy formats may be off.
 _LEVELS, _TOLERANCE = (76, 150, 29, 255), 8
+# The service starts without these modules. Each has the name of its package, and what needs it.
+_DRAWING_MODULES = {"resvg": ("resvg", "SVG and text"), "pypdfium2_raw": ("pypdfium2", "PDF")}
+INSTALL_PACKAGES = "Install the service with Python 3.11 to 3.14, on x86-64 or arm64: there, every package has a wheel."
+
+
+def missing_packages() -> list[str]:
+    """Says which packages are missing, and what doesn't work without each."""
+    return [
+        f"the package {package} is missing, so {pictures} can't be drawn"
+        for module, (package, pictures) in _DRAWING_MODULES.items()
+        if not find_spec(module)
+    ]
 
 
 async def check_rendering(renderer: Renderer) -> None:
     """Checks each format and each plugin. Raises WrongConfiguration, which says which one fails, and why."""
+    for missing in missing_packages():
+        log.warning(missing, advice=INSTALL_PACKAGES)
     for kind in Format:
         package = kind.traits.optional_package
         if (kind.is_written or kind.traits.sample) and (not package or find_spec(package)):

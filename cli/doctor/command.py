@@ -16,6 +16,7 @@ import typer
 
 from cli.api_client import is_service
 from cli.doctor.examine import Examination, Finding, Grade, advice_on, examine
+from cli.doctor.examine_machine import examine_packages, examine_sandbox
 from cli.doctor.examine_origin import examine_origin
 from cli.embedded.served_folder import LINK_KEY
 from cli.embedded.server_settings import IN_CONTAINER
@@ -60,6 +61,8 @@ async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
     if settings.minio_public_endpoint and settings.storage_type == "s3":
         more.append(("download URLs", lambda: examine_public_store(settings)))
     more.append(("face models", partial(examine_face_models, settings)))
+    if settings.is_one_process or not await asyncio.to_thread(_is_gateway, settings):
+        more += [("packages", examine_packages), ("sandbox", examine_sandbox)]
     if plugin_names():
         more.append(("plugins", list_plugins))
     async with open_ports(settings) as ports:

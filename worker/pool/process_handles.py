@@ -23,6 +23,8 @@ START_SECONDS = 60
 STOP_SECONDS = 5
 # Children get only the environment variables that begin like this.
 INHERITED = ("PYTHON", "PILLOW_", "LD_", "DYLD_", "MALLOC_", "LANG", "LC_")
+# From Python 3.15 on, Pillow and the standard library import some modules only at their first use. The sandbox would forbid that.
+_IMPORT_EAGERLY = "import sys; hasattr(sys, 'set_lazy_imports_filter') and sys.set_lazy_imports_filter(lambda *_: False)"
 
 
 class ForkServer:
@@ -33,6 +35,8 @@ class ForkServer:
         self._requests = requests
         self._numbers = count()
         self._is_killed = False
+        self._passed: dict[int, socket.socket] = {}
+        self._ended = asyncio.create_task(self._close_passed_at_end())
 
     @classmethod
     async def start(cls, module: str, fonts_dir: Path | None, models_dir: Path | None = None) -> Self:
@@ -42,7 +46,8 @@ class ForkServer:
         # Blocks of up to a kilobyte would go into a cache that doesn't overwrite them (see `keep_freed_memory`).
         environment["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=0"
         arguments = module, str(fonts_dir) if fonts_dir else None, str(models_dir) if models_dir else None
-        command = sys.executable, "-P", "-c", f"from worker.pool.fork_server import serve_forks; serve_forks(*{arguments!r})"
+        program = f"{_IMPORT_EAGERLY}; from worker.pool.fork_server import serve_forks; serve_forks(*{arguments!r})"
+        command = sys.executable, "-P", "-c", program
         try:
             ours, theirs = socket.socketpair()
             with ours, theirs:
@@ -64,16 +69,33 @@ class ForkServer:
         return self._is_killed or self._process.returncode is not None
 
     def fork(self, channel: socket.socket) -> int:
-        """Asks for a render process that serves `channel`, and returns its number. If the server is lost, nobody serves it."""
+        """Asks for a render process that serves `channel`, and returns its number. If the server is lost, nobody serves it.
+
+        This side's copy of `channel` stays open until `close_passed`, or until the process or the server ends. macOS may destroy a
+        socket that its sender closes before it has arrived. Python's multiprocessing waits for the same reason (bpo-14669)."""
         number = next(self._numbers)
+        self._passed[number] = channel
         try:
             socket.send_fds(self._requests, [REQUEST.pack(number)], [channel.fileno()])
         except OSError:
             self.kill()
+        if self.is_lost:
+            self.close_passed(number)
         return number
+
+    def close_passed(self, number: int) -> None:
+        if channel := self._passed.pop(number, None):
+            channel.close()
+
+    async def _close_passed_at_end(self) -> None:
+        """Lets the render processes' handles see the end of their sockets."""
+        await self._process.wait()
+        for number in list(self._passed):
+            self.close_passed(number)
 
     def end(self, number: int) -> None:
         """Kills a render process."""
+        self.close_passed(number)
         if self._requests.fileno() >= 0 and not self.is_lost:
             try:
                 self._requests.sendall(REQUEST.pack(number))
@@ -92,7 +114,7 @@ class ForkServer:
         with suppress(TimeoutError):
             await asyncio.wait_for(self._process.wait(), STOP_SECONDS)
         self.kill()
-        await self._process.wait()
+        await asyncio.shield(self._ended)
 
 
 class RenderProcess:
@@ -108,8 +130,7 @@ class RenderProcess:
         self._rests = set[bytes]()
         self._channel, theirs = socket.socketpair()
         self._channel.setblocking(False)
-        with theirs:
-            self._number = server.fork(theirs)
+        self._number = server.fork(theirs)
 
     def end(self) -> None:
         self._channel.close()
@@ -157,6 +178,7 @@ class RenderProcess:
         except (EOFError, TimeoutError):
             self._server.kill()  # it has ended, or it hangs
             return False
+        self._server.close_passed(self._number)
         if line.startswith(STARTED):
             self.memory = PrivateMemory(int(line.removeprefix(STARTED)))
         return self.memory is not None

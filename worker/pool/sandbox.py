@@ -11,6 +11,9 @@ import errno
 import os
 import struct
 import sys
+from typing import NoReturn
+
+SANDBOX_NEEDS = "Linux and libseccomp, on a processor that isn't emulated"
 
 # Each line has the names of 64-bit and 32-bit systems, with glibc and musl. Other system calls fail with EPERM.
 _ALLOWED = """
@@ -54,6 +57,16 @@ class Sandbox:
             and self._prctl(_PR_SET_NO_NEW_PRIVS, 1, None, 0, 0) == 0
             and self._prctl(_PR_SET_SECCOMP, _MODE_FILTER, self._program, 0, 0) == 0
         )
+
+
+def try_sandbox() -> NoReturn:
+    """Enters the sandbox, and ends this process. The exit code is 0 only if the sandbox then refused to open a file."""
+    Sandbox().enter()
+    try:
+        os.open(os.devnull, os.O_RDONLY)
+    except PermissionError:
+        os._exit(0)
+    os._exit(1)
 
 
 def _compile_filter(library: ctypes.CDLL) -> bytes:

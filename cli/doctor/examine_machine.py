@@ -1,0 +1,32 @@
+"""Examines what a worker needs of this machine: the packages that draw pictures, and the sandbox."""
+
+import asyncio
+import os
+import sys
+
+from cli.doctor.examine import Finding, Grade
+from worker.pool.sandbox import SANDBOX_NEEDS
+from worker.selftest import INSTALL_PACKAGES, missing_packages
+
+_TRIAL = "from worker.pool.sandbox import try_sandbox; try_sandbox()"
+
+
+async def examine_packages() -> Finding:
+    if missing := missing_packages():
+        return Finding(level=Grade.WARNING, detail="; ".join(missing), advice=INSTALL_PACKAGES)
+    return Finding(detail="those for SVG, text and PDF are installed")
+
+
+async def examine_sandbox() -> Finding:
+    """Starts a process that enters the sandbox, and tries to open a file there."""
+    environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, "-P", "-c", _TRIAL, env=environment, stderr=asyncio.subprocess.DEVNULL
+    )
+    if await process.wait() == 0:
+        return Finding(detail="it works: a process in it couldn't open a file")
+    return Finding(
+        level=Grade.WARNING,
+        detail="there is none, so a fault in a decoder could expose files and other accounts' pictures",
+        advice=f"It needs {SANDBOX_NEEDS}. Without it, take only pictures that you trust.",
+    )
