@@ -97,7 +97,7 @@ class Report:
         return int(bool(found.lost or found.stuck or found.wrong or any(self.of_sources.values())))
 
     def rows(self) -> list[tuple[str, str]]:
-        """The table of bench/README.md."""
+        """The table that both the terminal and `--report` show."""
         found, new = self.judgement, self.new_pictures
         refused: Counter[str] = Counter()
         for reason, count in self.refused.items():
