@@ -39,6 +39,13 @@ def test_our_images_have_the_version_of_the_package(name: str) -> None:
     assert ours == {(f"{registry}image-processor-api", VERSION), (f"{registry}image-processor-worker", VERSION)}
 
 
+@pytest.mark.parametrize("dockerfile", ["Dockerfile.api", "Dockerfile.worker"])
+def test_our_images_are_labelled_with_the_version_of_the_package(dockerfile: str) -> None:
+    last_stage = (ROOT / dockerfile).read_text().rpartition("\nFROM ")[2]
+
+    assert f'org.opencontainers.image.version="{VERSION}"' in last_stage
+
+
 @pytest.mark.parametrize("name", ALL)
 def test_each_version_has_a_migration_job_of_its_own(name: str) -> None:
     """A Job cannot be changed: with the name of the one before, the next version could not be applied."""
