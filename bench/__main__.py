@@ -6,9 +6,7 @@ from typing import Annotated
 
 import typer
 
-from bench import (
-    installed,
-)
+from bench import installed
 from bench.commands import Out, quality, rendering, service
 from bench.results import fill
 
@@ -23,7 +21,7 @@ app = typer.Typer(
 def peers() -> None:
     """Install the others, each in a place of its own in the cache folder; what cannot be installed is left out."""
     failed = False
-    for peer in [*installed.PEERS, installed.REFERENCE, installed.CELERY, installed.THUMBOR, installed.NGINX, installed.PLOT]:
+    for peer in [installed.LIBVIPS, installed.CELERY, installed.THUMBOR, installed.PLOT]:
         reason = installed.install(peer)
         typer.echo(f"{peer.name}: {'installed' if reason is None else f'left out: {reason}'}")
         failed |= reason is not None
@@ -43,35 +41,17 @@ def page(
 # In the order of the help. A final underscore only avoids a clash with another name.
 COMMANDS: tuple[Callable[..., None], ...] = (
     peers,
-    rendering.engine,
-    service.pipeline,
-    rendering.pool,
+    service.links,
+    rendering.steps,
+    rendering.pillows,
+    quality.bytes_,
+    quality.crops,
     rendering.accounts,
     service.memory,
-    rendering.steps,
-    quality.quick_renders_,
-    rendering.pillows,
-    rendering.renditions,
-    quality.crops,
-    quality.faces,
-    quality.pdf,
-    quality.logos,
-    quality.cleaning,
-    quality.bytes_,
-    quality.graphics,
-    rendering.costs,
-    service.gateway,
-    service.direct,
-    service.floods,
-    service.links,
-    service.events,
-    service.scale,
-    service.search,
     service.server,
-    service.import_,
-    service.workers,
+    service.pipeline,
     service.simulate,
-    service.statements,
+    rendering.costs,
     page,
 )
 for command in COMMANDS:

@@ -1,6 +1,6 @@
 """CPU time of pictures by path on `serve`, beside imgproxy's, from a folder and from a web server.
 
-Both get the same signed URLs, and take turns. Everything listens on loopback only. docs/reference/performance.md has the method.
+Both get the same signed URLs, and take turns. Everything listens on loopback only. bench/README.md has the method.
 """
 
 import hmac
@@ -30,7 +30,7 @@ from rich.table import Column, Table
 from bench import processes
 from bench.imgproxy_cases import CASES, Case, Row, originals, with_name
 from bench.installed import IMGPROXY
-from bench.links import imgproxy_server
+from bench.peer_servers import imgproxy_server
 from bench.pillows import install_stock
 from bench.ratio_chart import ratio_chart
 from bench.results import median_ratio, show, write_results
@@ -175,7 +175,7 @@ def _add(cpu: Cpu, shared: Cpu, pictures: int) -> Cpu:
 def _visit(contender: Contender, address: str, files: Files, case: Case) -> tuple[float, list[bytes]]:
     options = "/".join(filter(None, [f"rs:fit:{case.width}:0", case.options, f"f:{case.kind.lower()}"]))
     paths = [contender.prefix + _signed(f"/{options}/plain/{address}{file.name}") for file in files * case.times]
-    return ask(contender.url, paths, case.connections)
+    return ask([contender.url], paths, case.connections)
 
 
 def _signed(path: str) -> str:

@@ -1,15 +1,11 @@
-"""How much of the labelled people and things `fill:auto` keeps, beside the centre and libvips's `attention`, and what it costs."""
+"""How much of the labelled people and things `fill:auto` keeps, beside the centre and libvips's `attention`."""
 
 import json
-import os
 import tempfile
-import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, replace
-from multiprocessing import get_context
 from pathlib import Path
-from statistics import fmean, median
+from statistics import fmean
 from typing import Any
 
 from PIL import Image, ImageDraw, ImageOps
@@ -19,11 +15,8 @@ from rich.table import Table
 from bench import installed
 from bench.labelled import Box, Label, labelled_photos
 from bench.results import show, write_results
-from common.formats import Limits
-from worker.imaging.rendering import render_file
 from worker.imaging.steps.resampling import covered
 from worker.imaging.subject.focus import focus_of
-from worker.pool.render_process import keep_freed_memory
 
 OURS, CENTRE = "fill:auto", "centre"
 SHAPES = {"square": (400, 400), "3:1": (600, 200)}
@@ -35,8 +28,6 @@ KINDS: dict[str, Callable[[Label], Box | None]] = {
 }
 # A box counts as whole if this much of it stays.
 WHOLE = 0.9
-TIMED = [((500, 375), "JPEG"), ((1920, 1080), "JPEG"), ((4000, 3000), "JPEG"), ((1920, 1080), "PNG")]
-TURNS = 41
 SHEET_COLUMNS, SHEET_ROWS, TILE = 6, 4, 260
 
 
@@ -55,22 +46,13 @@ class Case:
 
 
 def run(out: Path, folder: Path, *, quick: bool) -> None:
-    # A render has one thread. This process may have started numpy's threads already, and they would count as CPU time.
-    os.environ["OPENBLAS_NUM_THREADS"] = "1"
-    with ProcessPoolExecutor(1, get_context("spawn")) as process:
-        process.submit(_measure, out, folder, quick=quick).result()
-
-
-def _measure(out: Path, folder: Path, *, quick: bool) -> None:
-    keep_freed_memory()
     photos = list(labelled_photos(folder, "val").items())[: 20 if quick else None]
     cases = [case for photo, labels in photos for case in _cases(photo, labels)]
     with tempfile.TemporaryDirectory() as scratch:
         _add_libvips(cases, Path(scratch))
-        times = _times(photos[0][0], Path(scratch), 1 if quick else TURNS)
     table, rows = _shares(cases)
     console = Console()
-    show(console, out, "crops", [table, times])
+    show(console, out, "crops", [table])
     _worst(cases).save(sheet := out / "crops-worst.jpg")
     console.print(f"Written: {sheet}, {write_results(out, 'crops', rows, x='what', y='area_kept', by='method')}")
 
@@ -83,7 +65,7 @@ def _cases(photo: Path, labels: list[Label]) -> Iterator[Case]:
 
 
 def _add_libvips(cases: list[Case], scratch: Path) -> None:
-    peer = next(peer for peer in installed.PEERS if peer.name == "libvips")
+    peer = installed.LIBVIPS
     if not peer.is_installed:
         return
     requests = []
@@ -116,23 +98,6 @@ def _shares(cases: list[Case]) -> tuple[Table, list[dict[str, Any]]]:
                     cells.append(f"{100 * area:.1f} / {100 * whole:.1f}")
             table.add_row(shape, kind, f"{len(kept):,}", *cells)
     return table, rows
-
-
-def _times(photo: Path, scratch: Path, turns: int) -> Table:
-    table = Table("upload", "fill", "fill:auto", "more", title="CPU ms for a JPEG of 400 × 400", title_justify="left")
-    for size, kind in TIMED:
-        with Image.open(photo) as image:
-            image.resize(size).save(scratch / "source", kind, quality=90, compress_level=1)
-        pairs = [(_milliseconds(scratch, "fill"), _milliseconds(scratch, "fill:auto")) for _ in range(turns)]
-        plain, auto = map(median, zip(*pairs, strict=True))
-        table.add_row(f"{kind} of {size[0]} × {size[1]}", f"{plain:.1f}", f"{auto:.1f}", f"{auto - plain:.1f}")
-    return table
-
-
-def _milliseconds(scratch: Path, fit: str) -> float:
-    began = time.process_time()
-    render_file(scratch / "source", scratch / "target", f"resize:400x400:{fit}|format:jpeg", Limits())
-    return 1000 * (time.process_time() - began)
 
 
 def _worst(cases: list[Case]) -> Image.Image:

@@ -1,4 +1,4 @@
-"""Bytes and CPU time of the encoders at equal SSIMULACRA2: beside libvips and sharp, and JPEG XL beside AVIF and JPEG.
+"""Bytes and CPU time of the encoders at equal SSIMULACRA2: beside libvips, and JPEG XL beside AVIF and JPEG.
 
 bench/README.md has the methods.
 """
@@ -65,13 +65,15 @@ def run(out: Path, photos: Path, screenshots: Path | None, max_count: int) -> No
     sets = list(
         _sets(_pictures(photos.iterdir(), max_count, "--photos"), _pictures(shots, max(1, max_count // 2), "--screenshots"))
     )
-    install(*installed.ENCODERS, installed.SSIMULACRA2)
+    _install(installed.LIBVIPS_ENCODER, installed.SSIMULACRA2)
     console, rows = Console(), []
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        encoders = dict(_peer(stack, peer) for peer in installed.ENCODERS)
+        encoders = dict([_peer(stack, installed.LIBVIPS_ENCODER)])
         encoders |= {f"effort:{effort}": partial(_ours, effort) for effort in Effort}
-        table = Table("", *encoders, title="Bytes as a share of libvips's, and CPU time a picture", title_justify="left")
+        table = Table(
+            "", *encoders, title="Bytes divided by libvips's, and in brackets the CPU time for a picture", title_justify="left"
+        )
         for name, pictures, kinds in sets:
             for kind in kinds:
                 case = f"{name}, {kind.label}"
@@ -95,9 +97,9 @@ def run_jxl(out: Path, photos: Path, max_count: int) -> None:
         jxl.codec()
     except PictureRefused:
         raise SystemExit("This needs the extra `jxl`: pip install '.[jxl]'") from None
-    install(installed.SSIMULACRA2)
+    _install(installed.SSIMULACRA2)
     found = [_format_points(_shrunk(path)) for path in paths]
-    columns = "", "quality", "score", "JPEG XL's bytes to these", "JPEG XL's CPU time to this"
+    columns = "", "quality", "score", "JPEG XL's bytes ÷ this format's", "JPEG XL's CPU time ÷ this format's"
     table, rows = Table(*columns, title=f"Photos: {len(paths)}. Means, and in brackets the lowest and highest"), []
     for case in found[0]:
         for kind in COMPARED:
@@ -126,7 +128,7 @@ def _shrunk(path: Path) -> Image.Image:
 def _format_points(picture: Image.Image) -> dict[str, dict[Format, Point]]:
     """Measures one photo in each compared format, at SCORE and at the format's default quality."""
     with ExitStack() as stack:
-        score = started(stack, installed.SSIMULACRA2, *picture.size)
+        score = _started(stack, installed.SSIMULACRA2, *picture.size)
         score(picture.tobytes() * 2)  # it responds only from the second picture on
 
         def measured(kind: Format, quality: int) -> Point:
@@ -147,7 +149,7 @@ def _with_range(mean: float, values: list[float], digits: int) -> str:
     return middle if lowest == highest else f"{middle} ({lowest} to {highest})"
 
 
-def install(*peers: installed.Peer) -> None:
+def _install(*peers: installed.Peer) -> None:
     for peer in peers:
         if not peer.is_installed and (reason := installed.install(peer)):
             raise SystemExit(f"This needs {peer.name}, which can't be installed: {reason}")
@@ -187,7 +189,7 @@ def _sets(photos: list[Image.Image], screenshots: list[Image.Image]) -> Iterator
     yield "screen recording", [recording], ANIMATED
 
 
-def started(stack: ExitStack, peer: installed.Peer, *arguments: int) -> Callable[[bytes], str]:
+def _started(stack: ExitStack, peer: installed.Peer, *arguments: int) -> Callable[[bytes], str]:
     """Returns a function that sends something to the peer and reads a line from it."""
     command, pipe = [*peer.command, *map(str, arguments)], subprocess.PIPE
     process = stack.enter_context(subprocess.Popen(command, stdin=pipe, stdout=pipe, env=os.environ | peer.environment))
@@ -204,7 +206,7 @@ def started(stack: ExitStack, peer: installed.Peer, *arguments: int) -> Callable
 
 
 def _peer(stack: ExitStack, peer: installed.Peer) -> tuple[str, Encoder]:
-    ask = started(stack, peer)
+    ask = _started(stack, peer)
 
     def encoder(_frames: Frames, source: Path, kind: Format, quality: int | None) -> tuple[bytes, float]:
         target = source.with_name(f"result.{kind.label}")
@@ -226,7 +228,7 @@ def _points(encoders: dict[str, Encoder], frames: Frames, kind: Format, folder: 
     source = folder / ("source.webp" if frames[1:] else "source.tif")
     frames[0].save(source, save_all=bool(frames[1:]), append_images=frames[1:], duration=FRAME_MS, lossless=True, method=0)
     with ExitStack() as stack:
-        score = started(stack, installed.SSIMULACRA2, *frames[0].size)
+        score = _started(stack, installed.SSIMULACRA2, *frames[0].size)
         score(frames[-1].tobytes() * 2)  # it responds only from the second picture on
 
         def measured(encoder: Encoder, quality: int | None) -> Point:

@@ -1,14 +1,15 @@
 """Pictures by path that no server has seen, beside thumbor: one alone, and a page of thumbnails.
 
-One server, the full stack and thumbor read the same folder and take turns. docs/reference/performance.md has the method.
+One server, the full stack and thumbor read the same folder and take turns. bench/README.md has the method.
 """
 
 import json
+import os
 import statistics
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from uuid import uuid4
@@ -18,7 +19,7 @@ from rich.progress import track
 from rich.table import Column, Table
 
 from bench import processes
-from bench.links import QUALITY, thumbor_server
+from bench.peer_servers import thumbor_server
 from bench.results import median_ratio, show, write_results
 from bench.running import running
 from bench.server import one_server
@@ -27,7 +28,7 @@ from bench.visits import BEHIND_SECONDS, Meter, ask, check, measure_idle
 from tests.support.pictures import jpeg, photo
 
 PICTURES = {"12 megapixels": (4000, 3000), "1920 × 1280": (1920, 1280)}
-THUMBOR = "thumbor"
+THUMBOR, QUALITY = "thumbor", 85
 
 
 @dataclass(frozen=True)
@@ -46,9 +47,10 @@ VISITS = Visit("a page of 24 thumbnails", 24, 320, 1, 7), Visit("one picture", 1
 
 @dataclass(frozen=True)
 class Contender:
-    """`path`: that of a file with a width. `pids`: its own programs. `services`: the others that work for it."""
+    """`urls` share the requests. `path`: that of a file with a width. `pids`: its own programs.
+    `services`: the others that work for it."""
 
-    url: str
+    urls: list[str]
     path: Callable[[str, int], str]
     pids: list[int]
     services: tuple[int, ...] = ()
@@ -72,7 +74,7 @@ def run(out: Path, *, quick: bool) -> None:
         for visit, name in track([(visit, name) for visit in VISITS for name in PICTURES], "first requests", console=console):
             effort = replace(visit, warm_turns=0, turns=1) if quick else visit
             found[f"{visit.name}, from {name}"] = _measure(contenders, Path(folder, "pictures"), originals[name], effort)
-    tables = _table("Time", found, lambda own: own.ms), _table("CPU time", found, lambda own: [own.cpu_ms])
+    tables = _table("CPU time", found, lambda own: [own.cpu_ms]), _table("Waiting time", found, lambda own: own.ms)
     show(console, out, "path-first", list(tables))
     rows = [
         {"case": case, "contender": each, "ms": statistics.median(own.ms), "cpu_ms": own.cpu_ms}
@@ -93,13 +95,17 @@ def _started(folder: Path) -> Iterator[dict[str, Contender]]:
     with (
         running(folder, sources=sources, api_keys_only=True) as stack,
         one_server(folder, sources=sources) as server,
-        thumbor_server(folder, pictures / "any.jpg") as thumbor,
+        ExitStack() as peers,
     ):
+        # A thumbor process renders on one core, so it needs one for each core to have as many as this service.
+        thumbors = dict(
+            peers.enter_context(thumbor_server(folder / f"thumbor-{core}", pictures, QUALITY)) for core in os.sched_getaffinity(0)
+        )
         services = tuple(server_processes(stack.settings).values())
         yield {
-            THUMBOR: Contender(thumbor.url, lambda name, width: f"/unsafe/{width}x0/{name}", thumbor.pids),
-            "one server": Contender(server.url, path, [server.pid]),
-            "the full stack": Contender(stack.gateway_url, path, [stack.gateways[0].pid, stack.workers[0].pid], services),
+            THUMBOR: Contender([*thumbors], lambda name, width: f"/unsafe/{width}x0/{name}", [*thumbors.values()]),
+            "one server": Contender([server.url], path, [server.pid]),
+            "the full stack": Contender([stack.gateway_url], path, [stack.gateways[0].pid, stack.workers[0].pid], services),
         }
 
 
@@ -125,16 +131,16 @@ def _take_turn(contender: Contender, pictures: Path, original: bytes, visit: Vis
     first.write_bytes(original)
     for file in others:
         file.hardlink_to(first)
-    ms, bodies = ask(contender.url, [contender.path(file.name, visit.width) for file in files], visit.count)
+    ms, bodies = ask(contender.urls, [contender.path(file.name, visit.width) for file in files], visit.count)
     processes.wait_until_idle(*contender.pids)
     for body in bodies:
-        check(contender.url, body, original, visit.width)
+        check(contender.urls[0], body, original, visit.width)
     return ms
 
 
 def _table(title: str, found: dict[str, Figures], measure: Callable[[Measured], list[float]]) -> Table:
     columns = (Column(each, justify="right") for each in next(iter(found.values())))
-    table = Table("", *columns, title=f"{title} in ms, and as a multiple of thumbor's", title_justify="left")
+    table = Table("", *columns, title=f"{title} in ms, and in brackets divided by thumbor's", title_justify="left")
     for case, figures in found.items():
         values = {each: measure(own) for each, own in figures.items()}
         ratios = {each: f" ({median_ratio(own, values[THUMBOR]):.2f} ×)" for each, own in values.items() if each != THUMBOR}

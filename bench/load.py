@@ -1,7 +1,7 @@
 """A load generator in its own process. Each connection sends its next request as soon as it has a response.
 
 Requests are prepared in advance, and httptools parses the responses, so the client needs a fraction of the server's CPU time. It
-reports its own CPU time. It counts responses by status and keeps every latency.
+counts responses by status.
 """
 
 import asyncio
@@ -11,11 +11,8 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import asdict, dataclass
-from pathlib import Path
-from typing import IO, cast
+from typing import cast
 from urllib.parse import urlsplit
 
 import httptools
@@ -27,86 +24,43 @@ RESPONSE_TIMEOUT_SECONDS = 60
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:
-    """`paths` are asked for in turn, over and over, for so many seconds or so many requests, whichever ends first. `body`: a
-    file."""
+    """`paths` are asked for in turn, over and over, for so many seconds."""
 
     url: str
     paths: list[str]
-    headers: dict[str, str]
     connections: int
     seconds: float
-    requests: int | None = None
-    method: str = "GET"
-    body: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
 class Load:
-    """The result of a plan. Latencies are in milliseconds, for responses that came in time. The CPU time is the client's."""
+    """The result of a plan."""
 
     statuses: dict[str, int]
     seconds: float
-    p50_ms: float
-    p99_ms: float
-    client_cpu_seconds: float
 
     @property
     def responses(self) -> int:
         return sum(self.statuses.values())
 
-    @property
-    def per_second(self) -> float:
-        return self.responses / self.seconds
-
-
-@contextmanager
-def client(plan: Plan) -> Iterator[subprocess.Popen[str]]:
-    """Asks while it is open; ended with it at the latest."""
-    process = subprocess.Popen([sys.executable, "-m", "bench.load"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-    try:
-        stdin = cast(IO[str], process.stdin)
-        stdin.write(json.dumps(asdict(plan)))
-        stdin.close()
-        process.stdin = None
-        yield process
-    finally:
-        process.kill()
-        process.wait()
-
-
-def said_by(process: subprocess.Popen[str]) -> Load:
-    """At its end."""
-    said, _ = process.communicate()
-    if process.returncode:
-        raise RuntimeError("the client failed")
-    return Load(**json.loads(said))
-
 
 def run(plan: Plan) -> Load:
-    with client(plan) as process:
-        return said_by(process)
+    program = [sys.executable, "-m", "bench.load"]
+    return Load(**json.loads(subprocess.check_output(program, input=json.dumps(asdict(plan)), text=True)))
 
 
 class _Asking:
     """What all connections share."""
 
     def __init__(self, plan: Plan) -> None:
-        parts = urlsplit(plan.url)
-        body = b""
-        if plan.body is not None:
-            body = Path(plan.body).read_bytes()
-        headers = {"Host": parts.netloc, **plan.headers} | ({"Content-Length": str(len(body))} if plan.body else {})
-        lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
-        heads = [f"{plan.method} {path} HTTP/1.1\r\n{lines}\r\n".encode() for path in plan.paths]
-        self.body = body
+        host = urlsplit(plan.url).netloc
+        heads = [f"GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n".encode() for path in plan.paths]
         self._heads = itertools.cycle(heads)
-        self._left: Iterator[int] = iter(range(plan.requests)) if plan.requests else itertools.count()
         self._ends_at = time.perf_counter() + plan.seconds
         self.statuses: Counter[int] = Counter()
-        self.latencies: list[float] = []
 
     def next_head(self) -> bytes | None:
-        if time.perf_counter() >= self._ends_at or next(self._left, None) is None:
+        if time.perf_counter() >= self._ends_at:
             return None
         return next(self._heads)
 
@@ -114,7 +68,6 @@ class _Asking:
 class _Connection(asyncio.Protocol):
     def __init__(self, asking: _Asking) -> None:
         self._asking = asking
-        self._sent_at = 0.0
         self._parser = httptools.HttpResponseParser(self)
         self.done = asyncio.get_running_loop().create_future()
 
@@ -131,7 +84,6 @@ class _Connection(asyncio.Protocol):
 
     def on_message_complete(self) -> None:
         """Called by the parser."""
-        self._asking.latencies.append(time.perf_counter() - self._sent_at)
         self._asking.statuses[self._parser.get_status_code()] += 1
         self._parser = httptools.HttpResponseParser(self)
         # Not from within the old parser, which is still running.
@@ -143,29 +95,18 @@ class _Connection(asyncio.Protocol):
             self.done.set_result(None)
             self._transport.close()
             return
-        self._sent_at = time.perf_counter()
         self._transport.write(head)
-        if self._asking.body:
-            self._transport.write(self._asking.body)
 
 
 async def _run(plan: Plan) -> Load:
     loop, parts = asyncio.get_running_loop(), urlsplit(plan.url)
     asking = _Asking(plan)
-    began, used = time.perf_counter(), time.process_time()
+    began = time.perf_counter()
     address = parts.hostname or "", parts.port or 80
     connected = [await loop.create_connection(lambda: _Connection(asking), *address) for _ in range(plan.connections)]
     async with asyncio.timeout(plan.seconds + RESPONSE_TIMEOUT_SECONDS):
         await asyncio.gather(*(connection.done for _, connection in connected))
-    seconds, used = time.perf_counter() - began, time.process_time() - used
-    latencies = sorted(asking.latencies)
-    return Load(
-        statuses={str(status): count for status, count in asking.statuses.items()},
-        seconds=seconds,
-        p50_ms=latencies[len(latencies) // 2] * 1000,
-        p99_ms=latencies[len(latencies) * 99 // 100] * 1000,
-        client_cpu_seconds=used,
-    )
+    return Load(statuses={str(status): count for status, count in asking.statuses.items()}, seconds=time.perf_counter() - began)
 
 
 if __name__ == "__main__":

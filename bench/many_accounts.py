@@ -1,7 +1,7 @@
 """What many accounts cost the render pool, whose processes each work for one account only.
 
 Each pattern of accounts has a pool of its own, as a worker opens it, and they take turns.
-docs/reference/performance.md has the method.
+bench/README.md has the method.
 """
 
 import os
@@ -19,9 +19,9 @@ from rich.table import Column, Table
 
 from bench import processes
 from bench.accounts import ACCOUNTS, by_zipf
-from bench.rendering import STEPS
 from bench.results import median_ratio, show, write_results
 from common.config.settings import load
+from common.domain.processing import parse
 from common.ports.renderer import Renderer, ResultBuffer
 from tests.support.pictures import jpeg, photo
 from worker.app import open_renderer
@@ -29,6 +29,7 @@ from worker.app import open_renderer
 TURNS, RENDERS = 7, 100
 QUICK_TURNS, QUICK_RENDERS = 1, 10
 ONE = "one account"
+STEPS = parse("resize:800|grayscale")
 
 
 @dataclass
@@ -46,7 +47,7 @@ def run(out: Path, *, quick: bool) -> None:
     console = Console()
     with console.status("measuring"):
         pools = uvloop.run(_measure(*((QUICK_TURNS, QUICK_RENDERS) if quick else (TURNS, RENDERS))))
-    columns = (Column(title, justify="right") for title in ("CPU ms a picture", "to one account", "PSS, MB"))
+    columns = (Column(title, justify="right") for title in ("CPU ms a picture", "÷ one account's", "PSS, MB"))
     table, rows = Table("", *columns, title="The render pool, with pictures of 640 × 480", title_justify="left"), []
     for name, pool in pools.items():
         cpu_ms, ratio = statistics.median(pool.cpu_ms), median_ratio(pool.cpu_ms, pools[ONE].cpu_ms)

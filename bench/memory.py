@@ -59,7 +59,7 @@ def _row(contender: str, pids: list[int]) -> dict[str, Any]:
 
 
 def _table(rows: list[dict[str, Any]], count: int) -> Table:
-    columns = (Column(title, justify="right") for title in ("processes", "RSS, MB", "PSS, MB", "PSS, to Celery's"))
+    columns = (Column(title, justify="right") for title in ("processes", "RSS, MB", "PSS, MB", "PSS ÷ Celery's"))
     table = Table("", *columns, title=f"Memory after {count} uploads", title_justify="left")
     base = next((row["pss_mb"] for row in rows if row["contender"] == CELERY), None)
     for row in rows:

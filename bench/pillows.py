@@ -1,4 +1,4 @@
-"""The CPU time of resizing on stock Pillow, beside pillow-simd. The two take turns after every picture."""
+"""The CPU time of one picture on stock Pillow, beside pillow-simd. The two take turns after every picture."""
 
 import subprocess
 import sys
@@ -7,15 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from rich.console import Console
-from rich.table import Table
 
 from bench.installed import OURS, ROOT
 from bench.results import show, write_results
-from bench.steps import TURNS, compared
-from tests.support.pictures import jpeg, photo
-
-STEPS = ["resize:800", "resize:800|grayscale", "resize:400x400:fill"]
-SIZES, QUICK_SIZES = [(1920, 1280), (4000, 3000)], [(640, 480)]
+from bench.steps import STEPS, TURNS, compared, comparison_table, make_jpegs
 
 
 def install_stock(folder: Path) -> Path:
@@ -26,17 +21,12 @@ def install_stock(folder: Path) -> Path:
 
 
 def run(out: Path, *, quick: bool) -> None:
-    console = Console()
+    console = Console(width=140)
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:
         stock = install_stock(Path(folder))
         peers = [replace(OURS, name="pillow-simd"), replace(OURS, name="stock", environment={"PYTHONPATH": f"{stock}:{ROOT}"})]
-        pictures = {Path(folder, f"{width}x{height}.jpg"): (width, height) for width, height in (QUICK_SIZES if quick else SIZES)}
-        for picture, size in pictures.items():
-            picture.write_bytes(jpeg(photo(*size)))
-        found = [compared(peers, picture, steps, 1 if quick else TURNS) for steps in STEPS for picture in pictures]
-    table = Table("steps", "picture", "pillow-simd", "stock Pillow", "ratio", title="CPU ms", title_justify="left")
-    for simd, other in found:
-        table.add_row(simd["steps"], simd["picture"], f"{simd['cpu_ms']:.1f}", f"{other['cpu_ms']:.1f}", f"{other['ratio']:.2f}")
-    show(console, out, "pillows", [table])
+        pictures = make_jpegs(Path(folder), quick=quick)
+        found = [compared(peers, picture, steps, 1 if quick else TURNS) for picture in pictures for steps in STEPS]
+    show(console, out, "pillows", [comparison_table(found, "pillow-simd", "stock")])
     rows = [row for case in found for row in case]
-    console.print(f"Written: {write_results(out, 'pillows', rows, x='steps', y='cpu_ms', by='contender')}")
+    console.print(f"Written: {write_results(out, 'pillows', rows, x='case', y='cpu_ms', by='contender')}")

@@ -4,13 +4,12 @@ Both systems run at once, each with one worker of one picture at a time, and tak
 images under way; the CPU time that each process used meanwhile, divided by the images, is what one costs. What the services use
 when nobody asks anything of them is measured before each round, and the median of that is taken off.
 
-Times are a client's: from the first byte of its upload to the response `completed`. Idle: one image at a time. Under load:
-at 70 % of the rate that the turns came to, at random moments. Clients run on the same machine and take their share of its cores, so
+Times are a client's: from the first byte of its upload to the response `completed`. They are of one image at a time.
+Clients run on the same machine and take their share of its cores, so
 that images per second are of this machine with its clients; their CPU time is not counted.
 """
 
 import asyncio
-import random
 import statistics
 import tempfile
 import time
@@ -26,17 +25,14 @@ from rich.table import Column, Table
 from bench import installed, processes
 from bench.results import median_ratio, show, write_results
 from bench.services import server_processes
-from bench.systems import DIRECT_UPLOAD, MANY_ACCOUNTS, Clients, System, celery, ours
+from bench.systems import MANY_ACCOUNTS, Clients, System, celery, ours
 from common.config.settings import load
 from tests.support.pictures import jpeg, photo
 
 PROCESSES = ("gateway", "worker", "postgres", "rabbitmq", "redis", "minio", "keycloak")
 IN_FLIGHT = 8
-LOAD = 0.7
 SMALL = "640x480"
 LABELS = {SMALL: "640 × 480", "1920x1280": "1920 × 1280", "12mp": "12 megapixels"}
-# What these add hardly depends on the picture, so they get only the one where it shows most.
-ONLY_SMALL = (DIRECT_UPLOAD, MANY_ACCOUNTS)
 
 
 @dataclass(frozen=True)
@@ -65,7 +61,6 @@ class Measured:
 
     turns: list[Turn] = field(default_factory=list)
     idle_seconds: list[float] = field(default_factory=list)
-    loaded_seconds: list[float] = field(default_factory=list)
 
     def cpu_ms(self, idle: dict[str, float], *names: str) -> float:
         return statistics.median(self.cpu_ms_by_turn(idle, *names))
@@ -85,7 +80,7 @@ class Measured:
 
 
 def run(out: Path, *, quick: bool) -> None:
-    console, effort = Console(), QUICK if quick else FULL
+    console, effort = Console(width=140), QUICK if quick else FULL
     sizes = {SMALL: (640, 480)} if quick else {SMALL: (640, 480), "1920x1280": (1920, 1280), "12mp": (4000, 3000)}
     pictures = {name: jpeg(photo(*size)) for name, size in sizes.items()}
     with tempfile.TemporaryDirectory(prefix="bench-") as folder, ExitStack() as stack:
@@ -97,21 +92,21 @@ def run(out: Path, *, quick: bool) -> None:
             console.print("celery is not installed; scripts/bench peers installs it", style="dim")
         found, idle = _take_turns(console, systems, pictures, effort)
     rows = [_row(contender, picture, measured, idle) for (contender, picture), measured in found.items()]
-    show(console, out, "pipeline", [_table(picture, [row for row in rows if row["picture"] == picture]) for picture in pictures])
+    show(console, out, "pipeline", _tables(rows))
     console.print(f"Written: {write_results(out, 'pipeline', rows, x='picture', y='cpu_ms', by='contender')}")
     if "celery" in systems:
         _compare_with_celery(console, out, found, idle)
 
 
 def _compare_with_celery(console: Console, out: Path, found: dict[tuple[str, str], Measured], idle: dict[str, float]) -> None:
-    columns = (Column(title, justify="right") for title in ("this service", "Celery", "to Celery"))
-    table, rows = Table("", *columns, title="Images a CPU second, of all processes and services", title_justify="left"), []
+    columns = (Column(title, justify="right") for title in ("Celery", "ours", "ours ÷ Celery"))
+    table, rows = Table("", *columns, title="CPU ms for an upload, in all processes and services", title_justify="left"), []
     for (contender, picture), measured in found.items():
         if contender in ("ours", MANY_ACCOUNTS):
             own, theirs = (each.cpu_ms_by_turn(idle, *PROCESSES) for each in (measured, found["celery", picture]))
-            ratio = median_ratio(theirs, own)
-            rates = (f"{1000 / statistics.median(each):.1f}" for each in (own, theirs))
-            table.add_row(LABELS[picture] + contender.removeprefix("ours"), *rates, f"{ratio:.2f}")
+            ratio = median_ratio(own, theirs)
+            times = (f"{statistics.median(each):.1f}" for each in (theirs, own))
+            table.add_row(LABELS[picture] + contender.removeprefix("ours"), *times, f"{ratio:.2f}")
             rows.append({"picture": picture, "contender": contender, "to_celery": ratio})
     show(console, out, "celery", [table])
     console.print(f"Written: {write_results(out, 'celery', rows, x='picture', y='to_celery', by='contender')}")
@@ -121,8 +116,9 @@ def _take_turns(
     console: Console, systems: dict[str, System], pictures: dict[str, bytes], effort: Effort
 ) -> tuple[dict[tuple[str, str], Measured], dict[str, float]]:
     """Returns the measurements, and what the services use when idle, in CPU seconds a second."""
+    # What many accounts add hardly depends on the picture, so they get only the one where it shows most.
     cases = [
-        (contender, picture) for picture in pictures for contender in systems if picture == SMALL or contender not in ONLY_SMALL
+        (contender, picture) for picture in pictures for contender in systems if picture == SMALL or contender != MANY_ACCOUNTS
     ]
     found, idle = {case: Measured() for case in cases}, []
     for contender, picture in cases:  # loads programs, makes connections and fills caches
@@ -167,17 +163,11 @@ async def _one_after_another(clients: Clients, picture: bytes, until: float) -> 
 
 
 async def _time(system: System, picture: bytes, effort: Effort, measured: Measured) -> None:
-    dice = random.Random(1)  # noqa: S311 - guards nothing
     async with system.clients() as clients:
         await _one(clients, picture)
         until = time.monotonic() + effort.turn_seconds
         while time.monotonic() < until:
             measured.idle_seconds.append(await _one(clients, picture))
-        until, sent = time.monotonic() + 2 * effort.turn_seconds, []
-        while time.monotonic() < until:
-            sent.append(asyncio.create_task(_one(clients, picture)))
-            await asyncio.sleep(dice.expovariate(LOAD * measured.rate))
-        measured.loaded_seconds += await asyncio.gather(*sent)
 
 
 async def _one(clients: Clients, picture: bytes) -> float:
@@ -188,45 +178,23 @@ async def _one(clients: Clients, picture: bytes) -> float:
 
 
 def _row(contender: str, picture: str, measured: Measured, idle: dict[str, float]) -> dict[str, Any]:
-    times = {
-        f"{how}_{share}_ms": _percentile(seconds, percent) * 1000
-        for how, seconds in (("idle", measured.idle_seconds), ("loaded", measured.loaded_seconds))
-        for share, percent in (("p50", 50), ("p99", 99))
-    }
     return {
         "picture": picture,
         "contender": contender,
         "images_per_second": measured.rate,
         "cpu_ms": measured.cpu_ms(idle, *PROCESSES),
         "cpu_ms_by_process": {name: measured.cpu_ms(idle, name) for name in PROCESSES},
-        "images_per_cpu_second": 1000 / measured.cpu_ms(idle, *PROCESSES),
-        "images_per_worker_cpu_second": 1000 / measured.cpu_ms(idle, "worker"),
-        **times,
-        "idle_images": len(measured.idle_seconds),
-        "loaded_images": len(measured.loaded_seconds),
+        "idle_p50_ms": 1000 * statistics.median(measured.idle_seconds),
     }
 
 
-def _percentile(seconds: list[float], percent: int) -> float:
-    """Returns the percentile, by nearest rank."""
-    return sorted(seconds)[-(-len(seconds) * percent // 100) - 1]
+def _tables(rows: list[dict[str, Any]]) -> list[Table | str]:
+    def table(title: str, *columns: str) -> Table:
+        return Table("picture", "system", *(Column(each, justify="right") for each in columns), title=title, title_justify="left")
 
-
-LINES = {
-    "CPU ms an image: all": "cpu_ms",
-    "images a second": "images_per_second",
-    "upload to completed, idle: p50 ms": "idle_p50_ms",
-    "upload to completed, under load: p50 ms": "loaded_p50_ms",
-}
-
-
-def _table(picture: str, rows: list[dict[str, Any]]) -> Table:
-    """One column for each contender, because there are more figures than contenders."""
-    table = Table("", title=picture, title_justify="left")
+    cpu, speed = table("CPU ms for an upload", *PROCESSES, "all"), table("Speed", "images a second", "ms until completed")
     for row in rows:
-        table.add_column(row["contender"], justify="right")
-    for name in PROCESSES:
-        table.add_row(f"CPU ms an image: {name}", *(f"{row['cpu_ms_by_process'][name]:.1f}" for row in rows))
-    for line, column in LINES.items():
-        table.add_row(line, *(f"{row[column]:.1f}" for row in rows))
-    return table
+        labels = LABELS[row["picture"]], row["contender"]
+        cpu.add_row(*labels, *(f"{each:.1f}" for each in (*row["cpu_ms_by_process"].values(), row["cpu_ms"])))
+        speed.add_row(*labels, f"{row['images_per_second']:.1f}", f"{row['idle_p50_ms']:.0f}")
+    return [cpu, speed]

@@ -56,19 +56,6 @@ def pss_bytes(*roots: int) -> int:
     return 1024 * (anonymous + sum(files.values()))
 
 
-def peak_rss_bytes(pid: int) -> int:
-    """Returns the peak resident memory of this one process, mapped files included."""
-    status = (PROC / str(pid) / "status").read_text(encoding="utf-8")
-    return 1024 * int(status.partition("VmHWM:")[2].split()[0])
-
-
-def socket_bytes(*roots: int) -> int:
-    """What waits in the buffers of their TCP connections. A container's limit counts it, too."""
-    own = {link for pid in tree(*roots) for link in _links(pid)}
-    rows = (line.split() for table in (PROC / "net").glob("tcp*") for line in table.read_text(encoding="ascii").splitlines()[1:])
-    return sum(int(size, 16) for row in rows if f"socket:[{row[9]}]" in own for size in row[4].split(":"))
-
-
 def tree(*roots: int) -> set[int]:
     """These processes and all below them."""
     below = defaultdict(list)

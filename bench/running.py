@@ -26,7 +26,7 @@ from tests.support.stack import PROGRAM, Process, free_port
 # Of the demo realm's, which are good for a few minutes.
 TOKEN_SECONDS = 60
 START_SECONDS = 60
-# One caller sends all requests, so the usual limits would stop a benchmark.
+# One account sends all requests, so the usual limits would stop a benchmark.
 FOR_BENCHMARKS = {"RATE_LIMIT": "off", "LOG_FORMAT": "json", "LOG_LEVEL": "warning"}
 
 
@@ -139,8 +139,3 @@ def cpu_seconds_by_process() -> dict[str, float]:
     by_kind = {kind: [pid for pid in below if processes.command(pid)[1:3] == [PROGRAM, kind]] for kind in ("gateway", "worker")}
     used = {kind: processes.cpu_seconds(*pids) for kind, pids in by_kind.items()}
     return used | {name: processes.cpu_seconds(pid) for name, pid in server_processes(load()).items()}
-
-
-def rss_bytes(process: Process) -> int:
-    """With its children; what they share counts for each."""
-    return processes.rss_bytes(process.pid)

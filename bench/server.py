@@ -6,7 +6,6 @@ import sqlite3
 import statistics
 import subprocess
 import tempfile
-import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -34,7 +33,7 @@ from tests.support.polling import wait_until
 from tests.support.stack import PROGRAM, Process, free_port
 
 Figures = dict[str, float]
-UPLOADERS, VISITORS, LISTS = 4, 16, 20
+UPLOADERS, VISITORS, LISTS, SEARCHES = 4, 16, 20, 3
 # So few that they stay in the gateway's cache, however slow the machine is.
 POPULAR_LINKS = 10
 IDLE_SECONDS = 2
@@ -91,15 +90,15 @@ def _measure(folder: Path, count: int, effort: Effort) -> Figures:
     _fill(folder, count)
     with one_server(folder) as server:
         time.sleep(IDLE_SECONDS)
-        found = server.start | {"all processes before any load, MiB PSS": processes.pss_bytes(server.pid) / 2**20}
+        found = server.start | {"memory before any load, MB PSS": processes.pss_bytes(server.pid) / 1e6}
         uploads, links = _uploads(server, effort.uploads)
-        found |= uploads | _links_beside_slow_query(server, links) | _stored_links(server, links[:POPULAR_LINKS], effort.seconds)
+        found |= uploads | _stored_links(server, links[:POPULAR_LINKS], effort.seconds)
         found["a list, ms"] = statistics.median(_milliseconds(server, IMAGES) for _ in range(LISTS))
-        began, used = time.perf_counter(), _cpu_seconds_of_ended_children()
+        found["the slowest search, ms"] = statistics.median(_milliseconds(server, SLOWEST_QUERY) for _ in range(SEARCHES))
+        began = time.perf_counter()
         _back_up(folder)
         found["a nightly backup, s"] = time.perf_counter() - began
-        found["a nightly backup, CPU s"] = _cpu_seconds_of_ended_children() - used
-    return found | {"database, MiB": (data / "images.db").stat().st_size / 2**20, "load average": os.getloadavg()[0]}
+    return found | {"database, MB": (data / "images.db").stat().st_size / 1e6}
 
 
 def _fill(folder: Path, count: int) -> None:
@@ -111,7 +110,7 @@ def _fill(folder: Path, count: int) -> None:
     _back_up(folder)
     if not count:
         return
-    fill_sqlite(database, 0, count, then=_FINISH)
+    fill_sqlite(database, count, then=_FINISH)
     asyncio.run(fill_folders(f"sqlite:///{database}"))
     with closing(sqlite3.connect(database)) as connection:
         for number, (image_id,) in enumerate(connection.execute("SELECT id FROM images")):
@@ -123,10 +122,6 @@ def _fill(folder: Path, count: int) -> None:
 
 def _back_up(folder: Path) -> None:
     _command(folder, "backup", "--data", "data", "backup")
-
-
-def _cpu_seconds_of_ended_children() -> float:
-    return os.times().children_user + os.times().children_system
 
 
 def _command(folder: Path, *arguments: str) -> str:
@@ -157,7 +152,7 @@ def one_server(folder: Path, **settings: object) -> Iterator[Server]:
         process = Process(["serve", "--data", str(data), "--url", url, "--port", str(port)], environment, folder / "log")
         try:
             wait_until(is_ready, "the server to be ready", START_SECONDS)
-            start = {"start, s": time.perf_counter() - began, "start, CPU s": processes.cpu_seconds(process.pid)}
+            start = {"start, s": time.perf_counter() - began}
             yield Server(process.pid, url, http, start)
             process.stop()
         finally:
@@ -182,7 +177,7 @@ def _uploads(server: Server, count: int) -> tuple[Figures, list[str]]:
 
 def _stored_links(server: Server, links: list[str], seconds: float) -> Figures:
     used = processes.cpu_seconds(server.pid)
-    said = load.run(Plan(url=server.url, paths=links, headers={}, connections=VISITORS, seconds=seconds))
+    said = load.run(Plan(url=server.url, paths=links, connections=VISITORS, seconds=seconds))
     if set(said.statuses) != {"200"}:
         raise RuntimeError(f"links got {said.statuses}")
     return _rates("stored links", said.responses, said.seconds, processes.cpu_seconds(server.pid) - used)
@@ -190,31 +185,6 @@ def _stored_links(server: Server, links: list[str], seconds: float) -> Figures:
 
 def _rates(what: str, count: int, seconds: float, cpu_seconds: float) -> Figures:
     return {f"{what} a second": count / seconds, f"{what} a CPU second": count / cpu_seconds}
-
-
-def _links_beside_slow_query(server: Server, links: list[str]) -> Figures:
-    """Each link is asked for the first time, so the server has to query the database."""
-    alone = [_milliseconds(server, link) for link in links[::2]]
-    is_over = threading.Event()
-
-    def search() -> list[float]:
-        times = [_milliseconds(server, SLOWEST_QUERY)]
-        while not is_over.is_set():
-            times.append(_milliseconds(server, SLOWEST_QUERY))
-        return times
-
-    with ThreadPoolExecutor(1) as thread:
-        searches = thread.submit(search)
-        try:
-            beside = [_milliseconds(server, link) for link in links[1::2]]
-        finally:
-            is_over.set()
-    return {
-        "the slowest query, ms": statistics.median(searches.result()),
-        "an uncached link, median ms": statistics.median(alone),
-        "… beside that query, median ms": statistics.median(beside),
-        "… beside that query, longest ms": max(beside),
-    }
 
 
 def _milliseconds(server: Server, path: str) -> float:

@@ -1,8 +1,9 @@
-"""The CPU time of other steps than the default ones, beside libvips.
+"""The CPU time of one picture on one thread, beside libvips.
 
 The two take turns after every picture, because a shared machine's speed changes from second to second by more than they differ.
 """
 
+import io
 import json
 import os
 import statistics
@@ -14,39 +15,63 @@ from typing import Any
 
 from rich.console import Console
 from rich.progress import track
-from rich.table import Table
+from rich.table import Column, Table
 
-from bench.engine import make_pictures
-from bench.installed import OURS, PEERS, Peer
+from bench.installed import LIBVIPS, OURS, Peer
 from bench.results import show, write_results
+from tests.support.pictures import jpeg, photo, png
 
-TURNS = 15
-# What libvips has an equivalent of.
+TURNS = 11
+# bench/peers/vips.py has an equivalent of each.
 STEPS = [
-    *("resize:800", "resize:320", "resize:320|grayscale", "resize:1600", "resize:1600|grayscale", "resize:400x400:fill"),
-    *("resize:800|blur:2", "resize:800|sharpen:1", "resize:800|rotate:90", "grayscale"),
+    *("resize:320", "resize:800", "resize:1600", "resize:800|grayscale"),
+    *("resize:400x400:fill", "resize:800|blur:2", "resize:800|sharpen:1"),
 ]
+# Other formats than JPEG differ only in their decoding, so they get one processing.
+USUAL = "resize:800"
 
 
 def run(out: Path, *, quick: bool) -> None:
-    console = Console()
-    peers = [OURS, *(peer for peer in PEERS if peer.name == "libvips" and peer.is_installed)]
+    console = Console(width=140)
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:
-        pictures = [path for path in make_pictures(Path(folder), quick=quick).values() if path.suffix == ".jpg"]
-        cases = track([(steps, picture) for steps in STEPS for picture in pictures], "steps", console=console)
-        found = {(steps, picture): compared(peers, picture, steps, 1 if quick else TURNS) for steps, picture in cases}
-    table = Table("steps", title="CPU ms, and libvips' as a multiple", title_justify="left")
-    for picture in pictures:
-        table.add_column(picture.name, justify="right")
-    for steps in STEPS:
-        table.add_row(steps, *(_cell(*found[steps, picture]) for picture in pictures))
-    show(console, out, "steps", [table])
-    rows = [row for case in found.values() for row in case]
-    console.print(f"Written: {write_results(out, 'steps', rows, x='steps', y='cpu_ms', by='contender')}")
+        jpegs, others = make_jpegs(Path(folder), quick=quick), _make_others(Path(folder), quick=quick)
+        cases = [*((steps, picture) for picture in jpegs for steps in STEPS), *((USUAL, picture) for picture in others)]
+        turns = 1 if quick else TURNS
+        found = [compared([LIBVIPS, OURS], picture, steps, turns) for steps, picture in track(cases, "steps", console=console)]
+    show(console, out, "steps", [comparison_table(found, "libvips", "ours")])
+    rows = [row for case in found for row in case]
+    console.print(f"Written: {write_results(out, 'steps', rows, x='case', y='cpu_ms', by='contender')}")
 
 
-def _cell(ours: dict[str, Any], *others: dict[str, Any]) -> str:
-    return " ".join([f"{ours['cpu_ms']:.1f}", *(f"× {other['ratio']:.2f}" for other in others)])
+def make_jpegs(folder: Path, *, quick: bool) -> list[Path]:
+    """Writes seeded, photo-like pictures. Their names label the table's rows."""
+    sizes = {"640 × 480": (640, 480)} if quick else {"1920 × 1280": (1920, 1280), "12 MP": (4000, 3000)}
+    return [_written(folder / f"JPEG of {name}.jpg", jpeg(photo(*size))) for name, size in sizes.items()]
+
+
+def _make_others(folder: Path, *, quick: bool) -> list[Path]:
+    middle = photo(1920, 1280)
+    middle.save(webp := io.BytesIO(), "WEBP", quality=85)
+    contents = {"WebP of 1920 × 1280.webp": webp.getvalue(), "PNG of 1920 × 1280.png": png(middle)}
+    if not quick:
+        contents["progressive JPEG of 12 MP.jpg"] = jpeg(photo(4000, 3000), progressive=True)
+        contents["JPEG of 24 MP.jpg"] = jpeg(photo(6000, 4000))
+    return [_written(folder / name, content) for name, content in contents.items()]
+
+
+def _written(path: Path, content: bytes) -> Path:
+    path.write_bytes(content)
+    return path
+
+
+def comparison_table(found: list[list[dict[str, Any]]], base: str, other: str) -> Table:
+    """`found`: what `compared` returned for each case. `base` and `other` name its two peers."""
+    columns = (Column(title, justify="right") for title in (base, other, f"{other} ÷ {base}"))
+    table = Table("original", "processing", *columns, title="CPU ms for one picture", title_justify="left")
+    for first, second in found:
+        figures = f"{first['cpu_ms']:.1f}", f"{second['cpu_ms']:.1f}", f"{second['ratio']:.2f}"
+        table.add_row(first["picture"], f"`{first['steps']}`", *figures)
+    return table
 
 
 def compared(peers: list[Peer], picture: Path, steps: str, turns: int) -> list[dict[str, Any]]:
@@ -59,18 +84,19 @@ def compared(peers: list[Peer], picture: Path, steps: str, turns: int) -> list[d
     return [
         {
             "steps": steps,
-            "picture": picture.name,
+            "picture": picture.stem,
+            "case": f"{picture.stem}, {steps}",
             "contender": peer.name,
             "version": one["version"],
             "cpu_ms": statistics.median(one["cpu_ms"]),
-            "ratio": statistics.median(theirs / ours for theirs, ours in zip(one["cpu_ms"], said[0]["cpu_ms"], strict=True)),
+            "ratio": statistics.median(own / base for own, base in zip(one["cpu_ms"], said[0]["cpu_ms"], strict=True)),
         }
         for peer, one in zip(peers, said, strict=True)
     ]
 
 
 def _started(peer: Peer, picture: Path, steps: str, turns: int) -> subprocess.Popen[str]:
-    command = [*peer.command, str(picture), str(picture.with_name(f"{peer.name}.jpg")), str(turns), steps, "--in-turns"]
+    command = [*peer.command, str(picture), str(picture.with_name(f"{peer.name}.jpg")), str(turns), steps]
     return subprocess.Popen(command, env=os.environ | peer.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
 

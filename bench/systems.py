@@ -8,7 +8,7 @@ anyway; then they ask the gateway for its state, once.
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import repeat
 from pathlib import Path
 from typing import Protocol
@@ -25,12 +25,11 @@ from bench.services import own_names, server_processes
 from common.adapters.redis.notifier import CHANNEL
 from common.config.settings import Settings, load
 from common.runtime.connections import DIRECT
-from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.polling import wait_until
 from tests.support.stack import Process, free_port
 
 WAIT_SECONDS = 30
-DIRECT_UPLOAD, MANY_ACCOUNTS = "ours, direct upload", f"ours, {ACCOUNTS} accounts"
+MANY_ACCOUNTS = f"ours, {ACCOUNTS} accounts"
 Headers = dict[str, str]
 
 
@@ -46,7 +45,7 @@ class Api:
     done: str
 
 
-OURS = Api("/api/v1/upload", "/api/v1/images/{}/status", CHANNEL, "", "completed")
+OURS = Api("/api/v1/images", "/api/v1/images/{}/status", CHANNEL, "", "completed")
 CELERY = Api("/upload", "/images/{}", "celery-task-meta-*", "celery-task-meta-", "SUCCESS")
 
 
@@ -62,14 +61,8 @@ class Clients:
 
     async def upload(self, picture: bytes) -> str:
         """Returns the image's id, once it is accepted."""
-        http, account = self._http, next(self._accounts)
-        if self._api.upload == UPLOADS:
-            announced = (await http.post(UPLOADS, headers=account, json=announcement(picture))).raise_for_status().json()
-            if not (sent := await http.request(**announced["upload"], content=picture)).is_success:
-                raise RuntimeError(f"the store refused a direct upload: {sent.text}")
-            response = await http.post(announced["links"]["complete"], headers=account)
-        else:
-            response = await http.post(self._api.upload, headers=account, files={"image": ("photo.jpg", picture, "image/jpeg")})
+        account = next(self._accounts)
+        response = await self._http.post(self._api.upload, headers=account, files={"image": ("photo.jpg", picture, "image/jpeg")})
         image_id = str(response.raise_for_status().json()["id"])
         self._owners[image_id] = account
         return image_id
@@ -127,12 +120,12 @@ class System(Protocol):
 
 
 class OurSystem:
-    def __init__(self, system: Running, accounts: Iterator[Headers] | None = None, api: Api = OURS) -> None:
-        self._system, self._accounts, self._api = system, accounts, api
+    def __init__(self, system: Running, accounts: Iterator[Headers] | None = None) -> None:
+        self._system, self._accounts = system, accounts
 
     def clients(self) -> AbstractAsyncContextManager[Clients]:
         system = self._system
-        return _clients(self._api, system.gateway_url, self._accounts or repeat(system.as_user()), system.environment["REDIS_URL"])
+        return _clients(OURS, system.gateway_url, self._accounts or repeat(system.as_user()), system.environment["REDIS_URL"])
 
     def cpu_seconds(self) -> dict[str, float]:
         return cpu_seconds_by_process()
@@ -143,17 +136,14 @@ class OurSystem:
 
 @contextmanager
 def ours(folder: Path, workers: int) -> Iterator[dict[str, System]]:
-    """Yields one system, used in three ways."""
+    """Yields one system, used in two ways."""
     settings = load()
     with (
         own_accounts(settings, ACCOUNTS) as (realm, accounts),
-        running(
-            folder, workers=workers, worker_processes=1, keycloak_realm=realm, minio_upload_endpoint=settings.minio_endpoint
-        ) as system,
+        running(folder, workers=workers, worker_processes=1, keycloak_realm=realm) as system,
     ):
         yield {
             "ours": OurSystem(system, repeat(accounts[0])),
-            DIRECT_UPLOAD: OurSystem(system, repeat(accounts[0]), replace(OURS, upload=UPLOADS)),
             MANY_ACCOUNTS: OurSystem(system, by_zipf(accounts)),
         }
 

@@ -71,17 +71,19 @@ def measure_idle(meters: Sequence[Meter]) -> None:
         meter.take_as_idle()
 
 
-def ask(url: str, paths: list[str], connections: int) -> tuple[float, list[bytes]]:
-    """Returns the milliseconds until the last byte, and the bodies in the order of `paths`. The connections are new."""
+def ask(urls: list[str], paths: list[str], connections: int) -> tuple[float, list[bytes]]:
+    """Returns the milliseconds until the last byte, and the bodies in the order of `paths`.
 
-    def in_turn(own: list[str]) -> list[bytes]:
+    The connections are new, and are spread evenly over `urls`."""
+
+    def in_turn(first: int) -> list[bytes]:
         # httpx would take more of the cores that the servers need.
-        with closing(HTTPConnection(urlsplit(url).netloc, timeout=60)) as connection:
-            return [_get(connection, path) for path in own]
+        with closing(HTTPConnection(urlsplit(urls[first % len(urls)]).netloc, timeout=60)) as connection:
+            return [_get(connection, path) for path in paths[first::connections]]
 
     began = time.perf_counter()
     with ThreadPoolExecutor(connections) as threads:
-        shares = list(threads.map(in_turn, [paths[first::connections] for first in range(connections)]))
+        shares = list(threads.map(in_turn, range(connections)))
     milliseconds = 1000 * (time.perf_counter() - began)
     return milliseconds, [shares[number % connections][number // connections] for number in range(len(paths))]
 

@@ -14,11 +14,11 @@ for number, case in enumerate(cases, 1):
     axes = figure.add_subplot(lines, 4, number, title=case)
     axes.axhline(1, color="lightgray", zorder=0)
     points = [row for row in rows if row["case"] == case]
-    for row, marker in zip(points, "s^oD", strict=True):
+    for row, marker in zip(points, "soD", strict=True):
         axes.scatter(row["cpu_ms"], row["of_libvips"], marker=marker, label=row["encoder"] if number == 1 else None)
     axes.margins(0.15)
     axes.set_xlim(left=0)
 figure.supxlabel("CPU ms")
-figure.supylabel("bytes, of libvips")
-figure.legend(loc="outside upper center", ncols=4)
+figure.supylabel("bytes ÷ libvips's")
+figure.legend(loc="outside upper center", ncols=3)
 figure.savefig(sys.argv[2], dpi=90)

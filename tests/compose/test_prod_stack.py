@@ -10,9 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import httpx
 import pytest
 from PIL import Image
-from rich.console import Console
 
-from bench.workers import QUICK, measure
 from tests.browser.actions import expect_done, file, log_in, send
 from tests.browser.conftest import started_browser
 from tests.support.docker_engine import ROOT, ProductionStack, docker
@@ -103,15 +101,6 @@ def test_scaled_down_and_up_in_the_middle_nothing_is_lost_or_done_twice(stack: P
 
     # then
     assert {(image["status"], image["attempts"]) for image in stack.wait_for(user, ids)} == {("completed", 1)}
-
-
-def test_how_much_several_workers_gain_can_be_measured(stack: ProductionStack) -> None:
-    rows = measure(stack, QUICK, Console(quiet=True))
-    stack.up("--no-recreate", "--scale", "worker=3")
-
-    assert [row["workers"] for row in rows] == [1, 2]
-    assert all(row["images_per_second"] > 0 for row in rows)
-    assert rows[0]["times_one"] == 1
 
 
 def test_the_administrator_logs_in_to_the_web_page_on_any_port(stack: ProductionStack) -> None:

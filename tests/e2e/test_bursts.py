@@ -1,6 +1,4 @@
-"""A shop's backend is one account. All that it sends at once succeeds, and another account is served meanwhile.
-
-`scripts/bench floods` measures how soon."""
+"""A shop's backend is one account. All that it sends at once succeeds, and another account is served meanwhile."""
 
 import asyncio
 import io

@@ -1,4 +1,4 @@
-"""The real face detector on drawn faces. `scripts/bench faces` measures it on photos."""
+"""The real face detector on drawn faces."""
 
 from pathlib import Path
 

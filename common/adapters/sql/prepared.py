@@ -1,6 +1,6 @@
 """Statements that are compiled once, and then executed directly by the database's driver.
 
-SQLAlchemy still writes the text and converts the values. `scripts/bench statements` shows what executing through it would cost.
+SQLAlchemy still writes the text and converts the values. Executing through it would cost more CPU time.
 The caller translates the driver's errors: see `translated` in engine.py.
 """
 

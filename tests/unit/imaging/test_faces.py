@@ -1,4 +1,4 @@
-"""`fill:face` and `fill:faces`. A fake detector takes red squares for faces; `scripts/bench faces` measures the real one."""
+"""`fill:face` and `fill:faces`. A fake detector takes red squares for faces."""
 
 import io
 from types import SimpleNamespace

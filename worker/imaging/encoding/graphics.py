@@ -1,6 +1,6 @@
 """Tells graphics from photos, and says whether a render can afford the slower encoders that suit them.
 
-A graphic is a screenshot, a chart, a logo or a page of text. `scripts/bench graphics` measures what these encoders save and cost.
+A graphic is a screenshot, a chart, a logo or a page of text. `scripts/bench bytes` measures these encoders on screenshots.
 """
 
 import signal

@@ -1,4 +1,4 @@
-"""Finds faces with Google's two BlazeFace networks. `scripts/bench faces` measures the result.
+"""Finds faces with Google's two BlazeFace networks.
 
 The full-range detector proposes faces. The short-range detector then checks a close-up of each, largest first.
 """
@@ -19,6 +19,7 @@ FAR, NEAR = "face_detection_full_range_sparse.tflite", "face_detection_short_ran
 # For each grid of a detector's outputs: its cells a side, and the boxes in a cell. Source: MediaPipe's face_detection_*.pbtxt.
 _GRIDS = {FAR: [(48, 1)], NEAR: [(16, 2), (8, 6)]}
 # The minimum score of a proposal, of the mean of both detectors, and of the short-range detector alone.
+# They were tuned on 150 photos. The labelled faces were from WIDER FACE, by Yang, Luo, Loy and Tang.
 _PROPOSED, _AGREED, _ALONE = 0.3, 0.6, 0.8
 # In a close-up, a box with a lower score doesn't count.
 _CONSIDERED = 0.1
