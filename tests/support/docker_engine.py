@@ -96,15 +96,6 @@ class ProductionStack:
         name = 'image_processor_processed_total{outcome="completed"} '
         return sum(float(line.removeprefix(name)) for line in metrics.splitlines() if line.startswith(name))
 
-    def cpu_seconds(self, container: str) -> float:
-        """Returns the CPU time of the container's processes, including those that have ended."""
-        source = (
-            "import glob, os\n"
-            "stats = [open(file).read().rpartition(')')[2].split() for file in glob.glob('/proc/[0-9]*/stat')]\n"
-            "print(sum(int(field) for stat in stats for field in stat[11:15]) / os.sysconf('SC_CLK_TCK'))"
-        )
-        return float(self.run_python(container, source))
-
     def token(self, realm: str, client: str, user: str, password: str) -> str:
         form = {"grant_type": "password", "client_id": client, "username": user, "password": password}
         response = httpx.post(f"{self.keycloak}/realms/{realm}/protocol/openid-connect/token", data=form, timeout=30)
