@@ -7,7 +7,6 @@ import asyncio
 import gc
 import sys
 from enum import StrEnum
-from importlib.metadata import version
 from pathlib import Path
 from typing import Annotated
 
@@ -24,6 +23,7 @@ from cli.messages import FORESEEN, last_words
 from cli.renditions import command as renditions
 from cli.running import run
 from common.observability.tracing import propagate_w3c_alone
+from common.runtime.distribution import installed_version
 
 app = Commands(
     "Stores, resizes and converts pictures. To try it, run `image-processor standalone`.\n\n"
@@ -42,7 +42,7 @@ app.add_typer(legacy_commands.app)
 
 def _print_version(is_requested: bool) -> None:
     if is_requested:
-        typer.echo(f"image-processor {version('image-processor')}")
+        typer.echo(f"image-processor {installed_version()}")
         raise typer.Exit
 
 
@@ -125,7 +125,7 @@ def standalone(
     if samples and not source:
         settings = with_samples(settings, samples)
     configured = load_draft(mode="embedded", gateway_port=settings.gateway_port, data_dir=settings.data_dir)
-    warn_of_overridden(configured, settings, "in the embedded mode")
+    warn_of_overridden(configured, settings, "with `standalone`")
     run("standalone", settings, lambda stop: run_standalone(settings, pictures or [], out, processing, stop, once=once))
 
 
