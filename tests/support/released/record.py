@@ -1,7 +1,8 @@
 """Records what a release offers and the data that it writes: `python -m tests.support.released.record COMMIT`.
 
 It runs that commit's code with today's libraries, and needs the services of `scripts/services up`. Put libraries
-that only the release needs on PYTHONPATH: uuid6 for 0aa06b8, pi-heif for 0d4b020, py-svg-hush for 998a3b2e.
+that only the release needs on PYTHONPATH: uuid6 for 0aa06b8, pi-heif for 0d4b020, py-svg-hush for 998a3b2e,
+unicode-segmentation-rs for 501dec95.
 """
 
 import hashlib
