@@ -21,7 +21,7 @@ from rich.table import Table
 from bench.results import show, write_results
 
 # CPU ms an image of 640×480, by `scripts/bench pipeline` (bench/README.md). Other results take its place.
-DEFAULT_CPU_MS = {"gateway": 9.2, "worker": 14.8, "postgres": 3.2, "rabbitmq": 2.1, "redis": 0.5, "minio": 6.9}
+DEFAULT_CPU_MS = {"gateway": 12.9, "worker": 23.8, "postgres": 5.0, "rabbitmq": 2.6, "redis": 0.8, "minio": 9.3}
 # Assumed, not measured: an upload, its result, and what the database writes to its log for an image.
 UPLOAD_BYTES, RESULT_BYTES, WAL_BYTES = 300_000, 60_000, 6_000
 # The cores that one of it can be given, and why: assumptions, too. None: as many as are added.
