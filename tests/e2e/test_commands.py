@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 from io import BytesIO
@@ -158,6 +159,19 @@ def test_the_manuals_upload_comes_back_gray_and_800_pixels_wide(embedded_stack: 
     }
 
     assert paste_upload(tmp_path, replacements, {}) == ("L", 800)
+
+
+def test_the_readmes_upload_gets_the_response_that_it_shows(embedded_stack: Stack) -> None:
+    readme = (ROOT / "README.md").read_text()
+    [(commands, shown)] = re.findall(r"```sh\n(TOKEN=.*?)```.*?```json\n(.*?)```", readme, re.DOTALL)
+    commands = commands.replace(".venv/bin/image-processor token", f"{PROGRAM} token --url http://localhost:3000")
+
+    pasted = run("bash", "-euc", commands.replace("http://localhost:3000", embedded_stack.url), cwd=ROOT)
+
+    image, expected = json.loads(pasted.stdout), json.loads(shown)
+    assert image["result"]["url"].endswith(expected["result"].pop("url").partition("…")[2])
+    assert image["status"] == expected["status"]
+    assert image["result"].items() >= expected["result"].items()
 
 
 def test_push_replaces_no_picture(embedded_stack: Stack, tmp_path: Path) -> None:
