@@ -18,7 +18,7 @@ def node_path():
 
 def run_in(folder, *command, **environment):
     variables = os.environ | environment | {"PATH": f"{folder}/node_modules/.bin:{node_path()}"}
-    ended = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=240)
+    ended = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=540)
     assert ended.returncode == 0, ended.stdout + ended.stderr
     return ended.stdout
 

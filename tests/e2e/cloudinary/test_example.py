@@ -8,7 +8,8 @@ from tests.support.cloudinary.example import urls_on
 from tests.support.cloudinary.servers import BLUE, RED, get, plain, shown, started
 from tests.support.stack import Stack
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary")]
+# The first test that needs Node also waits for `npm install`.
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary"), pytest.mark.timeout(600)]
 
 
 @pytest.fixture(params=["server", "full_stack"])

@@ -13,7 +13,8 @@ from tests.support.cloudinary import clients
 from tests.support.cloudinary.clients import Refused
 from tests.support.cloudinary.servers import BLUE, MAX_BYTES, RED, get, shown, variable
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary")]
+# The first test that needs Node also waits for `npm install`.
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cloudinary"), pytest.mark.timeout(600)]
 
 
 def record(name, **content):
