@@ -3,7 +3,7 @@
 from datetime import UTC, datetime, timedelta
 
 from fastapi import APIRouter, Request, Response
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, StrictBool
 
 from common.domain.link import PREFIX, is_private
 from common.errors import ImageNotFound
@@ -27,7 +27,9 @@ class LinkRequest(BaseModel):
 
     processing: str = Field(json_schema_extra=DESCRIBED)
     expires_in: int | None = Field(None, ge=1, le=LONGEST_SECONDS, description="seconds; without it, the link has no end")
-    private: bool = Field(False, description="only the browser may cache the picture, and no CDN or proxy; needs `expires_in`")
+    private: StrictBool = Field(
+        False, description="only the browser may cache the picture, and no CDN or proxy; needs `expires_in`"
+    )
 
 
 class LinkResource(BaseModel):
