@@ -16,7 +16,7 @@ HOME = Path(os.environ.get("IMAGE_PROCESSOR_CACHE") or CACHES / "image-processor
 
 @dataclass(frozen=True)
 class Peer:
-    """`command`: what a benchmark appends its arguments to."""
+    """A program to compare with. A benchmark appends its arguments to `command`."""
 
     name: str
     command: list[str]

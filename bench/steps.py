@@ -65,7 +65,7 @@ def _written(path: Path, content: bytes) -> Path:
 
 
 def comparison_table(found: list[list[dict[str, Any]]], base: str, other: str) -> Table:
-    """`found`: what `compared` returned for each case. `base` and `other` name its two peers."""
+    """Returns a table of two peers' CPU times. `found`: what `compared` returned for each case. `base`, `other`: their names."""
     columns = (Column(title, justify="right") for title in (base, other, f"{other} ÷ {base}"))
     table = Table("original", "processing", *columns, title="CPU ms for one picture", title_justify="left")
     for first, second in found:

@@ -1,4 +1,4 @@
-"""`sign`: signs a link, or the URL of a source. It asks no service."""
+"""Signs a link, or the URL of a source, without asking the service."""
 
 import re
 import time

@@ -39,7 +39,9 @@ def needing_signature(parameters: Mapping[str, Parameter]) -> str | None:
 
 
 def report_unsigned(parameters: Mapping[str, Parameter]) -> None:
-    """Raises ImproperlyConfigured with DEBUG. In production it logs an error, so that the rest of the page is still shown."""
+    """Reports parameters that need a signature.
+
+    With DEBUG, it raises ImproperlyConfigured. Otherwise it logs an error, so that the rest of the page is still shown."""
     if subject := needing_signature(parameters):
         message = (
             f"{subject} needs a signed URL, so the service will refuse this picture with 403. "

@@ -14,7 +14,9 @@ _AUTO_WORDS = {"format", "compress", ""}
 
 
 def find_slips(given: Mapping[str, str], layout: Layout, crop: str) -> tuple[str, ...]:
-    """`given`: the URL's own parameters. `crop`: that parameter's value, which may come from the source's defaults."""
+    """Returns the names of the parameters that have no effect here.
+
+    `given`: the URL's own parameters. `crop`: that parameter's value, which may come from the source's defaults."""
     is_cut = layout.fit in CUTS
     in_vain = {*_MISTAKEN_NAMES}
     if not is_cut:
