@@ -2,6 +2,7 @@
 
 import hashlib
 import io
+import time
 from contextlib import ExitStack
 
 import pytest
@@ -9,6 +10,8 @@ from PIL import Image
 
 from gateway.responses.pictures import AHEAD_AT_ONCE
 from tests.support.pictures import photo_jpeg, photo_png
+from tests.support.polling import wait_until
+from tests.support.sockets import unsent_bytes
 from tests.support.stack import Stack
 
 
@@ -101,14 +104,21 @@ def test_many_at_once_are_all_right(stack: Stack) -> None:
 
 
 @pytest.mark.slow
-def test_unread_downloads_do_not_keep_an_image_from_being_deleted(stack: Stack) -> None:
+def test_unread_downloads_do_not_keep_an_image_from_being_deleted(services_stack: Stack) -> None:
     # given
-    user = stack.as_user()
+    stack, user = services_stack, services_stack.as_user()
     done = stack.final(user, stack.upload(user, photo_jpeg(3000, 2000), processing="format:bmp").json()["id"])
+
+    def have_stalled() -> bool:
+        before = unsent_bytes(stack.port)
+        time.sleep(0.5)
+        return len(before) >= 2 * AHEAD_AT_ONCE and unsent_bytes(stack.port) == before
 
     with ExitStack() as unread:
         for _ in range(2 * AHEAD_AT_ONCE):
             unread.enter_context(stack.http.stream("GET", done["links"]["content"], headers=user))
+        # Until their buffers are full, they read like any other download, and MinIO lets reads go before a deletion.
+        wait_until(have_stalled, "the downloads to stall", 90)
 
         # when
         deleted = stack.http.delete(f"/api/v1/images/{done['id']}", headers=user)

@@ -5,6 +5,7 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from pathlib import Path
 
 Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
@@ -17,6 +18,13 @@ def free_port() -> int:
         probe.accept()[0].close()
         port: int = probe.getsockname()[1]
         return port
+
+
+def unsent_bytes(port: int) -> list[int]:
+    """Returns what waits in the send buffers of a server's connections, for those where something does. Only on Linux."""
+    rows = [line.split() for table in Path("/proc/net").glob("tcp*") for line in table.read_text().splitlines()[1:]]
+    waiting = [int(row[4].partition(":")[0], 16) for row in rows if row[1].endswith(f":{port:04X}")]
+    return sorted(filter(None, waiting))
 
 
 class Server:
