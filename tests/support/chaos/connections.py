@@ -1,6 +1,7 @@
 """An HTTP transport for hundreds of clients at once.
 
 For each request, httpx's pool does work that grows with the square of its connections. That would slow a chaos run down.
+It also leaves connections open if a request is cancelled while the pool closes several.
 """
 
 import asyncio
@@ -32,6 +33,5 @@ class Connections(httpx.AsyncBaseTransport):
                 idle.append(pool)
 
     async def aclose(self) -> None:
-        for pools in self._idle.values():
-            for pool in pools:
-                await pool.aclose()
+        # A run cancels its clients after a time limit, which may pass just now.
+        await asyncio.shield(asyncio.gather(*(pool.aclose() for pools in self._idle.values() for pool in pools)))

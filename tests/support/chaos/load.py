@@ -245,7 +245,11 @@ class Load:
         self._ledger.wrong_responses.append(f"{what} answered {response.status_code} ({about}): {response.text[:300]}")
 
 
+def new_client() -> httpx.AsyncClient:
+    return httpx.AsyncClient(timeout=TIME_LIMIT_SECONDS, transport=Connections(), trust_env=False)
+
+
 @asynccontextmanager
 async def open_load(urls: list[str], ledger: Ledger) -> AsyncIterator[Load]:
-    async with httpx.AsyncClient(timeout=TIME_LIMIT_SECONDS, transport=Connections(), trust_env=False) as http:
+    async with new_client() as http:
         yield Load(urls, ledger, http)

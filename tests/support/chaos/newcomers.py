@@ -22,11 +22,11 @@ from tests.support.chaos import deeds
 from tests.support.chaos.deeds import Begin, End
 from tests.support.chaos.faults import SHORT, Fault
 from tests.support.chaos.ledger import Row
-from tests.support.chaos.load import TIME_LIMIT_SECONDS
+from tests.support.chaos.load import new_client
 from tests.support.chaos.origin import PATHS, READABLE, content_of, identify
 from tests.support.chaos.servers import Server
 from tests.support.chaos.stored import audit_objects, half_variants, is_variant, unfinished_files
-from tests.support.chaos.system import NO_CERTIFICATES, Program, System, wait_until_idle
+from tests.support.chaos.system import Program, System, wait_until_idle
 from tests.support.chaos.visitors import DRAIN_SECONDS, NEW_SOURCE
 
 # Nobody asks for the last one before the end, so it shows that the service still finds the original.
@@ -73,7 +73,7 @@ class Newcomers:
     async def run(self, seconds: float) -> None:
         """Opens pages of new files, each with a new size of the last page's first file."""
         dice, began, at, earlier = random.Random(f"newcomers {self._seed}"), time.monotonic(), 0.0, []
-        async with _client() as http, asyncio.TaskGroup() as group:
+        async with new_client() as http, asyncio.TaskGroup() as group:
             while (at := at + dice.expovariate(PAGES_PER_SECOND)) < seconds:
                 await asyncio.sleep(began + at - time.monotonic())
                 page = self._new_page()
@@ -104,7 +104,7 @@ class Newcomers:
 
         async def open_pages(system: System, dice: random.Random) -> End:
             url, deadline = dice.choice(system.urls), time.monotonic() + PAGES_SECONDS
-            async with _client() as http:
+            async with new_client() as http:
                 while True:
                     visits = [asyncio.create_task(self._visit(http, url, each, FIRST_WIDTH)) for each in self._new_page(AT_ONCE)]
                     done, waiting = await asyncio.wait(visits, return_when=asyncio.FIRST_COMPLETED)
@@ -139,7 +139,7 @@ class Newcomers:
 
     async def _open_page(self, url: str, page: Sequence[int], at_picture: Callable[[], None]) -> list[str]:
         """Returns the statuses."""
-        async with _client() as http:
+        async with new_client() as http:
             return await asyncio.gather(*(self._visit(http, url, number, KILLING_WIDTH, at_picture) for number in page))
 
     def _is_unstored(self, numbers: Iterable[int]) -> bool:
@@ -193,7 +193,7 @@ class Newcomers:
                 elif status != "200":
                     self._found[MISSING].append(f"{number}.png?w={width}: {status}")
 
-        async with _client() as http:
+        async with new_client() as http:
             await asyncio.gather(*(revisit() for _ in range(AT_ONCE)))
 
     def _audit_when_quiet(self) -> None:
@@ -224,7 +224,3 @@ class Newcomers:
 def _content(number: int) -> bytes:
     """Its colour is that of a path which the other origin lacks."""
     return content_of(READABLE, PATHS, number)
-
-
-def _client() -> httpx.AsyncClient:
-    return httpx.AsyncClient(timeout=TIME_LIMIT_SECONDS, trust_env=False, verify=NO_CERTIFICATES)

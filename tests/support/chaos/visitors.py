@@ -14,7 +14,7 @@ import httpx
 
 from tests.support.chaos.labels import Labeller
 from tests.support.chaos.ledger import Row, why_stuck
-from tests.support.chaos.load import RETRY_LATER, TIME_LIMIT_SECONDS
+from tests.support.chaos.load import RETRY_LATER, TIME_LIMIT_SECONDS, new_client
 from tests.support.chaos.origin import (
     BRIEF_404,
     DELETED,
@@ -81,7 +81,7 @@ class Visitors:
 
         It waits for the last visits, so that they are judged too."""
         dice, began, at = random.Random(f"visitors {self._seed}"), time.monotonic(), 0.0
-        async with _client() as http, asyncio.TaskGroup() as group:
+        async with new_client() as http, asyncio.TaskGroup() as group:
             failing, labelling = group.create_task(self._fail()), group.create_task(self._labeller.run(http))
             while (at := at + dice.expovariate(VISITS_PER_SECOND)) < seconds:
                 await asyncio.sleep(began + at - time.monotonic())
@@ -107,7 +107,7 @@ class Visitors:
         """After the last fault, waits until each gateway shows the origin's state. Then only the origin fails, so nothing excuses
         an error."""
         places = [(url, path) for url in self._urls for path in range(PATHS)]
-        async with _client() as http:
+        async with new_client() as http:
             ends = await asyncio.gather(*(self._wait_until_current(http, *place) for place in places))
             self._origin.failure = "hangs"
             await asyncio.sleep(MAX_AGE_SECONDS)
@@ -198,10 +198,6 @@ class Visitors:
         ]
         self._found[LOST] = self._labeller.lost(live)
         return ByPath(responses=self._responses, origin=self._origin.done, found=self._found, labels=self._labeller.accepted)
-
-
-def _client() -> httpx.AsyncClient:
-    return httpx.AsyncClient(timeout=TIME_LIMIT_SECONDS, trust_env=False)
 
 
 def _is_postponed(status: str) -> bool:
