@@ -5,7 +5,7 @@ from contextlib import contextmanager, suppress
 from itertools import chain
 
 from common.errors import UnsupportedMedia
-from common.formats import ALLOWED, Format, first_name, sniff
+from common.formats import ALLOWED, EXTENSIONS, Format, first_name, sniff
 from common.formats.header import FileBytes
 from common.formats.tiff_directory import Directory
 
@@ -57,7 +57,14 @@ def refusal_of(head: bytes) -> UnsupportedMedia:
             return _refusal(name, instead)
     if (first_name(head) or "").lower() in ("html", "head", "body"):
         return _refusal("a web page (HTML)", "Save the picture itself, not the page that shows it, and send that")
+    if _is_a_pictures_name(head):
+        return UnsupportedMedia("This is only a file's name. Send the file's bytes; with curl, put @ before the name.")
     return UnsupportedMedia(f"The file is not an image of an allowed format, whatever its name says{_ALLOWED_LIST}")
+
+
+def _is_a_pictures_name(head: bytes) -> bool:
+    stem, _, extension = head.decode(errors="replace").strip().rpartition(".")
+    return len(head) < NAMED_BY and bool(stem) and stem.isprintable() and extension.lower() in EXTENSIONS
 
 
 @contextmanager
