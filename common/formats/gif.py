@@ -40,9 +40,9 @@ def read_gif(data: FileBytes) -> GifHeader:
     at, loops, reach = colours[1], 1, (0, 0)
     control: bytes | None = None  # what is said of the next frame
     frames: list[GifFrame] = []
-    while at < data.size and (block := data.unpack("B", at)[0]) != _TRAILER:
+    while at < data.size and (block := data.byte(at)) != _TRAILER:
         if block == _EXTENSION:
-            (label,) = data.unpack("B", at + 1)
+            label = data.byte(at + 1)
             if label == _GRAPHIC_CONTROL:
                 control = data.take(at + 3, 4)
             elif label == _APPLICATION and data.content[at + 2 : at + 16] == _LOOPING:
@@ -80,7 +80,7 @@ def _read_frame(data: FileBytes, at: int, colours: Extent, control: bytes) -> Gi
         at = colours[1]
     else:
         at += 9
-    (code_size,) = data.unpack("B", at)
+    code_size = data.byte(at)
     if not width or not height or code_size not in _CODE_SIZES:
         raise data.damaged("a frame has no pixels, or an impossible code size")
     return GifFrame(

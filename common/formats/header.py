@@ -90,11 +90,18 @@ class FileBytes:
         self._steps_left = max(MAX_STEPS, self.size // _BYTES_A_STEP)
 
     def spend(self, steps: int = 1) -> None:
-        """Counts work that grows with what the file claims, and raises UnsupportedMedia when it is too much. `unpack` and `take`
-        count as one step each."""
+        """Counts work that grows with what the file claims, and raises UnsupportedMedia when it is too much. `byte`, `unpack` and
+        `take` count as one step each."""
         self._steps_left -= steps
         if self._steps_left < 0:
             raise self.damaged("it has more parts than any honest file")
+
+    def byte(self, at: int) -> int:
+        """Does what `unpack("B", at)` does in half the time, for loops over many small parts."""
+        self.spend()
+        if at >= self.size:
+            raise self.cut_off()
+        return self.content[at]
 
     def unpack(self, layout: str, at: int) -> tuple[Any, ...]:
         """Works like `struct.unpack_from`. Raises UnsupportedMedia if the file is too short."""
