@@ -227,19 +227,21 @@ _BUSY: dict[str, Callable[[], bytes]] = {
 @pytest.mark.slow
 @pytest.mark.parametrize("name", _BUSY)
 def test_a_header_made_to_keep_us_busy_costs_little_time(name: str, tmp_path: Path) -> None:
-    """Measures the thread's own processor time. The least of three counts, because other virtual machines can take a processor away
-    without the system noticing."""
+    """Compares the thread's own processor time with that of a loop over as many bytes, so the machine's speed doesn't matter.
+    The best of three counts, because other virtual machines can take a processor away without the system noticing."""
     content, path = _BUSY[name](), tmp_path / "upload"
     path.write_bytes(content)
 
-    def seconds() -> float:
+    def in_loops() -> float:
         started = time.thread_time()
+        sum(byte == 1 for byte in bytes(UPLOAD // 10))
+        looped = time.thread_time()
         with suppress(UnsupportedMedia, TooLarge):
             inspect(path, LIMITS)
-        return time.thread_time() - started
+        return (time.thread_time() - looped) / (10 * (looped - started))
 
     assert len(content) <= UPLOAD
-    assert any(seconds() < 1 for _ in range(3))
+    assert any(in_loops() < 2 for _ in range(3))
 
 
 @pytest.mark.slow
