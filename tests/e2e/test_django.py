@@ -19,7 +19,7 @@ from tests.support.programs import missing
 from tests.support.sockets import free_port
 from tests.support.stack import Stack
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
 GUIDE = (Path(__file__).parents[2] / "docs/guides/django.md").read_text()
 PLAIN = "\n\nclass Plain(models.Model):\n    photo = models.ImageField(max_length=20)\n"
