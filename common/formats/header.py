@@ -97,7 +97,7 @@ class FileBytes:
             raise self.damaged("it has more parts than any honest file")
 
     def byte(self, at: int) -> int:
-        """Does what `unpack("B", at)` does in half the time, for loops over many small parts."""
+        """Returns one byte, in half the time that `unpack` takes. Raises UnsupportedMedia if the file is too short."""
         self.spend()
         if at >= self.size:
             raise self.cut_off()

@@ -49,7 +49,7 @@ def read_webp(data: FileBytes) -> WebpHeader:
         size = _picture_size(data, name, at)
         data.check_size(size)
         return WebpHeader(kind=data.kind, size=size, end=end, photo=_photo(chunks))
-    (flags,) = data.unpack("B", at)
+    flags = data.byte(at)
     size = _number24(data, at + 4) + 1, _number24(data, at + 7) + 1
     data.check_size(size)
     frames = [_frame(data, start, stop) for name, start, stop in chunks if name == b"ANMF"] if flags & _HAS_ANIMATION else []
@@ -81,7 +81,7 @@ def _frame(data: FileBytes, at: int, end: int) -> tuple[Size, bool]:
     for name, start, _ in _chunks(data, at + _FRAME_HEADER_BYTES, end):
         if name in (_LOSSY, _LOSSLESS) and _picture_size(data, name, start) != size:
             raise data.damaged("a frame is not as large as it says")
-    return size, bool(data.unpack("B", at + 15)[0] & _IS_CLEARED)
+    return size, bool(data.byte(at + 15) & _IS_CLEARED)
 
 
 def _picture_size(data: FileBytes, name: bytes, at: int) -> Size:
