@@ -28,7 +28,7 @@ from tests.support.stack import Process, Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-LAST_RELEASE = "6786d11c"  # 1.0.0
+LAST_RELEASE = "49633544"  # 1.7.0
 IMAGES = 100_000
 PHOTO = photo_jpeg(96, 64)
 BUCKET = "processed-images"
