@@ -209,6 +209,7 @@ def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
         return FileBlobStore(settings.storage_path)
     import_minio_without_admin()
     from common.adapters.minio import MinioBlobStore
+    from common.adapters.threads import THREADS
 
     is_proxied = settings.minio_upload_endpoint == "proxy"
     blobs = MinioBlobStore(
@@ -217,6 +218,8 @@ def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
         settings.minio_secret_key.get_secret_value() if settings.uses_minio_keys else None,
         settings.s3_region,
         settings.service_timeout_seconds,
+        # A worker fetches and stores many pictures for each render process, beside its deletions.
+        concurrency=THREADS + 16 * settings.worker_processes,
         public_endpoint=settings.minio_public_endpoint,
         upload_endpoint=settings.minio_endpoint if is_proxied else settings.minio_upload_endpoint,
         upload_proxy=settings.base_url if is_proxied else None,
