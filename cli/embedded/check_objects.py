@@ -3,7 +3,6 @@
 The cost doesn't grow with the number of images. `sweep` compares all rows and objects.
 """
 
-import asyncio
 import time
 from contextlib import aclosing
 from dataclasses import dataclass
@@ -12,6 +11,7 @@ from uuid import UUID
 from common.domain.job import Job
 from common.ports import Ports
 from common.ports.blob_store import Bucket
+from common.runtime.overlap import overlap
 from worker.upkeep.sweep import KEYS, is_whole
 
 # The sample is taken at this many points in time, between the oldest image and now.
@@ -48,11 +48,7 @@ async def check_objects(ports: Ports) -> ObjectSample:
         rows = await ports.upkeep.scan(after, ROWS_PER_PLACE) if place else oldest
         uploads = [row for row in rows if row.is_first and row.state.has_outcome and not row.upload.is_copy]
         sample |= {row.id: row for row in uploads[: IMAGES_PER_PLACE - 1] + uploads[-1:]}
-    # All end before an error is raised, so that no read is left running.
-    outcomes = await asyncio.gather(*(_has_lost_object(ports, row) for row in sample.values()), return_exceptions=True)
-    for outcome in outcomes:
-        if isinstance(outcome, BaseException):
-            raise outcome
+    outcomes = await overlap(lambda row: _has_lost_object(ports, row), sample.values(), len(sample))
     return ObjectSample(checked=len(sample), lost=tuple(each for each, is_lost in zip(sample, outcomes, strict=True) if is_lost))
 
 

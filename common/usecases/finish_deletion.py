@@ -1,7 +1,7 @@
 """Remove the objects and the rows of images that are marked as deleted. gateway/images/delete_image.py explains the order."""
 
 import asyncio
-from uuid import UUID
+from functools import partial
 
 from common.domain.job import Job
 from common.errors import Unavailable
@@ -9,6 +9,7 @@ from common.observability.telemetry import DELETED, about, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.rendition_store import DELETION_GRACE
+from common.runtime.overlap import overlap
 from common.usecases.announce import announce
 
 # How long to wait before trying again to remove what couldn't be removed.
@@ -49,23 +50,19 @@ async def finish_deletion(ports: Ports, jobs: list[Job]) -> None:
     is_upload = jobs[0].is_first
     if is_upload:
         await announce(ports, *jobs)
+    # A gateway that records a variant later finds the image gone, and deletes the variant.
+    variants = await ports.variants.of_image(jobs[0].id) if is_upload else []
+    objects = [(Bucket.PROCESSED, key) for keys in await overlap(partial(_result_keys, ports), jobs) for key in keys]
+    objects += [(Bucket.PROCESSED, each.key) for each in variants]
+    if is_upload:
+        objects.append((Bucket.RAW, jobs[0].upload.raw_key))
+    await overlap(lambda each: ports.blobs.delete(*each), objects, BATCH)
+    if variants:
+        await ports.variants.remove(variants)
     for job in reversed(jobs):
-        for key in await _result_keys(ports, job):
-            await ports.blobs.delete(Bucket.PROCESSED, key)
-        if job.is_first:
-            await delete_variants(ports, job.id)
-            await ports.blobs.delete(Bucket.RAW, job.upload.raw_key)
         await ports.images.remove(job.id)
     if is_upload:
         DELETED.inc()
-
-
-async def delete_variants(ports: Ports, image_id: UUID) -> None:
-    """Deletes an image's recorded variants. A gateway that records one later finds the image gone, and deletes it."""
-    variants = await ports.variants.of_image(image_id)
-    for start in range(0, len(variants), BATCH):
-        await asyncio.gather(*(ports.blobs.delete(Bucket.PROCESSED, each.key) for each in variants[start : start + BATCH]))
-    await ports.variants.remove(variants)
 
 
 async def _result_keys(ports: Ports, job: Job) -> list[str]:

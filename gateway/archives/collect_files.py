@@ -11,25 +11,36 @@ from uuid import UUID
 
 from common.domain.image import Upload
 from common.domain.principal import Principal
-from common.errors import FileLost, ImageNotFound, TooLarge
+from common.errors import BlobNotFound, FileLost, ImageNotFound, TooLarge
 from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.ports.catalog import ListFilter
 from common.ports.work_limits import WorkLimits
+from common.runtime.overlap import results_ahead
 from gateway.archives.name_files import ArchiveNames, common_folder, folder_of, portable_name
-from gateway.images.fetch_content import PART_BYTES, opened_in_parts, original_of, read_in_slots
+from gateway.images.fetch_content import PART_BYTES, Content, opened_in_parts, original_of, read_in_slots
 from gateway.images.get_image import get_image
 from gateway.images.list_images import list_images
 
 MAX_IMAGES = 10_000
 # How many images are read at once. Each may have kilobytes of metadata.
 BATCH = 200
+# A ZIP whose client stops reading keeps this many parts in memory: 2 MiB.
+PARTS_AHEAD = 8
 
 
 class ArchivedFile(NamedTuple):
+    """`raw_key` is None for a source's copy, whose file may not be in the store."""
+
     image_id: UUID
     path: str
     size_bytes: int
     created_at: datetime
+    raw_key: str | None
+
+    @property
+    def parts(self) -> list[range]:
+        return [range(start, min(start + PART_BYTES, self.size_bytes)) for start in range(0, self.size_bytes, PART_BYTES)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +62,7 @@ class _Found(NamedTuple):
     size_bytes: int
     created_at: datetime
     trashed_time: float
+    raw_key: str | None
 
 
 async def listed_ids(ports: Ports, limits: WorkLimits, principal: Principal, wanted: ListFilter) -> list[UUID]:
@@ -100,7 +112,8 @@ def _trashed_time(upload: Upload) -> float:
 
 def _found(upload: Upload, created_at: datetime) -> _Found:
     folder = folder_of(upload.key or upload.trashed_key)
-    return _Found(upload.id, folder, upload.filename, upload.content_type, upload.size_bytes, created_at, _trashed_time(upload))
+    trashed_time, raw_key = _trashed_time(upload), None if upload.is_copy else upload.raw_key
+    return _Found(upload.id, folder, upload.filename, upload.content_type, upload.size_bytes, created_at, trashed_time, raw_key)
 
 
 def _named(found: Sequence[_Found], folder: str | None) -> Archive:
@@ -109,33 +122,66 @@ def _named(found: Sequence[_Found], folder: str | None) -> Archive:
     files = []
     for each in found:
         path = names.add(each.folder.removeprefix(top), each.filename, each.content_type)
-        files.append(ArchivedFile(each.image_id, path, each.size_bytes, each.created_at))
+        files.append(ArchivedFile(each.image_id, path, each.size_bytes, each.created_at, each.raw_key))
     name = portable_name(top.rstrip("/").rpartition("/")[2] or "pictures")
     return Archive(name, files, max(each.trashed_time for each in found))
 
 
-async def read_original(
-    ports: Ports, limits: WorkLimits, principal: Principal, image_id: UUID, trashed_until: float
-) -> AsyncGenerator[bytes, None]:
-    """Yields the file, and holds no slot while the caller has a chunk. Raises Unavailable, and FileLost, at the latest at its end.
+class ArchiveReader:
+    """Reads an archive's files, and asks the store for the next parts meanwhile. `find_archive` explains `trashed_until`."""
 
-    It checks the file's hash, because the archive's own checksums are made from these bytes, and would vouch for a damaged file.
-    `find_archive` explains `trashed_until`."""
-    account, digest = principal.subject, hashlib.sha256()
-    lost = f"The file of the image {image_id} is deleted, trashed, lost or damaged. Download the others without it."
-    try:
-        async with limits.reads.slot(account):
-            image = await get_image(ports, principal, image_id, lambda cached: _trashed_time(cached) <= trashed_until)
-            if _trashed_time(image) > trashed_until:
+    def __init__(self, ports: Ports, limits: WorkLimits, principal: Principal, archive: Archive, trashed_until: float) -> None:
+        self._ports, self._limits, self._principal = ports, limits, principal
+        self._files, self._trashed_until = archive.files, trashed_until
+        parts = ((file.raw_key, part, file.size_bytes) for file in archive.files if file.raw_key for part in file.parts)
+        self._parts = results_ahead(lambda each: self._read_part(*each), parts, PARTS_AHEAD)
+
+    async def aclose(self) -> None:
+        await self._parts.aclose()
+
+    async def read(self, index: int) -> AsyncGenerator[bytes, None]:
+        """Yields a file. Read each one whole, and in order. Raises Unavailable, and FileLost, at the latest at the file's end.
+
+        It checks the file's hash, because the ZIP's own checksums are made from these bytes, and would vouch for a damaged file."""
+        file, digest = self._files[index], hashlib.sha256()
+        lost = f"The file of the image {file.image_id} is deleted, trashed, lost or damaged. Download the others without it."
+        try:
+            # Not done ahead: the image may be trashed or deleted while its parts wait for a slow client.
+            content = await self._find(file.image_id)
+            async with aclosing(self._take_parts(file) if file.raw_key else self._read_copy(content)) as chunks:
+                async for chunk in chunks:
+                    digest.update(chunk)
+                    yield chunk
+        except (ImageNotFound, BlobNotFound):
+            raise FileLost(lost) from None
+        if digest.hexdigest() != content.sha256:
+            raise FileLost(lost)
+
+    async def _find(self, image_id: UUID) -> Content:
+        async with self._limits.reads.slot(self._principal.subject):
+            image = await get_image(self._ports, self._principal, image_id, lambda each: _trashed_time(each) <= self._trashed_until)
+            if _trashed_time(image) > self._trashed_until:
                 raise ImageNotFound
-            content = await original_of(ports, image)
+            return await original_of(self._ports, image)
+
+    async def _take_parts(self, file: ArchivedFile) -> AsyncGenerator[bytes, None]:
+        for _ in file.parts:
+            yield await anext(self._parts)
+
+    async def _read_part(self, raw_key: str, part: range, file_bytes: int) -> bytes:
+        """Reads the part whole, so that no slot and no connection waits for the client."""
+        async with (
+            self._limits.transfers.slot(self._principal.subject),
+            self._ports.blobs.open(Bucket.RAW, raw_key, part if len(part) < file_bytes else None, PART_BYTES) as blob,
+        ):
+            if blob.size_bytes != len(part):
+                raise FileLost
+            return b"".join([chunk async for chunk in blob.chunks])
+
+    async def _read_copy(self, content: Content) -> AsyncGenerator[bytes, None]:
+        transfers, account = self._limits.transfers, self._principal.subject
         async with AsyncExitStack() as opening:
-            async with limits.transfers.slot(account):
-                blob = await opening.enter_async_context(opened_in_parts(ports, content, None, PART_BYTES))
-            async for chunk in await opening.enter_async_context(aclosing(read_in_slots(blob.chunks, limits.transfers, account))):
-                digest.update(chunk)
+            async with transfers.slot(account):
+                blob = await opening.enter_async_context(opened_in_parts(self._ports, content, None, PART_BYTES))
+            async for chunk in await opening.enter_async_context(aclosing(read_in_slots(blob.chunks, transfers, account))):
                 yield chunk
-    except ImageNotFound:
-        raise FileLost(lost) from None
-    if digest.hexdigest() != content.sha256:
-        raise FileLost(lost)

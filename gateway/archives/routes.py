@@ -17,7 +17,7 @@ from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
 from common.errors import InvalidParameter
 from common.ports.catalog import ListFilter
-from gateway.archives.collect_files import MAX_IMAGES, Archive, find_archive, listed_ids, read_original
+from gateway.archives.collect_files import MAX_IMAGES, Archive, ArchiveReader, find_archive, listed_ids
 from gateway.archives.create_archive import ArchiveSelection
 from gateway.archives.name_files import folder_of
 from gateway.auth import CallerOrReader, bearer_of
@@ -110,8 +110,9 @@ async def read_archive(secret: str, gateway: InGateway, request: Request) -> Res
         }
         if request.method == "HEAD":
             return Response(headers=headers)
-        read = partial(read_original, gateway.ports, limits, caller, trashed_until=selection.trashed_until)
-        zipped = await opening.enter_async_context(aclosing(zip_chunks(entries, lambda index: read(archive.files[index].image_id))))
+        reader = ArchiveReader(gateway.ports, limits, caller, archive, selection.trashed_until)
+        opening.push_async_callback(reader.aclose)
+        zipped = await opening.enter_async_context(aclosing(zip_chunks(entries, reader.read)))
         chunks = await opening.enter_async_context(aclosing(gateway.selections.while_key_works(selection, zipped)))
         # If the object store is unavailable from the start, the client gets a problem that says so.
         whole = await opening.enter_async_context(aclosing(_joined(await anext(chunks), chunks)))

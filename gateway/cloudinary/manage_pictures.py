@@ -19,6 +19,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.catalog import ListFilter
 from common.ports.work_limits import WorkLimits
+from common.runtime.overlap import overlap
 from gateway.cloudinary.fields import Fields, checked_public_id, without_dot_folder
 from gateway.cloudinary.signatures import check_login, check_signature
 from gateway.images.change_image import change_image
@@ -29,6 +30,8 @@ from gateway.sources.show_picture import SourcePictures
 
 MAX_RESULTS, MAX_PUBLIC_IDS = 500, 100
 VERSIONS_AT_ONCE, MAX_ATTEMPTS = 100, 5
+# Fewer than one account's slots for changes, so that its other requests don't wait.
+PICTURES_AT_ONCE = 4
 _DESTROY = ("timestamp", "type", "invalidate", "notification_url", "batch_id", "public_id")
 _RENAME = (*_DESTROY[:-1], "from_public_id", "to_public_id", "to_type", "overwrite", "context", "metadata")
 
@@ -83,7 +86,7 @@ class CloudPictures:
         """Returns some pictures, the newest first, and the position of the next page. Raises InvalidParameter."""
         fields.refuse(("start_at",), "List by prefix or by tag")
         if fields.values("public_ids"):
-            return [found for each in await self._public_ids(fields) if (found := await self.find(each))], None
+            return [found for found in await overlap(self.find, await self._public_ids(fields), PICTURES_AT_ONCE) if found], None
         limit = fields.text("max_results") or "10"
         if not (limit.isascii() and limit.isdecimal() and len(limit) < 10 and int(limit)):
             raise InvalidParameter("max_results", f"must be a number from 1 to {MAX_RESULTS}")
@@ -104,7 +107,8 @@ class CloudPictures:
     async def delete_many(self, fields: Fields) -> dict[str, bool]:
         """Deletes each of `public_ids`, and returns which of them there were. Raises InvalidParameter."""
         fields.refuse(("keep_original", "transformations", "prefix", "all"), "Name whole pictures in public_ids")
-        return {each: await self.delete(each) for each in await self._public_ids(fields)}
+        public_ids = await self._public_ids(fields)
+        return dict(zip(public_ids, await overlap(self.delete, public_ids, PICTURES_AT_ONCE), strict=True))
 
     async def delete(self, public_id: str) -> bool:
         """Deletes a picture with all its versions, also those in the trash. Returns whether there was any.

@@ -28,6 +28,7 @@ from common.observability.telemetry import SOURCE_EVICTIONS, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.variant_store import VariantUse
+from common.runtime.overlap import overlap
 from common.usecases.announce import announce_images
 
 T = TypeVar("T")
@@ -38,7 +39,6 @@ MEASURE_SECONDS = 30.0
 BATCH_ROWS, MAX_BATCHES = 500, 10
 # While this many entries wait to be written, further ones are dropped.
 MAX_WAITING = 10_000
-CALLS_AT_ONCE = 8
 # This share of `max_bytes` is freed in advance, so that a full source isn't measured for each batch.
 HEADROOM = 0.01
 
@@ -161,9 +161,8 @@ class SourceStorage:
         return freed_bytes
 
     async def _delete(self, variants: list[VariantId]) -> None:
-        for part in _parts(variants, CALLS_AT_ONCE):
-            await asyncio.gather(*(self._ports.blobs.delete(Bucket.PROCESSED, each.key) for each in part))
+        await overlap(lambda each: self._ports.blobs.delete(Bucket.PROCESSED, each.key), variants)
 
 
-def _parts(items: list[T], size: int = BATCH_ROWS) -> Iterable[list[T]]:
-    return (items[start : start + size] for start in range(0, len(items), size))
+def _parts(items: list[T]) -> Iterable[list[T]]:
+    return (items[start : start + BATCH_ROWS] for start in range(0, len(items), BATCH_ROWS))

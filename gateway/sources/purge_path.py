@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import partial
 from typing import NamedTuple
 from urllib.parse import quote
 from uuid import UUID
@@ -23,14 +24,15 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.catalog import ListFilter
+from common.runtime.overlap import overlap
 from common.usecases.announce import notify
-from gateway.sources.eviction import CALLS_AT_ONCE
 from gateway.sources.resolve_path import TIMEOUT_SECONDS
 from gateway.sources.show_picture import SourcePictures
 
 NO_SOURCE = "None of your sources has this {}. Only a source's owner and admins may purge its pictures."
 # One purge covers at most this many copies by query or by spelling.
 MAX_COPIES = 100
+COPIES_AT_ONCE = 4
 
 
 class Target(NamedTuple):
@@ -80,9 +82,7 @@ async def purge_path(
             await ports.paths.note_purge(owner, key)
         images = await _images_of(ports, target, keys)
         new = [each for each in images if each.id not in done]
-        for image in new:
-            # A folder's file isn't stored, so while the folder is unavailable, the variants are all that can be shown.
-            await _outdate(ports, image, keeps_variants=image.is_copy and not is_available)
+        await overlap(partial(_outdate, ports, is_available=is_available), new, COPIES_AT_ONCE)
         image_ids = [each.id for each in images]
         pictures.forget(paths, image_ids)
         # Last, because the event makes a CDN ask again.
@@ -141,14 +141,14 @@ async def _images_of(ports: Ports, target: Target, keys: list[str]) -> list[Uplo
     return list(({each.id: each for each in holders} | others).values())
 
 
-async def _outdate(ports: Ports, image: Upload, *, keeps_variants: bool) -> None:
+async def _outdate(ports: Ports, image: Upload, *, is_available: bool) -> None:
     if image.copy:
         await ports.paths.mark_purged(image.id, image.copy.purged(datetime.now(UTC)))
     await notify(ports, image.id)
-    if keeps_variants:
+    # A folder's file isn't stored, so while the folder is unavailable, the variants are all that can be shown.
+    if image.is_copy and not is_available:
         return
     await ports.variants.evict_legacy_variants_of(image.id)
     variants = await ports.variants.of_image(image.id)
-    for start in range(0, len(variants), CALLS_AT_ONCE):
-        await asyncio.gather(*(ports.blobs.delete(Bucket.PROCESSED, each.key) for each in variants[start : start + CALLS_AT_ONCE]))
+    await overlap(lambda each: ports.blobs.delete(Bucket.PROCESSED, each.key), variants)
     await ports.variants.remove(variants)

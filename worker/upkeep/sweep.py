@@ -19,6 +19,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 from itertools import groupby
 from uuid import UUID
 
@@ -29,6 +30,7 @@ from common.errors import BlobNotFound
 from common.observability.telemetry import KEYS_EXPIRED, SWEPT, about, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
+from common.runtime.overlap import overlap, results_ahead
 
 # The worker's pictures wait while it reads rows. So it reads few at a time, and pauses in between.
 BATCH = 200
@@ -107,36 +109,41 @@ async def sweep(
     if (candidates or missing or strays.objects or strays.records) and not await pause(grace.total_seconds()):
         return found
 
-    async def remove(bucket: Bucket, key: str) -> None:
+    async def remove(candidate: tuple[Bucket, str]) -> tuple[Bucket, str] | None:
+        bucket, key = candidate
+        if not await _is_still_superfluous(ports, bucket, key):
+            return None
         if not dry_run:
             await ports.blobs.delete(bucket, key)
             SWEPT.labels(bucket).inc()
             log.info("superfluous object removed", bucket=bucket, key=key)
-        found.superfluous.append((bucket, key))
+        return candidate
 
-    for bucket, key in candidates:
-        if key.startswith(INCOMING) or _is_superfluous(await ports.images.job(_id_in(key)), bucket, key):
-            await remove(bucket, key)
-    async for variant in _still_unrecorded(ports, strays.objects):
-        await remove(Bucket.PROCESSED, variant.key)
+    candidates += [(Bucket.PROCESSED, each.key) for each in strays.objects]
+    found.superfluous = [each for each in await overlap(remove, candidates) if each]
     found.variants_forgotten = await _forget_without_image(ports, strays.records, dry_run=dry_run)
-    for image_id in missing:
-        job = await ports.images.job(image_id)
-        if job is not None and job.state.has_outcome and not await is_whole(ports, job):
+    async for job in results_ahead(partial(_job_without_object, ports), missing):
+        if job is not None:
             # With the wrong object store, every image seems to have lost its objects.
             if len(found.without_object) < FEW:
                 with about(job):
                     log.error("an object of a final image is gone")
-            found.without_object.append(image_id)
+            found.without_object.append(job.id)
     return found
 
 
-async def _still_unrecorded(ports: Ports, variants: list[VariantId]) -> AsyncIterator[VariantId]:
-    for image_id, of_image in groupby(variants, lambda each: each.image_id):
-        recorded = set(await ports.variants.of_image(image_id) if await ports.images.job(image_id) else ())
-        for variant in of_image:
-            if variant not in recorded:
-                yield variant
+async def _is_still_superfluous(ports: Ports, bucket: Bucket, key: str) -> bool:
+    if key.startswith(INCOMING):
+        return True
+    job = await ports.images.job(_id_in(key))
+    if job and _VARIANT_KEY.fullmatch(key):
+        return all(each.key != key for each in await ports.variants.of_image(job.id))
+    return _is_superfluous(job, bucket, key)
+
+
+async def _job_without_object(ports: Ports, job_id: UUID) -> Job | None:
+    job = await ports.images.job(job_id)
+    return job if job and job.state.has_outcome and not await is_whole(ports, job) else None
 
 
 async def _forget_without_image(ports: Ports, variants: list[VariantId], *, dry_run: bool) -> int:

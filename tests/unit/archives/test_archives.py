@@ -6,6 +6,7 @@ import random
 import struct
 import zipfile
 import zlib
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -18,8 +19,10 @@ from common.domain.principal import Role
 from common.ports.blob_store import Bucket
 from gateway.http import zip_stream
 from gateway.http.zip_stream import ZipEntry, zip_chunks, zip_size
+from gateway.images.fetch_content import PART_BYTES
 from tests.support.archives import ARCHIVES, ask, files_in, url_of
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug, unavailable
+from tests.support.overlaps import Overlaps, let_others_run
 
 
 async def test_a_folder_downloads_without_a_token_and_its_secret_is_not_logged(world):
@@ -176,7 +179,8 @@ async def served(world, url, on_body):
 @pytest.mark.parametrize("fault", ["lost", "changed", "unavailable", "left", "trashed", "revoked"])
 async def test_a_download_that_breaks_off_is_no_zip_and_frees_its_slots(world, fault, monkeypatch):
     monkeypatch.setattr("gateway.archives.create_archive.RECHECK_SECONDS", 0)
-    ids = [await world.uploaded() for _ in range(3)]
+    # A file that was read ahead is whole, whatever happens to its object afterwards.
+    ids = [await world.uploaded() for _ in range(10 if fault in ("lost", "changed") else 3)]
     last = Bucket.RAW, str(ids[-1])
 
     async def on_body():
@@ -199,6 +203,32 @@ async def test_a_download_that_breaks_off_is_no_zip_and_frees_its_slots(world, f
     assert not zipfile.is_zipfile(io.BytesIO(b"".join(part["body"] for part in parts)))
     limits = world.app.state.gateway.limits
     assert (limits.archives.running, limits.downloads.running, limits.transfers.running) == (0, 0, 0)
+
+
+@pytest.mark.parametrize(("count", "extra_bytes"), [(12, 1), (4, 2 * PART_BYTES)])
+async def test_parts_are_read_ahead_but_only_eight_for_a_stalled_client(world, count, extra_bytes):
+    files = [PICTURE + random.Random(number).randbytes(extra_bytes) for number in range(count)]
+    for file in files:
+        await world.uploaded(content=file)
+    requests, open_object, while_stalled = Overlaps(asyncio.sleep), world.blobs.open, []
+
+    @asynccontextmanager
+    async def open_far_away(*arguments):
+        await requests(0)
+        async with open_object(*arguments) as blob:
+            yield blob
+
+    async def stall():
+        for _ in range(3):
+            await let_others_run()
+        while_stalled.append((requests.calls, world.app.state.gateway.limits.transfers.running))
+
+    world.blobs.open = open_far_away
+    _, *parts = await served(world, await url_of(world), stall)
+
+    assert list(files_in(b"".join(part["body"] for part in parts)).values()) == files
+    assert (requests.peak, requests.calls) == (8, 12)
+    assert while_stalled[:2] == [(8, 0), (9, 0)]
 
 
 def read_as_a_stream(content):

@@ -16,6 +16,7 @@ from tests.support.fake_cloud import (
     refusal,
     same_second,  # noqa: F401 - a fixture
 )
+from tests.support.overlaps import Overlaps
 from tests.support.pictures import photo_png
 
 pytestmark = pytest.mark.usefixtures("same_second")
@@ -199,3 +200,16 @@ async def test_problem_from_before_the_routes_is_an_error_that_the_sdks_see():
     async with cloud() as shop:
         response = await shop.http.post(f"{API}/image/destroy", headers={"Accept": "a" * 3000})
         assert (response.status_code, response.json()["error"]["message"]) == (431, response.json()["detail"])
+
+
+async def test_delete_resources_overlaps_its_pictures():
+    async with cloud() as shop:
+        for public_id in "abcdef":
+            await shop.upload(public_id=public_id)
+        images = shop.world.ports.images
+
+        with patch.object(images, "remove", Overlaps(images.remove)) as removals:
+            response = await shop.http.request("DELETE", RESOURCES, json={"public_ids": [*"abcdxef"]}, auth=LOGIN)
+
+        assert response.json()["deleted"] == dict.fromkeys("abcdef", "deleted") | {"x": "not_found"}
+        assert removals.peak == 4

@@ -26,6 +26,8 @@ from common.usecases.finish_deletion import BATCH, FEW_ATTEMPTS, GRACE, finish_d
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image
 from tests.support.disturbed import Disturbed, Failing, Killed
+from tests.support.gateway import running
+from tests.support.overlaps import Overlaps
 from tests.support.world import ADMIN, ALICE, BOB, DISPATCH, RETRY, World
 from worker.jobs.dispatch_due import dispatch_due
 
@@ -354,3 +356,15 @@ async def test_without_the_database_the_loop_goes_on(world: World, monkeypatch: 
     # and the next round finishes the deletion
     await finish_due_deletions(world.ports)
     assert await world.remains(image) == []
+
+
+async def test_the_objects_of_all_renditions_are_deleted_at_once():
+    async with running() as world:
+        image_id = await world.uploaded(rendition=["a=flip", "b=mirror", "c=grayscale"])
+        for job_id in list(world.images.rows):
+            await world.complete(job_id)
+        world.blobs.delete = deletes = Overlaps(world.blobs.delete)
+
+        await delete_image(world.ports, ALICE, image_id)
+
+        assert (deletes.peak, world.blobs.objects, world.images.rows) == (4, {}, {})

@@ -26,6 +26,7 @@ from common.ports.variant_store import VariantUse
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.delete_image import delete_image
 from tests.support.disturbed import Disturbed, Failing
+from tests.support.overlaps import Overlaps
 from tests.support.world import ALICE, World
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores
 from worker.upkeep.expire_images import expire_images
@@ -477,7 +478,7 @@ async def test_variants_go_without_their_image_or_their_record(world, monkeypatc
     late, unrecorded = [await variant_of(world, last, width, is_recorded=False) for width in (4, 5)]
     orphan = await variant_of(world, deleted, 1)
     with monkeypatch.context() as as_an_earlier_release:
-        as_an_earlier_release.setattr("common.usecases.finish_deletion.delete_variants", lambda *_: asyncio.sleep(0))
+        as_an_earlier_release.setattr(world.ports.variants, "of_image", lambda _: asyncio.sleep(0, []))
         await delete_image(world.ports, ALICE, deleted)
     before = left(world)
 
@@ -515,3 +516,12 @@ async def test_variants_stay_in_a_shared_bucket(world):
     await swept(world, dataclasses.replace(world.ports, shares_blobs=True))
 
     assert len(left(world)) == 1
+
+
+async def test_removals_overlap(world):
+    await world.image_in(ImageStatus.COMPLETED)
+    strays = [await litter(world, Bucket.RAW, str(uuid7())) for _ in range(20)]
+    world.blobs.delete = deletes = Overlaps(world.blobs.delete)
+
+    assert (await swept(world)).superfluous == sorted(strays)
+    assert (deletes.calls, deletes.peak) == (20, 8)
