@@ -97,6 +97,7 @@ async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyn
         async def measure_surplus() -> None:
             slots.surplus_messages = await measure(ports)
 
+        tasks.create_task(stop.wait()).add_done_callback(lambda _: slots.held.stop())
         tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, dispatch))
         # In a task of its own, so that an object store that is unavailable delays deletions only.
         tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, lambda: finish_due_deletions(ports)))
@@ -121,8 +122,8 @@ async def _consume(
     stale_after = timedelta(seconds=settings.stale_seconds)
     policy = ProcessPolicy(lease=lease, retry=retry_policy(settings), database_timeout=lease, stale_after=stale_after)
 
-    async def handle(job: JobMessage) -> None:
-        await process_job(ports, renderer, policy, job, slots, marks)
+    async def handle(job: JobMessage, on_claim: Callable[[], None]) -> None:
+        await process_job(ports, renderer, policy, job, slots, marks, on_claim)
 
     log.info("worker started", processes=settings.worker_processes, capacity=slots.capacity)
     await consume(ports.messages, handle, slots.capacity, stop, settings.shutdown_seconds)

@@ -1,7 +1,7 @@
 """Receives messages while the worker has capacity, runs their jobs, and acknowledges, requeues or rejects each message."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import aclosing, asynccontextmanager
 from enum import StrEnum
 from typing import Any
@@ -13,8 +13,12 @@ from common.errors import Unavailable, UnreadableMessage
 from common.observability.telemetry import DELIVERIES, log
 from common.observability.tracing import span
 from common.ports.broker import Delivery, JobSource
+from worker.jobs.held_jobs import NotBegun
 
-Handle = Callable[[JobMessage], Awaitable[None]]
+# Gets the message, and a function to call once it has claimed a job for it.
+Handle = Callable[[JobMessage, Callable[[], None]], Awaitable[None]]
+# Of a worker's unacknowledged messages, this many are left for its next claims.
+FOR_NEXT_CLAIMS = 2
 # After an outage the next message would most likely meet the same outage.
 PAUSE_SECONDS = 1.0
 
@@ -28,26 +32,12 @@ class MessageOutcome(StrEnum):
 
 
 async def consume(source: JobSource, handle: Handle, capacity: int, stop: asyncio.Event, shutdown_seconds: float) -> None:
-    """Runs up to `capacity` jobs at once until `stop` is set.
+    """Handles messages, of which up to `capacity` are unacknowledged, until `stop` is set.
 
     Then receives no more messages, lets the running jobs finish for `shutdown_seconds`, and cancels and requeues the rest."""
-    running: set[asyncio.Task[None]] = set()
-    slots, neighbours = asyncio.Semaphore(capacity), _Neighbours()
-
-    def ended(task: asyncio.Task[None]) -> None:
-        running.discard(task)
-        slots.release()
-
-    async def receive() -> None:
-        async with aclosing(source.deliveries(capacity)) as deliveries:
-            await slots.acquire()
-            async for delivery in deliveries:
-                task = asyncio.create_task(_process(delivery, handle, neighbours))
-                running.add(task)
-                task.add_done_callback(ended)
-                await slots.acquire()
-
-    receiving = asyncio.create_task(receive())
+    messages = _Messages(handle, capacity)
+    running = messages.running
+    receiving = asyncio.create_task(messages.receive(source))
     stopping = asyncio.create_task(stop.wait())
     try:
         await asyncio.wait([receiving, stopping], return_when=asyncio.FIRST_COMPLETED)
@@ -63,6 +53,60 @@ async def consume(source: JobSource, handle: Handle, capacity: int, stop: asynci
         await asyncio.gather(*running, return_exceptions=True)
     if not receiving.cancelled():
         receiving.result()
+
+
+class _Messages:
+    """Handles each message in a task, and then responds to the broker.
+
+    A worker that is far from the store holds many jobs. A message for each would need a deep prefetch, which hides a backlog from
+    idle workers. So further jobs acknowledge theirs once the claim is committed: if the worker dies, the lease brings them back."""
+
+    def __init__(self, handle: Handle, capacity: int) -> None:
+        self._handle, self._capacity = handle, capacity
+        self._free, self._neighbours = asyncio.Semaphore(capacity), _Neighbours()
+        self._with_job: set[object] = set()
+        self.running: set[asyncio.Task[None]] = set()
+
+    async def receive(self, source: JobSource) -> None:
+        async with aclosing(source.deliveries(self._capacity)) as deliveries:
+            await self._free.acquire()
+            async for delivery in deliveries:
+                self._start(self._run(delivery))
+                await self._free.acquire()
+
+    def _start(self, work: Coroutine[None, None, None]) -> None:
+        self.running.add(task := asyncio.create_task(work))
+        task.add_done_callback(self.running.discard)
+
+    async def _run(self, delivery: Delivery) -> None:
+        task, outcome, is_acknowledged = asyncio.current_task(), MessageOutcome.REQUEUE, False
+
+        def on_claim() -> None:
+            nonlocal is_acknowledged
+            if is_acknowledged := len(self._with_job) >= self._capacity - FOR_NEXT_CLAIMS:
+                self._start(self._respond(delivery, MessageOutcome.ACK))
+            else:
+                self._with_job.add(task)
+
+        try:
+            outcome = await _process(delivery, lambda job: self._handle(job, on_claim), self._neighbours)
+        finally:
+            self._with_job.discard(task)
+            if not is_acknowledged:
+                await self._respond(delivery, outcome)
+
+    async def _respond(self, delivery: Delivery, outcome: MessageOutcome) -> None:
+        _count(outcome)
+        try:
+            match outcome:
+                case MessageOutcome.ACK:
+                    await delivery.ack()
+                case MessageOutcome.REQUEUE:
+                    await delivery.requeue()
+                case MessageOutcome.REJECT:
+                    await delivery.reject()
+        finally:
+            self._free.release()
 
 
 class _Neighbours:
@@ -90,7 +134,7 @@ class _Neighbours:
             self._running.discard(task)
 
 
-async def _process(delivery: Delivery, handle: Handle, neighbours: _Neighbours) -> None:
+async def _process(delivery: Delivery, handle: Callable[[JobMessage], Awaitable[None]], neighbours: _Neighbours) -> MessageOutcome:
     error: Exception | None = None
     # Each message has a task of its own, so nothing has to be unbound.
     structlog.contextvars.bind_contextvars(request_id=delivery.request_id)
@@ -101,10 +145,8 @@ async def _process(delivery: Delivery, handle: Handle, neighbours: _Neighbours) 
         with span("process", "consumer", delivery.traceparent, image_id=image_id, request_id=job.request_id):
             async with neighbours.beside(job):
                 await handle(job)
-    except asyncio.CancelledError:
-        await asyncio.shield(delivery.requeue())
-        _count(MessageOutcome.REQUEUE)
-        raise
+    except NotBegun:
+        return MessageOutcome.REQUEUE
     except Exception as caught:  # noqa: BLE001 - every message needs an outcome
         error = caught
     outcome = _outcome_of(error)
@@ -113,14 +155,7 @@ async def _process(delivery: Delivery, handle: Handle, neighbours: _Neighbours) 
         await asyncio.sleep(PAUSE_SECONDS)
     elif error is not None:
         log.error("message not processed", outcome=outcome, exc_info=error)
-    _count(outcome)
-    match outcome:
-        case MessageOutcome.ACK:
-            await delivery.ack()
-        case MessageOutcome.REQUEUE:
-            await delivery.requeue()
-        case MessageOutcome.REJECT:
-            await delivery.reject()
+    return outcome
 
 
 def _count(outcome: MessageOutcome) -> None:

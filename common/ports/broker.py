@@ -58,7 +58,7 @@ class JobSource(Protocol):
 
     def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
         """Yields messages without end, and connects again after an outage. No priority waits behind the backlog of another, and no
-        backlog waits for a worker that is busy or dead. `capacity`: how many jobs the worker runs at once, as a hint.
+        backlog waits for a worker that is busy or dead. `capacity`: how many messages the worker holds at once, as a hint.
 
         Closing the iterator leaves what wasn't yielded to other workers. What was yielded can still be acknowledged."""
 

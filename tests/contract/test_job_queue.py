@@ -102,7 +102,7 @@ async def test_a_worker_sets_aside_what_another_program_sent_and_goes_on(queues,
     [job] = await send(queue)
 
     async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
-        tasks.create_task(consume(queue, handled.put, 1, stop, 5))
+        tasks.create_task(consume(queue, lambda job, _: handled.put(job), 1, stop, 5))
         assert (await handled.get()).image_id == job.image_id
         await until_depths(queue, dead=2)
         stop.set()

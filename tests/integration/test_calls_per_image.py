@@ -169,7 +169,7 @@ async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
     async with open_ports(settings) as of_gateway, open_ports(settings) as of_worker, RenderPool(settings) as renderer:
         claims = JobSlots(RENDERS_AT_ONCE)
 
-        async def handle(job: JobMessage) -> None:
+        async def handle(job: JobMessage, _) -> None:
             await process_job(of_worker, renderer, policy, job, claims)
 
         consuming = asyncio.create_task(consume(of_worker.messages, handle, RENDERS_AT_ONCE + 1, stop, 10))

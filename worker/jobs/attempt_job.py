@@ -2,7 +2,7 @@
 
 import asyncio
 from contextlib import ExitStack
-from dataclasses import fields, replace
+from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import BinaryIO, Self
 from uuid import UUID
@@ -21,9 +21,17 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.renderer import Renderer, ResultBuffer
 from common.usecases.announce import announce, announce_images
-from common.usecases.fetch_file import MarkFiles, fetch_file, find_mark, full_disk_is_an_outage, mark_is_gone, temporary_paths
+from common.usecases.fetch_file import (
+    MarkFiles,
+    NewPath,
+    fetch_file,
+    find_mark,
+    full_disk_is_an_outage,
+    mark_is_gone,
+    temporary_paths,
+)
 from worker.jobs.end_attempt import record_final
-from worker.renders.render_slots import RenderSlots
+from worker.jobs.held_jobs import Claim, HeldJobs
 from worker.renders.serve_call import parse_cached
 
 # Releasing an image's other renditions discards the decoded picture.
@@ -42,7 +50,6 @@ class SourceFiles:
         self._closing = ExitStack()
         self._path = self._closing.enter_context(temporary_paths())
         self._source: Path | bytes | None = None
-        self._attempt_paths: list[Path] = []
         self.shared: BinaryIO | None = None
         """The pixels that the renderer has decoded once for all renditions."""
         self.unshared: list[Processing] = []
@@ -55,6 +62,7 @@ class SourceFiles:
 
     def __exit__(self, *_: object) -> None:
         self._closing.close()
+        self._source = None
 
     async def source(self, job: Job) -> Path | bytes:
         """Fetches the image's file the first time.
@@ -65,21 +73,12 @@ class SourceFiles:
                 self._source = await fetch_file(self._ports, job.upload.raw_object, self._path)
         return self._source
 
-    async def mark(self, job: Job, mark_id: UUID) -> Path | bytes:
+    async def mark(self, job: Job, mark_id: UUID, new_path: NewPath) -> Path | bytes:
         """Returns the file of a watermark. Checks in the database each time that the job may use it. Raises as `MarkFiles` does."""
         if (mark := await find_mark(self._ports, job.owner, mark_id)) is None:
             self._marks.forget(str(mark_id))
             raise mark_is_gone(mark_id)
-        return await self._marks.fetch(self._ports, mark.raw_object, self.new_path)
-
-    def new_path(self) -> Path:
-        """Returns a path for a large file that one attempt needs."""
-        self._attempt_paths.append(self._path())
-        return self._attempt_paths[-1]
-
-    def remove_attempt_files(self) -> None:
-        while self._attempt_paths:
-            self._attempt_paths.pop().unlink(missing_ok=True)
+        return await self._marks.fetch(self._ports, mark.raw_object, new_path)
 
     async def share(self, renderer: Renderer, job: Job) -> None:
         """Decodes a still picture once for all renditions. Later calls do nothing. Raises PictureRefused."""
@@ -94,13 +93,31 @@ class SourceFiles:
             self.kept_until = now() + min(DECODING_FACTOR * (now() - began), LONGEST_FACTOR * TURN_SECONDS)
 
 
-async def attempt_job(ports: Ports, renderer: Renderer, job: Job, files: SourceFiles, slots: RenderSlots) -> None:
-    """Makes the job's picture, and completes its row."""
-    with full_disk_is_an_outage():
-        try:
-            result = await _render_and_store(ports, renderer, job, files, slots)
-        finally:
-            files.remove_attempt_files()
+@dataclass(frozen=True, slots=True)
+class ImageWork:
+    """What the attempts at one image's renditions share. They complete one by one, because each locks the image's first row."""
+
+    renderer: Renderer
+    held: HeldJobs
+    claim: Claim
+    files: SourceFiles
+    completing: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+
+async def attempt_job(ports: Ports, work: ImageWork, job: Job, is_rendered: asyncio.Event) -> None:
+    """Makes the job's picture, and completes its row. Sets `is_rendered` once it needs neither a process nor the image's files."""
+    with full_disk_is_an_outage(), temporary_paths() as new_path:
+        result, content = await _render(work, job, new_path)
+        is_rendered.set()
+        with work.held.storing(result.size_bytes):
+            if not job.is_original_only:
+                with stage("put"):
+                    await ports.blobs.put(Bucket.PROCESSED, result.key, content, result.content_type)
+            async with work.completing:
+                await _complete(ports, job, result)
+
+
+async def _complete(ports: Ports, job: Job, result: Result) -> None:
     if job.is_original_only:
         # Its picture isn't stored. Only the placeholder is worth keeping.
         result = replace(result, key=empty_result_key(job.id), size_bytes=0, sha256=placeholder_mark(is_final=True))
@@ -118,20 +135,16 @@ async def attempt_job(ports: Ports, renderer: Renderer, job: Job, files: SourceF
     log.info("image completed", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes)
 
 
-async def _render_and_store(ports: Ports, renderer: Renderer, job: Job, files: SourceFiles, slots: RenderSlots) -> Result:
+async def _render(work: ImageWork, job: Job, new_path: NewPath) -> tuple[Result, Path | bytes]:
+    files = work.files
     source = await files.source(job)
     steps = parse_cached(job.work)
-    marks = [await files.mark(job, mark_id) for mark_id in steps.marks]
+    marks = [await files.mark(job, mark_id, new_path) for mark_id in steps.marks]
     # A large file often has a large result, which then needn't pass through memory.
-    target = files.new_path() if isinstance(source, Path) else ResultBuffer(files.new_path)
+    target = new_path() if isinstance(source, Path) else ResultBuffer(new_path)
     with stage("render"):
-        async with slots.slot(job.account):
-            await files.share(renderer, job)
-            rendered = await renderer.render(source, target, steps, job.owner, marks, files.shared)
-    result = Result(key=job.result_key, **{field.name: getattr(rendered, field.name) for field in fields(rendered)})
-    if job.is_original_only:
-        return result
-    with stage("put"):
-        content = target.content if isinstance(target, ResultBuffer) else target
-        await ports.blobs.put(Bucket.PROCESSED, result.key, content, result.content_type)
-    return result
+        async with work.held.process(work.claim, job):
+            await files.share(work.renderer, job)
+            rendered = await work.renderer.render(source, target, steps, job.owner, marks, files.shared)
+    result = Result(key=job.result_key, **{each.name: getattr(rendered, each.name) for each in fields(rendered)})
+    return result, target.content if isinstance(target, ResultBuffer) else target

@@ -6,7 +6,7 @@ and the dispatcher sends the job again. A job that is done twice does no harm: e
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -33,7 +33,7 @@ from common.ports.renderer import FACE_MODELS, Renderer
 from common.usecases.announce import announce
 from common.usecases.fetch_file import MarkFiles
 from common.usecases.publish_job import publish
-from worker.jobs.attempt_job import SourceFiles, attempt_job
+from worker.jobs.attempt_job import ImageWork, SourceFiles, attempt_job
 from worker.jobs.claim_job import JobSlots
 from worker.jobs.end_attempt import (
     age_seconds,
@@ -43,6 +43,7 @@ from worker.jobs.end_attempt import (
     retry_after_outage,
     retry_or_fail,
 )
+from worker.jobs.held_jobs import NotBegun
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,54 +59,92 @@ class ProcessPolicy:
 
 
 async def process_job(
-    ports: Ports, renderer: Renderer, policy: ProcessPolicy, message: JobMessage, slots: JobSlots, marks: MarkFiles | None = None
+    ports: Ports,
+    renderer: Renderer,
+    policy: ProcessPolicy,
+    message: JobMessage,
+    slots: JobSlots,
+    marks: MarkFiles | None = None,
+    on_claim: Callable[[], None] = lambda: None,
 ) -> None:
     """Claims a job for the message, and makes one attempt to process it. `marks`: the worker's cache of watermarks.
 
-    Raises Unavailable if the database is unavailable, so that the next status couldn't be stored."""
-    async with slots.claimed(ports.jobs, message, policy.lease) as job:
-        if job is None:
+    Raises Unavailable if the database is unavailable, so that the next status couldn't be stored, and NotBegun."""
+    async with slots.claimed(ports.jobs, message, policy.lease) as claim:
+        if claim is None:
             PROCESSED.labels("not-claimed").inc()
             log.info("job not claimed: the image is gone, final, claimed by another worker, or has enough other messages")
-        elif job.image_id == message.image_id:
-            await _process_all(ports, renderer, policy, job, slots, marks)
+            return
+        on_claim()
+        job, work = claim.job, ImageWork(renderer, slots.held, claim, SourceFiles(ports, marks or MarkFiles()))
+        if job.image_id == message.image_id:
+            await _process_all(ports, policy, work)
         else:
             names = {"image_id": str(job.image_id), "request_id": job.request_id}
             with about(job), span("process", "consumer", job.upload.traceparent, **names):
-                await _process_all(ports, renderer, policy, job, slots, marks)
+                await _process_all(ports, policy, work)
     # A job without a message uses up another job's message. So a worker that runs out of messages in a backlog publishes one more.
-    if job and job.id != message.image_id and message.queue and slots.lacks_messages:
+    if job.id != message.image_id and message.queue and slots.lacks_messages:
         with suppress(Unavailable):  # the dispatcher sends messages again, too
             if await ports.jobs.next_accounts() and slots.lacks_messages:
                 # The message names a job that no longer waits, so its receiver runs this check too.
                 await ports.queue.publish(replace(message, image_id=job.id), message.queue)
 
 
-async def _process_all(
-    ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: Job, slots: JobSlots, marks: MarkFiles | None
-) -> None:
-    """Processes a rendition, and then the others of the same image that wait."""
-    now = asyncio.get_running_loop().time
-    others: deque[Job] = deque()
-    with SourceFiles(ports, marks or MarkFiles()) as folder:
-        are_claimed = await _claim_others(ports, policy, job, others)
-        with suppress(InvalidProcessing):  # a later version's step: that rendition's own attempt reports it
-            folder.unshared = [processing.parse(each.work) for each in (job, *others)] if others else []
-        leave_at = now() + TURN_SECONDS
+async def _process_all(ports: Ports, policy: ProcessPolicy, work: ImageWork) -> None:
+    """Processes a rendition, and then the others of the same image that wait. Each is stored while the next is rendered."""
+    unbegun = deque([work.claim.job])
+    attempts: list[asyncio.Task[None]] = []
+    try:
         try:
-            await _announce_all(ports, [job, *others])
-            async with nullcontext() if are_claimed and not others else _renewing_leases(ports, others, policy.lease):
-                await _process(ports, renderer, policy, job, slots, folder)
-                if not are_claimed and await _claim_others(ports, policy, job, others):
-                    await _announce_all(ports, others)
-                while others and (now() < max(leave_at, folder.kept_until) or await _may_go_on(ports, others[0])):
-                    await _process(ports, renderer, policy, others.popleft(), slots, folder)
+            with work.files:
+                await _render_all(ports, policy, work, unbegun, attempts)
         finally:
-            if others:
-                await asyncio.shield(_release(ports, others))
-    # The dispatcher would do this, too, but it may be busy with the backlog of another owner.
-    for first in {each.message_group: each for each in reversed(others)}.values():
-        await publish(ports, first, policy.stale_after)
+            work.held.end_rendering(work.claim)
+            if unbegun:
+                await asyncio.shield(_release(ports, unbegun))
+        # The dispatcher would do this, too, but it may be busy with the backlog of another owner.
+        for first in {each.message_group: each for each in reversed(unbegun)}.values():
+            await publish(ports, first, policy.stale_after)
+    except asyncio.CancelledError:
+        for attempt in attempts:
+            attempt.cancel()
+        raise
+    finally:
+        await asyncio.gather(*attempts, return_exceptions=True)
+    for attempt in attempts:
+        with suppress(NotBegun):
+            attempt.result()
+
+
+async def _render_all(
+    ports: Ports, policy: ProcessPolicy, work: ImageWork, unbegun: deque[Job], attempts: list[asyncio.Task[None]]
+) -> None:
+    """Starts an attempt for one of the `unbegun` jobs after another, until the last is rendered or the image's turn is over."""
+    now, job = asyncio.get_running_loop().time, work.claim.job
+    are_claimed = await _claim_others(ports, policy, job, unbegun)
+    with suppress(InvalidProcessing):  # a later version's step: that rendition's own attempt reports it
+        work.files.unshared = [processing.parse(each.work) for each in unbegun] if len(unbegun) > 1 else []
+    leave_at = now() + TURN_SECONDS
+    await _announce_all(ports, unbegun)
+    async with _renewing_leases(ports, unbegun, policy.lease) if job.has_others else nullcontext():
+        while True:
+            current, is_rendered = unbegun.popleft(), asyncio.Event()
+            attempts.append(attempt := asyncio.create_task(_process(ports, policy, work, current, is_rendered)))
+            try:
+                await is_rendered.wait()
+            except asyncio.CancelledError:
+                attempt.cancel()
+                await asyncio.wait([attempt])  # it still uses the image's files
+                raise
+            if attempt.done() and isinstance(attempt.exception(), NotBegun):
+                unbegun.appendleft(current)
+            if work.held.is_stopping or any(each.done() and each.exception() for each in attempts):
+                return
+            if not are_claimed and (are_claimed := await _claim_others(ports, policy, job, unbegun)):
+                await _announce_all(ports, unbegun)
+            if not unbegun or not (now() < max(leave_at, work.files.kept_until) or await _may_go_on(ports, unbegun[0])):
+                return
 
 
 async def _may_go_on(ports: Ports, job: Job) -> bool:
@@ -124,9 +163,6 @@ async def _claim_others(ports: Ports, policy: ProcessPolicy, job: Job, others: d
     except Unavailable as error:
         log.warning("other renditions not claimed", service=error.service, reason=error.reason)
         return False
-    except asyncio.CancelledError:
-        await asyncio.shield(_release(ports, [job]))
-        raise
 
 
 async def _announce_all(ports: Ports, changed: Collection[Job]) -> None:
@@ -144,13 +180,15 @@ async def _release(ports: Ports, jobs: Collection[Job]) -> None:
         log.warning("lease left to end by itself", service=error.service, reason=error.reason)
 
 
-async def _process(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job: Job, slots: JobSlots, folder: SourceFiles) -> None:
+async def _process(ports: Ports, policy: ProcessPolicy, work: ImageWork, job: Job, is_rendered: asyncio.Event) -> None:
     if job.attempts == 1 and not job.is_retried:
         QUEUE_SECONDS.labels(job.priority).observe(age_seconds(job))
     try:
         with IN_PROGRESS.track_inprogress():
             async with _renewing_leases(ports, [job], policy.lease):
-                await attempt_job(ports, renderer, job, folder, slots.renders)
+                await attempt_job(ports, work, job, is_rendered)
+    except NotBegun:
+        raise
     except PictureRefused as error:
         await fail_job(ports, job, Failure(code=error.failure_code, detail=error.detail), error.detail)
     except BlobNotFound:
@@ -177,6 +215,8 @@ async def _process(ports: Ports, renderer: Renderer, policy: ProcessPolicy, job:
         failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail)
         reason = f"An error in the program: {type(error).__name__}."
         await retry_after_outage(ports, job, policy.retry, policy.database_timeout, failure, reason, PROGRAM_ERROR)
+    finally:
+        is_rendered.set()
 
 
 @asynccontextmanager

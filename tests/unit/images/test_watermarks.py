@@ -99,11 +99,13 @@ async def test_a_worker_fetches_a_mark_once_and_gives_it_to_its_owner_only(world
         world.blobs.fetch = world.blobs.read = unavailable
         return await fetch(*arguments)
 
-    files.new_path = lambda: tmp_path / str(uuid4())
+    def new_path():
+        return tmp_path / str(uuid4())
+
     world.blobs.fetch = world.blobs.read = once
-    found = await asyncio.gather(*(files.mark(job(owner="alice"), mark) for _ in range(3)))
+    found = await asyncio.gather(*(files.mark(job(owner="alice"), mark, new_path) for _ in range(3)))
     with pytest.raises(PictureRefused):
-        await files.mark(job(owner="bob"), mark)
+        await files.mark(job(owner="bob"), mark, new_path)
 
     assert [each.read_bytes() if is_large else each for each in found] == [PICTURE] * 3
 

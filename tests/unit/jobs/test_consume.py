@@ -78,7 +78,7 @@ async def test_a_job_that_was_done_is_acked() -> None:
     source, done = FakeSource([job(), job(), job()]), asyncio.Event()
     seen: list[JobMessage] = []
 
-    async def handle(given: JobMessage) -> None:
+    async def handle(given: JobMessage, _) -> None:
         seen.append(given)
         if len(seen) == 3:
             done.set()
@@ -95,7 +95,7 @@ async def test_a_quarantined_job_never_runs_beside_another() -> None:
     source, done = FakeSource([FakeDelivery(encode(each)) for each in jobs]), asyncio.Event()
     steps: list[tuple[str, int]] = []
 
-    async def handle(given: JobMessage) -> None:
+    async def handle(given: JobMessage, _) -> None:
         number = [each.image_id for each in jobs].index(given.image_id)
         steps.append(("begins", number))
         for _ in range(10):
@@ -121,7 +121,7 @@ async def test_the_error_decides_the_outcome_of_a_message(error: Exception, sett
     monkeypatch.setattr(consume_module, "PAUSE_SECONDS", 0)
     source, done = FakeSource([job()]), asyncio.Event()
 
-    async def handle(given: JobMessage) -> None:
+    async def handle(given: JobMessage, _) -> None:
         done.set()
         raise error
 
@@ -134,7 +134,7 @@ async def test_the_error_decides_the_outcome_of_a_message(error: Exception, sett
 async def test_a_message_that_cannot_be_read_is_rejected_and_the_next_is_done() -> None:
     source, done = FakeSource([FakeDelivery(b"nonsense"), job()]), asyncio.Event()
 
-    async def handle(given: JobMessage) -> None:
+    async def handle(given: JobMessage, _) -> None:
         done.set()
 
     await run_until(done, source, handle)
@@ -149,7 +149,7 @@ async def test_no_more_run_at_once_than_there_is_room_for() -> None:
 
     last_id = decode(source._deliveries[-1].body, None).image_id
 
-    async def handle(given: JobMessage) -> None:
+    async def handle(given: JobMessage, _) -> None:
         nonlocal running, most
         running += 1
         most = max(most, running)
@@ -178,7 +178,7 @@ async def test_no_more_run_at_once_than_there_is_room_for() -> None:
 async def test_stopping_lets_what_runs_finish() -> None:
     source, started = FakeSource([job()]), asyncio.Event()
 
-    async def handle(given: JobMessage) -> None:
+    async def handle(given: JobMessage, _) -> None:
         started.set()
         await asyncio.sleep(0.05)
 
@@ -191,7 +191,7 @@ async def test_stopping_lets_what_runs_finish() -> None:
 async def test_stopping_requeues_what_does_not_finish_in_time() -> None:
     source, started = FakeSource([job()]), asyncio.Event()
 
-    async def handle(given: JobMessage) -> None:
+    async def handle(given: JobMessage, _) -> None:
         started.set()
         await asyncio.Event().wait()
 
@@ -213,7 +213,7 @@ async def test_a_broken_source_ends_the_loop_with_its_error() -> None:
             raise RuntimeError("broken")
             yield
 
-    async def handle(given: JobMessage) -> None: ...
+    async def handle(given: JobMessage, _) -> None: ...
 
     with pytest.raises(RuntimeError, match="broken"):
         await consume(Broken([]), handle, 1, asyncio.Event(), 1)

@@ -43,9 +43,10 @@ class Worker:
 
     async def work(self):
         while True:
-            async with self.slots.claimed(self.images, await self._messages.get(), HOUR) as job:
+            async with self.slots.claimed(self.images, await self._messages.get(), HOUR) as claim:
+                job = claim.job
                 await asyncio.sleep(0.005)  # the file is fetched
-                async with self.slots.renders.slot(job.account):
+                async with self.slots.held.process(claim, job):
                     self.at_once += 1
                     self.most_at_once = max(self.most_at_once, self.at_once)
                     await asyncio.sleep(seconds := self._seconds.get(job.owner) or estimated_seconds(job))

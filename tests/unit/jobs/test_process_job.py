@@ -228,17 +228,18 @@ async def test_small_files_need_no_temporary_folder(world: World, monkeypatch: p
 async def test_results_that_cannot_be_stored_do_not_pile_up_on_the_disk(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("common.usecases.fetch_file.IN_MEMORY_BYTES", 0)
     image = await submitted_several(world)
-    files = []
+    results, files = [], []
 
     async def unavailable(_bucket: Bucket, _key: str, result: Path, _content_type: str, **_) -> None:
-        files.append(len(list(result.parent.iterdir())))
+        results.append(result)
+        files.append(sum(map(Path.exists, results)))
         raise Unavailable("object store", "away")
 
     monkeypatch.setattr(world.blobs, "put", unavailable)
 
     await world.process(image)
 
-    assert files == [2, 2, 2]  # the original and one result
+    assert files == [1, 1, 1]
 
 
 async def test_a_worker_that_stops_gives_all_renditions_back(world: World) -> None:

@@ -1,0 +1,177 @@
+"""The jobs that a worker holds: how many it claims ahead, and when each may render.
+
+A render process should never wait for the store. So a worker claims ahead as much rendering as one fetch takes, and a job that is
+storing its result needs no process. More would only keep jobs from idle workers, and make urgent ones wait.
+"""
+
+import asyncio
+import math
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from dataclasses import dataclass
+from string import digits
+
+from common.domain.cost import estimated_seconds
+from common.domain.job import Job
+from common.runtime.cache import Cache
+from worker.renders.render_slots import RenderSlots
+
+# A job is slow if it is expected to take longer than this, or has done so already.
+SLOW_SECONDS = 0.5
+# Fetches vary, so the rendering that is claimed ahead covers this multiple of an average fetch, up to the limit.
+FETCH_MARGIN, MAX_AHEAD_SECONDS = 1.5, 0.18
+# A job that was claimed ahead is released if it then waits this long for a process. The forecast was wrong, so it isn't used for
+# a while.
+MAX_WAIT_SECONDS, DISTRUST_SECONDS = 0.25, 2.0
+# For each process: the files and results that may wait, and their bytes. Each process can always have one, however large.
+MAX_FILES, MAX_BYTES = 32, 32 << 20
+_WITHOUT_NUMBERS = str.maketrans("", "", digits)
+
+
+class NotBegun(Exception):
+    """The worker leaves a job or a message to others, because it is stopping or has claimed too much."""
+
+
+@dataclass(eq=False, slots=True)
+class Claim:
+    """A claimed job, which stands for its image's other renditions too. Times are by the event loop's clock."""
+
+    job: Job
+    claimed_at: float
+    expected_seconds: float
+    is_for_spare: bool
+    fetched_at: float = math.inf
+    has_begun: bool = False
+    render_seconds: float = 0.0
+
+    @property
+    def is_slow(self) -> bool:
+        return self.expected_seconds > SLOW_SECONDS or _now() - self.fetched_at >= SLOW_SECONDS
+
+
+class HeldJobs:
+    """Follows each job from its claim until it has ended. `unrendered` are the claims that still need a process."""
+
+    def __init__(self, renders: RenderSlots) -> None:
+        self._renders, self._processes = renders, renders.count
+        self.unrendered: list[Claim] = []
+        self.is_stopping = False
+        self.changed = asyncio.Event()
+        self._count = 0
+        self._result_sizes: list[int] = []
+        self._waits: set[asyncio.Timeout] = set()
+        self._fetch_seconds, self._distrust_until = 0.0, -math.inf
+        # For each kind of job, the time that it takes on this machine divided by its estimate.
+        self._factors: Cache[tuple[str, str, bool], float] = Cache(256, math.inf)
+
+    @property
+    def needs_job(self) -> bool:
+        """Whether a process would soon be idle without another job. Nothing is claimed ahead for a process with a slow job."""
+        if self.is_full():
+            return False
+        quick = [each for each in self.unrendered if not each.is_slow]
+        processes = self._processes - (len(self.unrendered) - len(quick))
+        if len(quick) < processes + (processes == self._processes):
+            return True
+        ahead_seconds = min(FETCH_MARGIN * self._fetch_seconds, MAX_AHEAD_SECONDS) if _now() >= self._distrust_until else 0
+        return sum(each.expected_seconds for each in quick[processes:]) < processes * ahead_seconds
+
+    def is_full(self, spare: int = 0) -> bool:
+        """Whether the files and results that wait have reached a limit. `spare`: 1 for a job of the spare process."""
+        size_bytes = sum(each.job.upload.size_bytes for each in self.unrendered) + sum(self._result_sizes)
+        return self._count > self._processes + spare and self._exceeds_limits(self._count, size_bytes)
+
+    @contextmanager
+    def holding(self, job: Job, *, is_for_spare: bool) -> Iterator[Claim]:
+        """Counts the job until it has ended."""
+        claim = Claim(job, _now(), estimated_seconds(job) * (self._factors.get(_kind_of(job)) or 1), is_for_spare)
+        self.unrendered.append(claim)
+        self._count += 1
+        try:
+            yield claim
+        finally:
+            self._count -= 1
+            self.end_rendering(claim)
+
+    @asynccontextmanager
+    async def process(self, claim: Claim, job: Job) -> AsyncIterator[None]:
+        """Waits for a render process, and holds it for one of the claim's jobs. Raises NotBegun instead."""
+        if claim.fetched_at == math.inf:
+            claim.fetched_at = _now()
+            self._fetch_seconds += (min(_now() - claim.claimed_at, MAX_AHEAD_SECONDS) - self._fetch_seconds) / 4
+        async with AsyncExitStack() as slot:
+            async with self._waiting(claim):
+                await slot.enter_async_context(self._renders.slot(job.account))
+                while len(sizes := self._result_sizes) > self._processes and self._exceeds_limits(len(sizes), sum(sizes)):
+                    await slot.aclose()  # gateways' requests may not need the store
+                    await self.changed.wait()
+                    await slot.enter_async_context(self._renders.slot(job.account))
+            claim.has_begun, began = True, _now()
+            yield
+            claim.render_seconds += _now() - began
+
+    @contextmanager
+    def storing(self, size_bytes: int) -> Iterator[None]:
+        """Counts a result until it is stored."""
+        self._result_sizes.append(size_bytes)
+        try:
+            yield
+        finally:
+            self._result_sizes.remove(size_bytes)
+            self._notify()
+
+    def end_rendering(self, claim: Claim) -> None:
+        """Frees the claim's process for the next job, and learns how long such jobs take."""
+        if claim in self.unrendered:
+            self.unrendered.remove(claim)
+            if factor := claim.render_seconds / estimated_seconds(claim.job):
+                kind = _kind_of(claim.job)
+                self._factors.put(kind, (3 * (self._factors.get(kind) or factor) + factor) / 4)
+        self._notify()
+
+    def stop(self) -> None:
+        """Releases the jobs that wait for a process, now or later."""
+        self.is_stopping = True
+        for wait in self._waits:
+            _expire(wait)
+        self._notify()
+
+    @asynccontextmanager
+    async def _waiting(self, claim: Claim) -> AsyncIterator[None]:
+        def release_if_surplus() -> None:
+            kept = sorted(self.unrendered, key=lambda each: not each.has_begun)[: self._processes + 1]
+            if not (claim.has_begun or claim.is_for_spare or claim in kept):
+                self._distrust_until = _now() + DISTRUST_SECONDS
+                _expire(wait)
+
+        wait = asyncio.timeout(0 if self.is_stopping else None)
+        timer = asyncio.get_running_loop().call_later(MAX_WAIT_SECONDS, release_if_surplus)
+        self._waits.add(wait)
+        try:
+            async with wait:
+                yield
+        except TimeoutError:
+            raise NotBegun from None
+        finally:
+            timer.cancel()
+            self._waits.remove(wait)
+
+    def _exceeds_limits(self, count: int, size_bytes: int) -> bool:
+        return count >= MAX_FILES * self._processes or size_bytes >= MAX_BYTES * self._processes
+
+    def _notify(self) -> None:
+        self.changed.set()
+        self.changed.clear()
+
+
+def _kind_of(job: Job) -> tuple[str, str, bool]:
+    return job.upload.content_type, job.work.translate(_WITHOUT_NUMBERS), job.has_others
+
+
+def _expire(wait: asyncio.Timeout) -> None:
+    if not wait.expired():
+        wait.reschedule(_now())
+
+
+def _now() -> float:
+    return asyncio.get_running_loop().time()
