@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from common.domain.erasure import ErasingAccounts
+from common.domain.new_files import NewFiles
 from common.domain.source import Source
 from common.ports.account_store import AccountStore
 from common.ports.api_key_store import ApiKeyStore, KnownApiKeys
@@ -75,6 +76,7 @@ class Ports(Stores):
     web: WebClient
     known_keys: KnownApiKeys | None = None
     erasing: ErasingAccounts = field(default_factory=ErasingAccounts)  # only a gateway keeps it up to date
+    new_files: NewFiles = field(default_factory=NewFiles)  # only a gateway has any
     shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them
     check_free_space: Callable[[], None] | None = None  # on one server: raises Full if its disk is too full for new pictures
     gauge: QueueGauge | None = None

@@ -18,6 +18,8 @@ from common.ports.renderer import Measured
 
 # Measuring a PDF takes milliseconds, unless its table of objects has to be rebuilt.
 MEASURE_SECONDS = 3.0
+# Each call may have its original and its result in memory.
+MAX_CALLS_PER_PROCESS = 8
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,12 +44,35 @@ class RenderRequest:
 class RenderedPicture:
     """`content` has at most SMALL_BYTES (see common/domain/variant.py). It is None if the picture is stored under `large_key`.
 
-    `seconds`: how long it kept a render process busy."""
+    `seconds`: how long it kept a render process busy. `fetch_seconds`: how long its original took to come from the store,
+    if it did. Only the worker knows that."""
 
     rendered: Rendered
     made_at: datetime
     content: bytes | None
     seconds: float = 0
+    fetch_seconds: float | None = None
+
+
+class CallPace:
+    """Estimates from recent pictures how many calls keep one render process busy, if each has to fetch its original."""
+
+    def __init__(self) -> None:
+        self._fetch_seconds = self._render_seconds = 0.0
+
+    def record(self, picture: RenderedPicture) -> None:
+        if picture.fetch_seconds is not None:
+            weight = 0.25 if self.call_seconds else 1
+            self._fetch_seconds += weight * (picture.fetch_seconds - self._fetch_seconds)
+            self._render_seconds += weight * (picture.seconds - self._render_seconds)
+
+    @property
+    def call_seconds(self) -> float:
+        return self._fetch_seconds + self._render_seconds
+
+    @property
+    def calls_per_process(self) -> int:
+        return min(MAX_CALLS_PER_PROCESS, round(self.call_seconds / self._render_seconds)) if self._render_seconds else 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,7 +110,8 @@ class RenderCalls(Protocol):
     async def serve(self, handle: RenderHandler, processes: int, stop: asyncio.Event) -> None:
         """Passes requests to `handle` until `stop` is set, and then finishes those that it has taken. Raises nothing.
 
-        `processes`: how many pictures this worker renders at once. It leaves further requests to other workers."""
+        `processes`: how many pictures this worker renders at once. It takes ahead as much rendering as one fetch lasts (see
+        CallPace), and leaves further requests to other workers."""
 
     def report_queued(self, count: int) -> None:
         """Says how many requests wait in this process until they may `call`. Returns at once, and raises nothing."""

@@ -54,11 +54,14 @@ async def needs_decode_check(ports: Ports, image: Image, change: Change) -> bool
 
 
 @asynccontextmanager
-async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[Path | RawObject]:
-    """Yields where an image's file is: in its folder, or else in the store.
+async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[bytes | Path | RawObject]:
+    """Yields where an image's file is: in memory while it is being stored, in its folder, or else in the store.
 
     Raises FileLost if the folder's file is gone or has other bytes. Raises OriginFailed if the folder is unavailable, and also
     at the end of the block if the file has changed meanwhile."""
+    if new := ports.new_files.get(upload.id):
+        yield new.content
+        return
     source_path = path_of_copy(ports.sources.values(), upload)
     if upload.copy is None or source_path is None or not source_path.source.is_folder:
         yield upload.raw_object
@@ -83,6 +86,8 @@ async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[Path |
 async def read_start(ports: Ports, upload: Upload, count: int) -> bytes:
     """Returns the first bytes of an image's file. Raises FileLost, and what `located_original` does."""
     async with located_original(ports, upload) as file:
+        if isinstance(file, bytes):
+            return file[:count]
         if isinstance(file, Path):
             return await _in_thread(_start_of, file, count)
     with suppress(BlobNotFound):
@@ -157,7 +162,9 @@ async def keep_original(ports: Ports, upload: Upload) -> None:
 
 
 async def is_stored(ports: Ports, upload: Upload) -> bool:
-    """Returns whether the store has the image's file in its full length."""
+    """Returns whether the store has the image's file in its full length. Waits if this process is still storing it."""
+    if (new := ports.new_files.get(upload.id)) and new.storing:
+        await asyncio.wait([new.storing])
     try:
         return (await ports.blobs.head(Bucket.RAW, upload.raw_key, 1)).size_bytes == upload.size_bytes
     except BlobNotFound:

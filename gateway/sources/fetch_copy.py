@@ -1,8 +1,10 @@
 """Fetch a file from a source's origin and record it as an image, the *copy*. Later, ask the origin whether the file has changed.
 
-A copy can be fetched again, so its first fetch never waits for the disk, and a folder's file isn't stored at all.
+A copy can be fetched again, so its first fetch never waits for the disk, and a folder's file isn't stored at all. A file that fits
+into memory is stored while its first picture is rendered. If another gateway misses it meanwhile, it fetches it like any lost file.
 """
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import replace
@@ -14,11 +16,13 @@ import structlog
 
 from common.domain.fetch import Finding
 from common.domain.image import Image, OriginCopy, Priority, Upload
+from common.domain.new_files import NewFile
 from common.domain.source import SourcePath
 from common.domain.upload_options import UploadOptions
 from common.domain.variant import SMALL_BYTES
 from common.errors import ImageNotFound, OriginFailed, OriginRefused, TooLarge, Unavailable, UnsupportedMedia, too_large
 from common.observability.telemetry import SOURCE_FETCHES, SOURCE_REVALIDATIONS, log
+from common.observability.tracing import span
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.origin import LocalOrigin, OriginFile
@@ -81,6 +85,12 @@ class CopyFetcher:
 
     def __init__(self, ports: Ports, limits: WorkLimits, policy: UploadPolicy) -> None:
         self._ports, self._limits, self._policy = ports, limits, policy
+        self._storing: set[asyncio.Task[None]] = set()
+
+    async def flush(self, seconds: float) -> None:
+        """Waits up to `seconds` for the files that are being stored."""
+        if self._storing:
+            await asyncio.wait(self._storing, timeout=seconds)
 
     async def fetch(self, fetch: Fetch) -> Fetched:
         """Adds, keeps, replaces or withdraws the path's copy. Raises Overtaken, and one of REFUSALS unless the copy stays."""
@@ -106,12 +116,42 @@ class CopyFetcher:
             file, options, measure = cast(_Download, download)
             rules, content = self._policy.renditions, file.content
             image = await check_upload(ports, self._limits, rules, source.owner, file, options, _request_id(), account, measure)
-            if not source.is_folder:
+            new = ports.new_files.hold(image.id, content) if isinstance(content, bytes) and not source.is_folder else None
+            if not (new or source.is_folder):
                 await store_original(ports, image, content, self._limits.transfers.slot(account), durable=False)
         if await add_copy(ports, image):
             count_accepted(image)
+            if new:
+                self._store_later(image, new)
             return Fetched(image, content if isinstance(content, bytes) and len(content) <= SMALL_BYTES else None), "stored"
-        return Fetched(await self._commit(fetch, image.sha256, cast(OriginCopy, image.copy).validator)), "stored"
+        holder = await self._commit(fetch, image.sha256, cast(OriginCopy, image.copy).validator)
+        # Another gateway has just added the same file, and may not have stored it yet.
+        if new and holder and holder.copy and holder.sha256 == image.sha256 and holder.id not in ports.new_files:
+            ports.new_files[holder.id] = ports.new_files.pop(image.id)
+            self._store_later(holder, new)
+        return Fetched(holder), "stored"
+
+    def _store_later(self, copy: Upload, file: NewFile) -> None:
+        file.storing = asyncio.create_task(self._store(copy, file))
+        self._storing.add(file.storing)
+        file.storing.add_done_callback(self._storing.discard)
+
+    async def _store(self, copy: Upload, file: NewFile) -> None:
+        """Stores a copy's file, and deletes it if the copy has gone meanwhile.
+
+        A failure alone deletes nothing, because another gateway may have stored and pinned the file."""
+        ports, account = self._ports, fetch_account(copy.owner)
+        try:
+            async with self._limits.transfers.slot(account):
+                with span("store original", size_bytes=copy.size_bytes):
+                    await ports.blobs.put(Bucket.RAW, copy.raw_key, file.content, copy.content_type, durable=False)
+        except Unavailable as error:
+            log.warning("copy not stored", image_id=str(copy.id), service=error.service, reason=error.reason)
+        with suppress(Unavailable):  # the sweep removes an object without a row
+            async with self._limits.reads.slot(account):
+                is_gone = await ports.images.job(copy.id) is None
+            if is_gone:
+                await ports.blobs.delete(Bucket.RAW, copy.raw_key)
 
     async def _renew(self, fetch: Fetch, holder: Upload) -> tuple[Fetched, str]:
         sha256, validator, new = holder.sha256, cast(OriginCopy, holder.copy).validator, None

@@ -65,7 +65,7 @@ class PathImages:
         """`fetch_seconds`: the timeout of a fetch from an origin."""
         self._ports, self._limits, self._records, self._stopping = ports, limits, records, stopping
         self._timeout_seconds = fetch_seconds + LONGEST_WAIT_SECONDS
-        self._resolver, self._fetcher = PathResolver(ports, limits, records), CopyFetcher(ports, limits, policy)
+        self._resolver, self.fetcher = PathResolver(ports, limits, records), CopyFetcher(ports, limits, policy)
         self._lookups, self._admissions, self._fetches = Coalescer(self._look_up), Coalescer(self._admit), Coalescer(self._fetch)
         # How far the database's clock is ahead of this one, at least.
         self._skew_seconds = 0.0
@@ -215,7 +215,7 @@ class PathImages:
         copy = shared.shown and shared.shown.copy
         needs_file = shared.restores_file or not copy or copy.purged_at is not None
         try:
-            after, content = await self._fetcher.fetch(Fetch(path, holder, shared.state.now, needs_file))
+            after, content = await self.fetcher.fetch(Fetch(path, holder, shared.state.now, needs_file))
         except REFUSALS as error:
             if isinstance(error, OriginFailed) and shared.shown and not shared.restores_file:
                 raise  # requests get the copy

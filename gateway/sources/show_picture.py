@@ -40,7 +40,7 @@ from gateway.sources.describe_picture import describe_picture
 from gateway.sources.fetch_copy import keeps_changing
 from gateway.sources.file_facts import FileFacts
 from gateway.sources.find_image import PAUSE_SECONDS, PathImages
-from gateway.sources.find_variant import VariantFailed, VariantRequest, Variants
+from gateway.sources.find_variant import FLUSH_SECONDS, VariantFailed, VariantRequest, Variants
 from gateway.sources.find_watermark import Watermarks, for_a_watermark
 from gateway.sources.opt_in_formats import check_shown
 from gateway.sources.recent_failures import MISSING_SECONDS
@@ -124,7 +124,7 @@ class SourcePictures:
 
     async def flush(self) -> None:
         """Finishes the background work. Call it before the gateway stops."""
-        await self._variants.flush()
+        await asyncio.gather(self._images.fetcher.flush(FLUSH_SECONDS), self._variants.flush())
 
     async def _at_path(
         self, client: Client, request: ParsedRequest, visitor: Visitor, asked: SourcePath, version: str

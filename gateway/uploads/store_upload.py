@@ -124,7 +124,7 @@ async def _add(
 
 
 async def add_copy(ports: Ports, image: Image) -> bool:
-    """Adds a source's new copy, whose file is stored if it needs to be. Returns False, and removes the file, if it isn't added."""
+    """Adds a source's new copy. Returns False, and removes its file from the store, if it isn't added."""
     if ports.check_free_space:
         ports.check_free_space()
     try:

@@ -63,6 +63,7 @@ class Worker:
 
     def __init__(self, calls, blobs):
         self.seen, self.request_ids, self.go, self.stop, self._blobs = [], [], asyncio.Event(), asyncio.Event(), blobs
+        self.timings = {}
         self.task = asyncio.create_task(calls.serve(self._handle, 1, self.stop))
 
     @property
@@ -87,7 +88,7 @@ class Worker:
         if request.processing == "corrupt":
             return Failure(code=FailureCode.CORRUPT_IMAGE, detail="No\npicture.")
         rendered = Rendered(content_type="image/png", size_bytes=len(content), sha256="0" * 64, width=1, height=2)
-        return RenderedPicture(rendered=rendered, made_at=MADE_AT, content=content)
+        return RenderedPicture(rendered=rendered, made_at=MADE_AT, content=content, **self.timings)
 
     async def until_called(self):
         async def is_called():
@@ -232,6 +233,36 @@ async def test_a_flood_does_not_hold_up_another_account(stack):
     assert await stack.picture_of(request_for("quick", "bob")) == b"pixels"
     worker.go.set()
     assert await flood == [b"pixels"] * 8
+
+
+@pytest.mark.parametrize(
+    ("stack", "fetch_seconds", "seconds", "is_stored", "expected"),
+    [
+        pytest.param("redis", 300, 100, True, 4, id="far store"),
+        pytest.param("table", 900, 1, True, 8, id="bounded"),
+        pytest.param("redis", 100, 900, True, 1, id="slow pictures"),
+        pytest.param("redis", 3e-9, 1e-9, True, 1, id="slower than expected"),
+        pytest.param("redis", 300, 100, False, 1, id="nothing to fetch"),
+    ],
+    indirect=["stack"],
+)
+async def test_a_worker_takes_ahead_as_much_as_one_fetch_lasts(stack, fetch_seconds, seconds, is_stored, expected):
+    await stack.blobs.put(Bucket.RAW, "file", b"pixels", "image/png")
+    original = RawObject("file", 6, hashlib.sha256(b"pixels").hexdigest()) if is_stored else b"pixels"
+    worker = stack.start_worker()
+    worker.timings = {"fetch_seconds": fetch_seconds, "seconds": seconds}
+    await stack.picture_of(request_for("first"))
+    page = asyncio.gather(*(stack.picture_of(request_for("slow", original=original)) for _ in range(10)))
+    await stack.until_waiting(10)
+
+    async def are_taken():
+        return worker.names.count("slow") >= expected
+
+    await eventually(are_taken, "the calls to overlap")
+    assert await stack.picture_of(request_for("quick", "bob")) == b"pixels"
+    assert worker.names.count("slow") == expected
+    worker.go.set()
+    await page
 
 
 @between_processes

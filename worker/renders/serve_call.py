@@ -14,7 +14,7 @@ from common.errors import BlobNotFound, InvalidProcessing, RenderFailed, RenderI
 from common.observability.telemetry import IN_PROGRESS, PROCESSED, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
-from common.ports.render_calls import MEASURE_SECONDS, AnyReply, AnyRequest, MeasureRequest, RenderedPicture
+from common.ports.render_calls import MEASURE_SECONDS, AnyReply, AnyRequest, CallPace, MeasureRequest, RenderedPicture
 from common.ports.renderer import Measured, Renderer, ResultBuffer
 from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, full_disk_is_an_outage, temporary_paths
 from worker.renders.render_slots import RenderSlots
@@ -28,8 +28,9 @@ class RequestRenderer:
 
     def __init__(self, ports: Ports, renderer: Renderer, slots: RenderSlots, marks: MarkFiles) -> None:
         self._ports, self._renderer, self._slots, self._marks = ports, renderer, slots, marks
-        # Twice as many requests start as can render, so the next ones fetch their files. The others take no memory yet.
+        # More requests start than can render, so the next ones fetch their files. The others take no memory yet.
         self._started = RenderSlots(2 * slots.count)
+        self._pace = CallPace()
 
     async def render(self, request: AnyRequest) -> AnyReply:
         """Returns the picture, the file's measurements, or the reason for a failure.
@@ -42,6 +43,9 @@ class RequestRenderer:
                         picture = await self._attempt(request, new_path)
                     except RenderInterrupted:  # something else may have killed the render process
                         picture = await self._attempt(request, new_path)
+                if isinstance(picture, RenderedPicture):
+                    self._pace.record(picture)
+                    self._started.count = (self._pace.calls_per_process + 1) * self._slots.count
         except RenderFailed as error:
             failure = error.failure
         except BlobNotFound:
@@ -64,10 +68,11 @@ class RequestRenderer:
         return failure
 
     async def _attempt(self, request: AnyRequest, new_path: NewPath) -> RenderedPicture | Measured:
-        ports, original = self._ports, request.original
+        ports, original, began, fetch_seconds = self._ports, request.original, time.monotonic(), None
         if isinstance(original, RawObject):
             with stage("fetch"):
                 original = await fetch_file(ports, original, new_path)
+            fetch_seconds = time.monotonic() - began
         if isinstance(request, MeasureRequest):
             async with self._slots.slot(request.account):
                 return await self._renderer.measure(original, request.account.owner, MEASURE_SECONDS, request.page)
@@ -88,12 +93,14 @@ class RequestRenderer:
                 )
         made_at, content, seconds = datetime.now(UTC), target.content, time.monotonic() - began
         if isinstance(content, bytes) and len(content) <= SMALL_BYTES:
-            return RenderedPicture(rendered=rendered, made_at=made_at, content=content, seconds=seconds)
+            return RenderedPicture(
+                rendered=rendered, made_at=made_at, content=content, seconds=seconds, fetch_seconds=fetch_seconds
+            )
         trailer = Variant.of(request.large_key, rendered, made_at).trailer
         with stage("put"):
             whole = content + trailer if isinstance(content, bytes) else await asyncio.to_thread(_appended, content, trailer)
             await ports.blobs.put(Bucket.PROCESSED, request.large_key, whole, rendered.content_type, durable=False)
-        return RenderedPicture(rendered=rendered, made_at=made_at, content=None, seconds=seconds)
+        return RenderedPicture(rendered=rendered, made_at=made_at, content=None, seconds=seconds, fetch_seconds=fetch_seconds)
 
 
 def _appended(path: Path, more: bytes) -> Path:

@@ -1,7 +1,9 @@
 """The worker's side of a render call."""
 
 import asyncio
+import time
 from contextlib import suppress
+from typing import NamedTuple
 from uuid import UUID
 
 from structlog.contextvars import bind_contextvars
@@ -25,7 +27,7 @@ from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.observability.tracing import span
 from common.ports.blob_store import BlobStore, Bucket
-from common.ports.render_calls import AnyRequest, MeasureRequest, RenderedPicture, RenderHandler, RenderRequest
+from common.ports.render_calls import AnyReply, AnyRequest, CallPace, MeasureRequest, RenderedPicture, RenderHandler, RenderRequest
 
 # A worker whose processes are busy takes this many more calls, but only from accounts that it isn't serving yet.
 SPARE_CALLS = 2
@@ -33,31 +35,51 @@ SPARE_CALLS = 2
 SPARE_DELAY_SECONDS = 0.025
 
 
+class _Call(NamedTuple):
+    account: str
+    has_file: bool
+    taken_at: float
+
+    def shares(self, pace: CallPace) -> int:
+        """Returns how many of a process's `calls_per_process` it counts for: all, if it needs no fetch or turns out slow."""
+        return pace.calls_per_process if self.has_file or time.monotonic() - self.taken_at > 2 * pace.call_seconds else 1
+
+
 async def serve_queue(queue: CallQueue, blobs: BlobStore, handle: RenderHandler, processes: int, stop: asyncio.Event) -> None:
     """Passes the calls of one queue to `handle` until `stop` is set. See `RenderCalls.serve`."""
-    accounts: dict[asyncio.Task[None], str] = {}
+    calls: dict[asyncio.Task[None], _Call] = {}
+    pace = CallPace()
+
+    async def handle_and_record(request: AnyRequest) -> AnyReply:
+        if isinstance(reply := await handle(request), RenderedPicture):
+            pace.record(reply)
+        return reply
+
     stopping = asyncio.create_task(stop.wait())
     arrival = asyncio.create_task(queue.wait())
     try:
         while not stop.is_set():
-            accounts = {task: account for task, account in accounts.items() if not task.done()}
-            is_busy = len(accounts) >= processes
-            if is_busy and (await asyncio.wait(accounts, timeout=SPARE_DELAY_SECONDS, return_when=asyncio.FIRST_COMPLETED))[0]:
+            calls = {task: call for task, call in calls.items() if not task.done()}
+            is_busy = sum(call.shares(pace) for call in calls.values()) >= processes * pace.calls_per_process
+            if is_busy and (await asyncio.wait(calls, timeout=SPARE_DELAY_SECONDS, return_when=asyncio.FIRST_COMPLETED))[0]:
                 continue
             if arrival.done():
                 arrival = asyncio.create_task(queue.wait())
-            if len(accounts) < processes + SPARE_CALLS and (
-                taken := await _take(queue, {*accounts.values()} if is_busy else set())
-            ):
-                accounts[asyncio.create_task(_serve_call(queue, blobs, handle, taken))] = taken.account
+            skipped = {call.account for call in calls.values()} if is_busy else set()
+            # Calls that were taken ahead don't use up other accounts' spare calls.
+            has_room = len(calls) < processes + SPARE_CALLS or len(skipped) <= SPARE_CALLS
+            if has_room and (taken := await _take(queue, skipped)):
+                has_file = taken.message.find(b"\n") < len(taken.message) - 1
+                serving = asyncio.create_task(_serve_call(queue, blobs, handle_and_record, taken))
+                calls[serving] = _Call(taken.account, has_file, time.monotonic())
             else:
                 # With a free process and an empty queue, the end of a call changes nothing.
-                await asyncio.wait([stopping, arrival, *(accounts if is_busy else ())], return_when=asyncio.FIRST_COMPLETED)
-        await asyncio.gather(*accounts)
+                await asyncio.wait([stopping, arrival, *(calls if is_busy else ())], return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.gather(*calls)
     finally:
-        for task in (stopping, arrival, *accounts):
+        for task in (stopping, arrival, *calls):
             task.cancel()
-        await asyncio.wait([stopping, arrival, *accounts])
+        await asyncio.wait([stopping, arrival, *calls])
 
 
 async def _take(queue: CallQueue, skipped_accounts: set[str]) -> Taken | None:

@@ -115,6 +115,8 @@ async def test_next_gateway_shows_the_picture_wherever_the_first_has_failed(endi
             world.app.state.gateway = Gateway(world.settings, world.ports)
 
             assert await shown(world) == made(OLD, "resize:32|quality:80")
+            # Only a new size needs the file, which the first gateway may not have stored.
+            assert await shown(world, f"{CAT}?w=16") == made(OLD, "resize:16|quality:80")
             assert [originals(world)[job.upload.raw_key] for job in jobs(world)] == [OLD]
             if disturbed.at is None:
                 break
