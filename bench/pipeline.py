@@ -10,14 +10,16 @@ that images per second are of this machine with its clients; their CPU time is n
 """
 
 import asyncio
+import io
 import statistics
 import tempfile
 import time
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from PIL import Image
 from rich.console import Console
 from rich.progress import track
 from rich.table import Column, Table
@@ -26,6 +28,7 @@ from bench import installed, processes
 from bench.results import median_ratio, show, write_results
 from bench.services import server_processes
 from bench.systems import MANY_ACCOUNTS, Clients, System, celery, ours
+from bench.weight import score_against
 from common.config.settings import load
 from tests.support.pictures import jpeg, photo
 
@@ -79,8 +82,9 @@ class Measured:
         return statistics.median(turn.images / turn.seconds for turn in self.turns)
 
 
-def run(out: Path, *, quick: bool) -> None:
+def run(out: Path, *, quick: bool, rounds: int | None) -> None:
     console, effort = Console(width=140), QUICK if quick else FULL
+    effort = replace(effort, rounds=rounds or effort.rounds)
     sizes = {SMALL: (640, 480)} if quick else {SMALL: (640, 480), "1920x1280": (1920, 1280), "12mp": (4000, 3000)}
     pictures = {name: jpeg(photo(*size)) for name, size in sizes.items()}
     with tempfile.TemporaryDirectory(prefix="bench-") as folder, ExitStack() as stack:
@@ -91,14 +95,17 @@ def run(out: Path, *, quick: bool) -> None:
         else:
             console.print("celery is not installed; scripts/bench peers installs it", style="dim")
         found, idle = _take_turns(console, systems, pictures, effort)
+        scores = [_compare_results(systems, pictures)] if "celery" in systems else []
     rows = [_row(contender, picture, measured, idle) for (contender, picture), measured in found.items()]
     show(console, out, "pipeline", _tables(rows))
     console.print(f"Written: {write_results(out, 'pipeline', rows, x='picture', y='cpu_ms', by='contender')}")
     if "celery" in systems:
-        _compare_with_celery(console, out, found, idle)
+        _compare_with_celery(console, out, found, idle, scores)
 
 
-def _compare_with_celery(console: Console, out: Path, found: dict[tuple[str, str], Measured], idle: dict[str, float]) -> None:
+def _compare_with_celery(
+    console: Console, out: Path, found: dict[tuple[str, str], Measured], idle: dict[str, float], scores: list[Table | str]
+) -> None:
     columns = (Column(title, justify="right") for title in ("Celery", "ours", "ours ÷ Celery"))
     table, rows = Table("", *columns, title="CPU ms for an upload, in all processes and services", title_justify="left"), []
     for (contender, picture), measured in found.items():
@@ -108,8 +115,33 @@ def _compare_with_celery(console: Console, out: Path, found: dict[tuple[str, str
             times = (f"{statistics.median(each):.1f}" for each in (theirs, own))
             table.add_row(LABELS[picture] + contender.removeprefix("ours"), *times, f"{ratio:.2f}")
             rows.append({"picture": picture, "contender": contender, "to_celery": ratio})
-    show(console, out, "celery", [table])
+    show(console, out, "celery", [table, *scores])
     console.print(f"Written: {write_results(out, 'celery', rows, x='picture', y='to_celery', by='contender')}")
+
+
+def _compare_results(systems: dict[str, System], pictures: dict[str, bytes]) -> Table | str:
+    if not installed.SSIMULACRA2.is_installed and (reason := installed.install(installed.SSIMULACRA2)):
+        return f"There are no scores, because SSIMULACRA2 couldn't be built with cargo: {reason}"
+    columns = (Column(title, justify="right") for title in ("Celery's score", "our score", "Celery's kB", "our kB"))
+    table = Table("", *columns, title="The results' SSIMULACRA2 against a full decode", title_justify="left")
+    for name, picture in pictures.items():
+        results = {each: asyncio.run(_result(systems[each], picture)) for each in ("celery", "ours")}
+        reference = _fully_decoded(picture)
+        scores = (f"{score_against(reference, result, each):.1f}" for each, result in results.items())
+        table.add_row(LABELS[name], *scores, *(f"{len(result) / 1000:.1f}" for result in results.values()))
+    return table
+
+
+async def _result(system: System, picture: bytes) -> bytes:
+    async with system.clients() as clients:
+        return await clients.result_of(picture)
+
+
+def _fully_decoded(picture: bytes) -> bytes:
+    """Does both systems' job with all the pixels, and returns a PNG."""
+    with Image.open(io.BytesIO(picture)) as image, io.BytesIO() as file:
+        image.convert("L").resize((800, round(image.height * 800 / image.width)), Image.Resampling.LANCZOS).save(file, "PNG")
+        return file.getvalue()
 
 
 def _take_turns(

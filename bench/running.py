@@ -1,10 +1,9 @@
-"""The service as it is run: real gateways and workers over the real services, on names of their own, and what they use of the CPU.
+"""The service as it is run: real gateways and workers over the real services, on names of their own.
 
 Leaving `running` ends every process that it has started, and removes all that they have stored, whatever ended it: Ctrl-C and
 SIGTERM, too. Not for use in a running event loop.
 """
 
-import os
 import signal
 import sys
 import time
@@ -16,12 +15,11 @@ from typing import Any, Literal
 
 import httpx
 
-from bench import processes
-from bench.services import own_names, server_processes
+from bench.services import own_names
 from common.config.settings import load
 from common.runtime.connections import DIRECT
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM, Process, free_port
+from tests.support.stack import Process, free_port
 
 # Of the demo realm's, which are good for a few minutes.
 TOKEN_SECONDS = 60
@@ -102,10 +100,12 @@ class Running:
 
 
 @contextmanager
-def running(folder: Path, *, gateways: int = 1, workers: int = 1, **settings: Any) -> Iterator[Running]:
+def running(
+    folder: Path, *, gateways: int = 1, workers: int = 1, delays_ms: dict[str, int] | None = None, **settings: Any
+) -> Iterator[Running]:
     """`settings`: by the names that they have in Settings. Logs go to `folder`. Raises NotRunning where a service is not."""
     login = {name: value for name, value in settings.items() if name == "api_keys_only"}
-    with stopped_by_signals(), own_names(load(**login)) as names:
+    with stopped_by_signals(), own_names(load(**login), delays_ms) as names:
         environment = FOR_BENCHMARKS | names | {name.upper(): str(value) for name, value in settings.items()}
         system = Running(folder, environment)
         try:
@@ -130,12 +130,3 @@ def stopped_by_signals() -> Iterator[None]:
         yield
     finally:
         signal.signal(signal.SIGTERM, before)
-
-
-def cpu_seconds_by_process() -> dict[str, float]:
-    """So far: of all gateways and of all workers (with their children) that this process has started and that still run, and of
-    each service. Raises NotRunning."""
-    below = processes.tree(os.getpid())
-    by_kind = {kind: [pid for pid in below if processes.command(pid)[1:3] == [PROGRAM, kind]] for kind in ("gateway", "worker")}
-    used = {kind: processes.cpu_seconds(*pids) for kind, pids in by_kind.items()}
-    return used | {name: processes.cpu_seconds(pid) for name, pid in server_processes(load()).items()}

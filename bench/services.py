@@ -19,6 +19,7 @@ from minio import Minio
 from minio.deleteobjects import DeleteObject
 from pydantic import SecretStr
 
+from bench.delay_proxy import delayed
 from bench.processes import listening
 from common.adapters.sql.database import Database
 from common.config.settings import Settings
@@ -31,6 +32,9 @@ REDIS_NUMBERS = range(12, 0, -1)
 # The longest that a benchmark runs. After this time, a number that was never released is free again.
 TAKEN_SECONDS = 3600
 TAKEN = "taken-by-benchmark"
+# Assumed for a cloud, and not measured in one.
+FAR_MS = {"postgres": 2, "rabbitmq": 2, "redis": 1, "minio": 50}
+NEAR_MS = dict.fromkeys(FAR_MS, 0)
 
 
 class NotRunning(Exception):
@@ -65,8 +69,10 @@ def server_processes(settings: Settings) -> dict[str, int]:
 
 
 @contextmanager
-def own_names(settings: Settings) -> Iterator[dict[str, str]]:
-    """Returns POSTGRES_URL of a migrated database, RABBITMQ_URL, REDIS_URL. Raises NotRunning."""
+def own_names(settings: Settings, delays_ms: dict[str, int] | None = None) -> Iterator[dict[str, str]]:
+    """Returns POSTGRES_URL of a migrated database, RABBITMQ_URL, REDIS_URL. Raises NotRunning.
+
+    With `delays_ms`, such as FAR_MS, these and MINIO_ENDPOINT lead through a proxy."""
     server_processes(settings)
     name = f"bench_{uuid4().hex[:12]}"
     postgres, rabbitmq = settings.postgres_url.get_secret_value(), settings.rabbitmq_url.get_secret_value()
@@ -81,11 +87,22 @@ def own_names(settings: Settings) -> Iterator[dict[str, str]]:
         _manage(settings, "PUT", f"vhosts/{name}")
         stack.callback(_manage, settings, "DELETE", f"vhosts/{name}")
         redis_url = stack.enter_context(_own_number(settings.redis_url.get_secret_value()))
-        yield {
+        names = {
             "POSTGRES_URL": own,
             "RABBITMQ_URL": urlunsplit(urlsplit(rabbitmq)._replace(path=f"/{name}")),
             "REDIS_URL": redis_url,
         }
+        if delays_ms:
+            ports = stack.enter_context(delayed(addresses(settings), delays_ms))
+            names = {key: _at_port(url, ports[key.removesuffix("_URL").lower()]) for key, url in names.items()}
+            names["MINIO_ENDPOINT"] = f"127.0.0.1:{ports['minio']}"
+        yield names
+
+
+def _at_port(url: str, port: int) -> str:
+    parts = urlsplit(url)
+    login, at, _ = parts.netloc.rpartition("@")
+    return urlunsplit(parts._replace(netloc=f"{login}{at}127.0.0.1:{port}"))
 
 
 async def _take_turn(database: str, every: timedelta) -> None:

@@ -1,18 +1,20 @@
 """Two systems that do the same job, this service and one of Celery, as clients meet them: send a picture, know when it is done.
 
-Both have a gateway and workers of one picture at a time each, on names of their own on the same services. So that nobody's way of
+Both have a gateway and a worker, on names of their own on the same services. So that nobody's way of
 waiting is measured, clients of both learn that an image is final from what its worker publishes in Redis, where it does that
 anyway; then they ask the gateway for its state, once.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
+from functools import cache
 from itertools import repeat
 from pathlib import Path
 from typing import Protocol
 
+import aiohttp
 import httpx
 from minio import Minio
 from minio.deleteobjects import DeleteObject
@@ -20,7 +22,7 @@ from redis.asyncio import Redis
 
 from bench import installed, processes
 from bench.accounts import ACCOUNTS, by_zipf, own_accounts
-from bench.running import Running, cpu_seconds_by_process, running, stopped_by_signals
+from bench.running import Running, running, stopped_by_signals
 from bench.services import own_names, server_processes
 from common.adapters.redis.notifier import CHANNEL
 from common.config.settings import Settings, load
@@ -35,24 +37,26 @@ Headers = dict[str, str]
 
 @dataclass(frozen=True)
 class Api:
-    """Paths of the gateway, `state` with a place for the id; the pattern of the channels on which finals are published, with the id
-    in the channel's name behind `prefix`, or in the message where that is empty; what the state of a processed image is called."""
+    """Paths of the gateway, `state` and `result` with a place for the id; the pattern of the channels on which finals are
+    published, with the id in the channel's name behind `prefix`, or in the message where that is empty;
+    what the state of a processed image is called."""
 
     upload: str
     state: str
+    result: str
     channels: str
     prefix: str
     done: str
 
 
-OURS = Api("/api/v1/images", "/api/v1/images/{}/status", CHANNEL, "", "completed")
-CELERY = Api("/upload", "/images/{}", "celery-task-meta-*", "celery-task-meta-", "SUCCESS")
+OURS = Api("/api/v1/images", "/api/v1/images/{}/status", "/api/v1/images/{}/content", CHANNEL, "", "completed")
+CELERY = Api("/upload", "/images/{}", "/images/{}/content", "celery-task-meta-*", "celery-task-meta-", "SUCCESS")
 
 
 class Clients:
     """Any number of them, in one event loop. Each upload is the next account's."""
 
-    def __init__(self, api: Api, http: httpx.AsyncClient, accounts: Iterator[Headers]) -> None:
+    def __init__(self, api: Api, http: aiohttp.ClientSession, accounts: Iterator[Headers]) -> None:
         self._api = api
         self._http = http
         self._accounts = accounts
@@ -61,9 +65,10 @@ class Clients:
 
     async def upload(self, picture: bytes) -> str:
         """Returns the image's id, once it is accepted."""
-        account = next(self._accounts)
-        response = await self._http.post(self._api.upload, headers=account, files={"image": ("photo.jpg", picture, "image/jpeg")})
-        image_id = str(response.raise_for_status().json()["id"])
+        account, form = next(self._accounts), aiohttp.FormData()
+        form.add_field("image", picture, filename="photo.jpg", content_type="image/jpeg")
+        response = await self._http.post(self._api.upload, headers=account, data=form)
+        image_id = str((await response.json())["id"])
         self._owners[image_id] = account
         return image_id
 
@@ -73,9 +78,16 @@ class Clients:
             await self._final(image_id)
         del self._finals[image_id]
         response = await self._http.get(self._api.state.format(image_id), headers=self._owners.pop(image_id))
-        state = response.raise_for_status().json()["status"]
+        state = (await response.json())["status"]
         if state != self._api.done:
             raise RuntimeError(f"an image is {state} when it should be {self._api.done}")
+
+    async def result_of(self, picture: bytes) -> bytes:
+        """Uploads the picture, and returns the processed one."""
+        image_id = await self.upload(picture)
+        owner = self._owners[image_id]
+        await self.completed(image_id)
+        return await (await self._http.get(self._api.result.format(image_id), headers=owner)).read()
 
     async def listen(self, redis: Redis, listening: asyncio.Event) -> None:
         async with redis.pubsub() as messages:
@@ -96,8 +108,9 @@ class Clients:
 
 @asynccontextmanager
 async def _clients(api: Api, url: str, accounts: Iterator[Headers], redis_url: str) -> AsyncIterator[Clients]:
-    mounts: dict[str, httpx.AsyncBaseTransport | None] = dict.fromkeys(DIRECT)
-    http = httpx.AsyncClient(base_url=url, timeout=2 * WAIT_SECONDS, mounts=mounts)
+    # With dozens of connections, httpx's pool would take CPU time from the systems. uvicorn closes idle ones after 5 seconds.
+    connector, timeout = aiohttp.TCPConnector(keepalive_timeout=2), aiohttp.ClientTimeout(2 * WAIT_SECONDS)
+    http = aiohttp.ClientSession(url, connector=connector, timeout=timeout, raise_for_status=True)
     async with http, Redis.from_url(redis_url, protocol=2) as redis:
         clients, listening = Clients(api, http, accounts), asyncio.Event()
         task = asyncio.create_task(clients.listen(redis, listening))
@@ -119,6 +132,17 @@ class System(Protocol):
         """Of the gateway and the workers."""
 
 
+def _cpu_seconds(gateways: Sequence[Process], workers: Sequence[Process]) -> dict[str, float]:
+    pids = {"gateway": [each.pid for each in gateways], "worker": [each.pid for each in workers]}
+    pids |= {name: [pid] for name, pid in _servers().items()}
+    return {name: processes.cpu_seconds(*each) for name, each in pids.items()}
+
+
+@cache
+def _servers() -> dict[str, int]:
+    return server_processes(load())
+
+
 class OurSystem:
     def __init__(self, system: Running, accounts: Iterator[Headers] | None = None) -> None:
         self._system, self._accounts = system, accounts
@@ -128,7 +152,7 @@ class OurSystem:
         return _clients(OURS, system.gateway_url, self._accounts or repeat(system.as_user()), system.environment["REDIS_URL"])
 
     def cpu_seconds(self) -> dict[str, float]:
-        return cpu_seconds_by_process()
+        return _cpu_seconds(self._system.gateways, self._system.workers)
 
     def pids(self) -> list[int]:
         return [program.pid for program in (*self._system.gateways, *self._system.workers)]
@@ -149,27 +173,19 @@ def ours(folder: Path, workers: int) -> Iterator[dict[str, System]]:
 
 
 class CelerySystem:
-    def __init__(self, folder: Path, environment: dict[str, str], workers: int) -> None:
+    def __init__(self, folder: Path, environment: dict[str, str], concurrency: int) -> None:
         self._redis_url = environment["REDIS_URL"]
-        self._settings = load()
         port = free_port()
         self._url = f"http://127.0.0.1:{port}"
         python = installed.CELERY.command[0]
         arguments = ["-m", "uvicorn", "gateway:api", "--port", str(port), "--log-level", "warning"]
         self._gateway = Process(arguments, environment, folder / "celery-gateway.log", (python,))
-        self._workers = [
-            Process(
-                ["-m", "celery", "-A", "tasks", "worker", "--concurrency", "1", "-n", f"{number}@%h", "-l", "WARNING"],
-                environment,
-                folder / f"celery-worker-{number}.log",
-                (python,),
-            )
-            for number in range(workers)
-        ]
+        arguments = ["-m", "celery", "-A", "tasks", "worker", "--concurrency", str(concurrency), "-l", "WARNING"]
+        self._worker = Process(arguments, environment, folder / "celery-worker.log", (python,))
 
     def wait_until_it_responds(self) -> None:
         def responds() -> bool:
-            for process in (self._gateway, *self._workers):
+            for process in (self._gateway, self._worker):
                 if not process.is_running():
                     raise RuntimeError(f"Celery's part has ended while it started:\n{process.log.read_text()[-2000:]}")
             with suppress(httpx.TransportError), httpx.Client(mounts=DIRECT) as http:
@@ -179,10 +195,10 @@ class CelerySystem:
         wait_until(responds, f"Celery's gateway; its log: {self._gateway.log}", 60)
 
     def pids(self) -> list[int]:
-        return [process.pid for process in (self._gateway, *self._workers)]
+        return [process.pid for process in (self._gateway, self._worker)]
 
     def stop(self) -> None:
-        for process in (*self._workers, self._gateway):
+        for process in (self._worker, self._gateway):
             with suppress(Exception):
                 process.stop()
             process.kill()
@@ -191,19 +207,15 @@ class CelerySystem:
         return _clients(CELERY, self._url, repeat({}), self._redis_url)
 
     def cpu_seconds(self) -> dict[str, float]:
-        used = {
-            "gateway": processes.cpu_seconds(self._gateway.pid),
-            "worker": processes.cpu_seconds(*(worker.pid for worker in self._workers)),
-        }
-        return used | {name: processes.cpu_seconds(pid) for name, pid in server_processes(self._settings).items()}
+        return _cpu_seconds([self._gateway], [self._worker])
 
 
 @contextmanager
-def celery(folder: Path, workers: int) -> Iterator[System]:
+def celery(folder: Path, concurrency: int, delays_ms: dict[str, int] | None = None) -> Iterator[System]:
     settings = load()
-    with stopped_by_signals(), own_names(settings) as names, _own_buckets(settings, names) as buckets:
-        environment = names | buckets | {"PYTHONPATH": str(installed.HERE / "celery")}
-        system = CelerySystem(folder, environment, workers)
+    with stopped_by_signals(), own_names(settings, delays_ms) as names, _own_buckets(settings, names) as buckets:
+        environment = buckets | names | {"PYTHONPATH": str(installed.HERE / "celery")}
+        system = CelerySystem(folder, environment, concurrency)
         try:
             system.wait_until_it_responds()
             yield system

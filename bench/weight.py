@@ -77,7 +77,7 @@ def run(out: Path, photos: list[Path], graphics: list[Path], keep: Path | None) 
             (folder := keep / row.replace(",", "").replace(" ", "-").lower()).mkdir(parents=True, exist_ok=True)
             (folder / f"{label}-{name}.{kind.lower()}").write_bytes(body)
             (folder / f"{label}-{name}-reference.{'png' if name == OURS else 'tiff'}").write_bytes(reference)
-        own = {"picture": label, "format": kind, "bytes": len(body), "score": _score(reference, body, f"{name}, {label}")}
+        own = {"picture": label, "format": kind, "bytes": len(body), "score": score_against(reference, body, f"{name}, {label}")}
         whole = {"page_bytes": sum(map(len, loads[row, name].bodies)), "page_cpu_ms": loads[row, name].cpu_ms}
         return {"case": row, "contender": name} | own | whole
 
@@ -120,7 +120,7 @@ def _load(contender: Contender, paths: list[str], accept: str) -> Load:
     return Load(bodies, contender.meter.read().total)
 
 
-def _score(reference: bytes, body: bytes, label: str) -> float:
+def score_against(reference: bytes, body: bytes, label: str) -> float:
     """A transparent picture gets the mean of its scores on white and on black. Colours that nobody sees don't count."""
     wanted, found = _in_srgb(reference), _in_srgb(body)
     if wanted.size != found.size:

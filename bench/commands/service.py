@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from bench import beside_imgproxy, first_requests, imgproxy_cases, installed
+from bench import beside_imgproxy, distance, first_requests, imgproxy_cases, installed
 from bench import files as other_files
 from bench import memory as after_work
 from bench import pipeline as pipelines
@@ -21,14 +21,24 @@ class Part(StrEnum):
     IMGPROXY = "imgproxy"
 
 
+class PipelinePart(StrEnum):
+    CPU = "cpu"
+    DISTANCE = "distance"
+
+
 def pipeline(
-    quick: Annotated[
-        bool, typer.Option("--quick", help="one small picture, one turn each: whether it works, not how fast")
-    ] = False,
+    only: Annotated[PipelinePart | None, typer.Option(help="measure only this")] = None,
+    turns: Annotated[
+        int | None, typer.Option(metavar="N", min=1, help="turns for each row; default 7 for cpu, 3 for distance")
+    ] = None,
+    quick: Annotated[bool, typer.Option("--quick", help="one picture, one turn each: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
-    """CPU time of each process an image and time to completed, on the real services; the same job with Celery beside it."""
-    pipelines.run(out, quick=quick)
+    """Uploads on the real services, beside Celery: `cpu` measures CPU time and scores, and `distance` rates near and far."""
+    if only is not PipelinePart.DISTANCE:
+        pipelines.run(out, quick=quick, rounds=turns)
+    if only is not PipelinePart.CPU:
+        distance.run(out, quick=quick, rounds=turns)
 
 
 def memory(

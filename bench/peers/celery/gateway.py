@@ -3,8 +3,8 @@
 from uuid import uuid4
 
 from celery.result import AsyncResult
-from fastapi import FastAPI, UploadFile
-from tasks import RAW, app, process, store
+from fastapi import FastAPI, Response, UploadFile
+from tasks import PROCESSED, RAW, app, process, store
 
 api = FastAPI()
 
@@ -25,3 +25,9 @@ def upload(image: UploadFile) -> dict[str, str]:
 @api.get("/images/{key}")
 def state(key: str) -> dict[str, str]:
     return {"id": key, "status": AsyncResult(key, app=app).status}
+
+
+@api.get("/images/{key}/content")
+def content(key: str) -> Response:
+    with store.get_object(PROCESSED, key) as stored:
+        return Response(stored.read(), media_type="image/jpeg")

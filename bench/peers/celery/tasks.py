@@ -1,4 +1,4 @@
-"""The same job with Celery, set up as its documentation advises, and the picture processed as one writes it first.
+"""The same job with Celery, set up as its documentation advises, and with Pillow decoding no more than the result needs.
 
 Late acknowledgement, because a task may be done twice (docs: "Should I use retry or acks_late?"); with it a prefetch of one a
 process, because tasks are long ("Prefetch limits"). The result is kept, because the client asks for its state. All else is default.
@@ -27,8 +27,9 @@ def process(key: str) -> str:
         response.close()
         response.release_conn()
     with Image.open(io.BytesIO(content)) as image:
+        height = round(image.height * 800 / image.width)
+        image.draft("L", (800, height))
         gray = image.convert("L")
-    height = round(gray.height * 800 / gray.width)
     result = io.BytesIO()
     gray.resize((800, height), Image.Resampling.LANCZOS).save(result, "JPEG", quality=85)
     length = result.tell()
