@@ -14,6 +14,8 @@ from tests.support.commands import run_command
 from tests.support.databases import execute
 from tests.support.released.record import ENVIRONMENT, LINK_KEYS, PHOTO, RECORDS, object_store, response_of
 from tests.support.stack import Stack
+# These releases stored a source's pictures with the quality 85, which was their default.
+WITH_QUALITY_85 = {"5206dc02", "998a3b2e", "501dec95", "6786d11c"}
 
 
 def restored(folder, settings, cleanup):
@@ -83,8 +85,8 @@ def test_the_data_of_a_release_opens_whole(archive, settings, keycloak_url, tmp_
         stack.start()
         user = stack.as_user()
 
-        # A source's pictures were stored with the quality 85, which was the default.
-        responses = {path: response_of(stack, user, path + "&q=85" * path.startswith("/s/")) for path in seen["answers"]}
+        quality = "&q=85" if archive.parent.name in WITH_QUALITY_85 else ""
+        responses = {path: response_of(stack, user, path + quality * path.startswith("/s/")) for path in seen["answers"]}
         assert cut_to(responses, seen["answers"]) == seen["answers"]
         made = [json.loads(line)["image_id"] for line in stack.log().splitlines() if '"image completed"' in line]
         assert set(made) <= {seen["unfinished"]}, "a stored size wasn't found, and was made again"
