@@ -406,7 +406,7 @@ spec:
         envFrom:
         - configMapRef:
             name: settings-g5564h2t6c
-        image: image-processor-api:1.7.0
+        image: image-processor-api:1.8.0
         lifecycle:
           preStop:
             exec:
@@ -524,7 +524,7 @@ spec:
         envFrom:
         - configMapRef:
             name: settings-g5564h2t6c
-        image: image-processor-worker:1.7.0
+        image: image-processor-worker:1.8.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -1170,7 +1170,7 @@ spec:
         env:
         - name: POSTGRES_URL_FILE
           value: /run/secrets/image-processor-migrate/postgres_url
-        image: image-processor-api:1.7.0
+        image: image-processor-api:1.8.0
         name: migrate
         resources:
           limits:

@@ -46,7 +46,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: worker }
       containers:
         - name: worker
-          image: image-processor-worker:1.7.0
+          image: image-processor-worker:1.8.0
           args: [worker]
           envFrom:
             - configMapRef: { name: settings }
