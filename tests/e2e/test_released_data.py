@@ -14,6 +14,7 @@ from tests.support.commands import run_command
 from tests.support.databases import execute
 from tests.support.released.record import ENVIRONMENT, LINK_KEYS, PHOTO, RECORDS, object_store, response_of
 from tests.support.stack import Stack
+
 # These releases stored a source's pictures with the quality 85, which was their default.
 WITH_QUALITY_85 = {"5206dc02", "998a3b2e", "501dec95", "6786d11c"}
 
