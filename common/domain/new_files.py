@@ -11,7 +11,7 @@ MAX_FILES, MAX_BYTES = 64, 16 * 1024 * 1024
 @dataclass
 class NewFile:
     content: bytes
-    storing: asyncio.Task[None] | None = None
+    storing: asyncio.Task[bool] | None = None
 
 
 class NewFiles(WeakValueDictionary[UUID, NewFile]):

@@ -152,7 +152,7 @@ class ArchiveReader:
                 async for chunk in chunks:
                     digest.update(chunk)
                     yield chunk
-        except (ImageNotFound, BlobNotFound):
+        except (ImageNotFound, BlobNotFound, FileLost):
             raise FileLost(lost) from None
         if digest.hexdigest() != content.sha256:
             raise FileLost(lost)

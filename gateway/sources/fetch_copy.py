@@ -5,6 +5,7 @@ into memory is stored while its first picture is rendered. If another gateway mi
 """
 
 import asyncio
+import random
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import replace
@@ -39,6 +40,8 @@ from gateway.uploads.store_upload import add_copy, store_original
 CHECK_SECONDS = 60.0
 # A folder's smaller file is read faster into memory, with one call.
 IN_PLACE_BYTES = 1024 * 1024
+# The pauses before the further attempts to store a new copy's file. It stays in memory meanwhile.
+STORE_AGAIN_SECONDS: tuple[float, ...] = (1, 3, 9, 27)
 REFUSALS = (ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed)
 
 
@@ -132,21 +135,28 @@ class CopyFetcher:
         return Fetched(holder), "stored"
 
     def _store_later(self, copy: Upload, file: NewFile) -> None:
-        file.storing = asyncio.create_task(self._store(copy, file))
-        self._storing.add(file.storing)
-        file.storing.add_done_callback(self._storing.discard)
+        file.storing = asyncio.create_task(self._put(copy, file.content))
+        self._storing.add(task := asyncio.create_task(self._finish_storing(copy, file, file.storing)))
+        task.add_done_callback(self._storing.discard)
 
-    async def _store(self, copy: Upload, file: NewFile) -> None:
-        """Stores a copy's file, and deletes it if the copy has gone meanwhile.
-
-        A failure alone deletes nothing, because another gateway may have stored and pinned the file."""
-        ports, account = self._ports, fetch_account(copy.owner)
+    async def _put(self, copy: Upload, content: bytes) -> bool:
         try:
-            async with self._limits.transfers.slot(account):
+            async with self._limits.transfers.slot(fetch_account(copy.owner)):
                 with span("store original", size_bytes=copy.size_bytes):
-                    await ports.blobs.put(Bucket.RAW, copy.raw_key, file.content, copy.content_type, durable=False)
+                    await self._ports.blobs.put(Bucket.RAW, copy.raw_key, content, copy.content_type, durable=False)
         except Unavailable as error:
             log.warning("copy not stored", image_id=str(copy.id), service=error.service, reason=error.reason)
+            return False
+        return True
+
+    async def _finish_storing(self, copy: Upload, file: NewFile, attempt: asyncio.Task[bool]) -> None:
+        """Tries again until a copy's file is stored, and deletes it if the copy has gone meanwhile.
+
+        A failure alone deletes nothing, because another gateway may have stored and pinned the file."""
+        ports, account, pauses = self._ports, fetch_account(copy.owner), list(STORE_AGAIN_SECONDS)
+        while not await attempt and pauses:
+            await asyncio.sleep(pauses.pop(0) * random.uniform(0.5, 1))  # noqa: S311 - not for security
+            attempt = file.storing = asyncio.create_task(self._put(copy, file.content))
         with suppress(Unavailable):  # the sweep removes an object without a row
             async with self._limits.reads.slot(account):
                 is_gone = await ports.images.job(copy.id) is None

@@ -87,6 +87,8 @@ class HeldJobs:
         claim = Claim(job, _now(), estimated_seconds(job) * (self._factors.get(_kind_of(job)) or 1), is_for_spare)
         self.unrendered.append(claim)
         self._count += 1
+        if job.crashes:  # it may kill this worker too, so it gets few neighbours
+            self._distrust_until = _now() + DISTRUST_SECONDS
         try:
             yield claim
         finally:

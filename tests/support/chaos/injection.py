@@ -1,5 +1,6 @@
 """Doing the faults of a schedule to a system, each at its time, and undoing every one of them, whatever happens."""
 
+import math
 import random
 import threading
 import time
@@ -14,6 +15,7 @@ from tests.support.chaos.faults import Planned
 from tests.support.chaos.system import System
 
 AT_ONCE = 2
+STORING_SECONDS = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +39,7 @@ class Injection:
         self.failed: list[str] = []
         self.spans: list[Span] = []
         self.ended_by_themselves: list[str] = []
+        self._times: dict[str, list[list[float]]] = defaultdict(list)
         self._system = system
         self._stopped = threading.Event()
         self._parts: dict[str, threading.Lock] = defaultdict(threading.Lock)
@@ -50,6 +53,10 @@ class Injection:
                     return
                 places.acquire()
                 threads.submit(self._inject, planned).add_done_callback(lambda _: places.release())
+
+    def has_hindered_storing(self, moment: float) -> bool:
+        """Whether a fault may have kept a gateway from storing a file that it had at this Unix time."""
+        return any(begin - STORING_SECONDS < moment < end for part in ("minio", "gateway") for begin, end in self._times[part])
 
     def stop(self) -> None:
         """What is there ends now, and nothing more begins; `run` returns once that is so."""
@@ -73,9 +80,11 @@ class Injection:
     def _noted(self, planned: Planned) -> Iterator[None]:
         begin, part = datetime.now(UTC), planned.fault.part
         self.active[part] = planned.fault.name
+        self._times[part].append(times := [time.time(), math.inf])
         try:
             yield
         finally:
+            times[1] = time.time()
             del self.active[part]
             self.spans.append(Span(begin, datetime.now(UTC)))
 

@@ -72,7 +72,7 @@ class Run:
         self.injection = Injection(system)
         self.stopped = asyncio.Event()
         self.leftovers = Leftovers(system)
-        self.visitors = Visitors(system.urls, origin, options.seed, lambda: system.as_user(OWNERS_NAME))
+        self.visitors = Visitors(system.urls, origin, options.seed, lambda: system.as_user(OWNERS_NAME), self.injection)
         self.newcomers = Newcomers(system, new_files, options.seed)
 
     async def report(self, services: dict[str, str]) -> Report:

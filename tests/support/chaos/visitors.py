@@ -4,14 +4,17 @@ import asyncio
 import json
 import math
 import random
+import re
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from uuid import UUID
 
 import httpx
 
+from tests.support.chaos.injection import Injection
 from tests.support.chaos.labels import Labeller
 from tests.support.chaos.ledger import Row, why_stuck
 from tests.support.chaos.load import RETRY_LATER, TIME_LIMIT_SECONDS, new_client
@@ -67,7 +70,12 @@ class ByPath:
 
 
 class Visitors:
-    def __init__(self, urls: list[str], origin: Origin, seed: int, as_owner: Callable[[], dict[str, str]]) -> None:
+    def __init__(
+        self, urls: list[str], origin: Origin, seed: int, as_owner: Callable[[], dict[str, str]], faults: Injection
+    ) -> None:
+        self._faults = faults
+        # When each path's newest copy was made, as a Unix time.
+        self._copied_at: dict[int, float] = {}
         self._labeller = Labeller(urls, as_owner, seed)
         self._urls, self._origin, self._seed = urls, origin, seed
         self._responses: Counter[str] = Counter()
@@ -142,9 +150,14 @@ class Visitors:
         self._responses[status] += 1
         if status == "200":
             self._shown_at[path] = max(began, self._shown_at.get(path, 0.0))
+            copy = UUID(re.search(r"[0-9a-f]{8}-[0-9a-f-]{27}", response.headers["cache-tag"])[0])
+            self._copied_at[path] = max((copy.int >> 80) / 1000, self._copied_at.get(path, 0.0))
             return status, self._judge_picture(path, width, response.content)
         if self._has_lapsed(path, BRIEF_404, shown_at):
             # That has withdrawn the copy.
+            shown = None
+        if self._faults.has_hindered_storing(self._copied_at.get(path, 0.0)):
+            # A new copy is shown before its file is stored. Without that file, only the origin has the picture.
             shown = None
         if not _is_postponed(status) and (verdict := self._judge_error(path, status, shown, began)):
             kinds = ", ".join(version.kind for version in self._origin.versions[path])

@@ -103,8 +103,9 @@ async def test_store_that_loses_every_file_is_unavailable_and_the_origin_is_spar
 
 @pytest.mark.parametrize("after", [False, True])
 @pytest.mark.parametrize("ending", [Failing, Down])
-async def test_next_gateway_shows_the_picture_wherever_the_first_has_failed(ending, after):
+async def test_next_gateway_shows_the_picture_wherever_the_first_has_failed(ending, after, monkeypatch):
     """With `Down`, nothing that the gateway does afterwards takes effect, as if it were killed."""
+    monkeypatch.setattr("gateway.sources.fetch_copy.STORE_AGAIN_SECONDS", (0,))
     swept = set()
     for call in count(1):
         async with shop() as world:

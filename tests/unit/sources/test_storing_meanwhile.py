@@ -22,8 +22,9 @@ LARGE = OLD + bytes(SMALL_BYTES)
 
 
 @pytest.fixture
-async def world():
+async def world(monkeypatch):
     """The store holds new copies' files until `go` is set, and then raises `error`, if any."""
+    monkeypatch.setattr("gateway.sources.fetch_copy.STORE_AGAIN_SECONDS", (0, 0))
     async with shop() as world:
         world.origin.files |= {"cat.jpg": LARGE, "dog.jpg": LARGE}
         world.go, world.error, world.held, put = asyncio.Event(), None, 0, world.blobs.put
@@ -73,6 +74,15 @@ async def test_a_gateway_that_adds_the_same_file_too_late_renders_its_own_bytes(
     with patch.object(world.images, "add_copy", add_after_another):
         assert await shown(world, "/s/shop/dog.jpg?w=32") == made(LARGE, "resize:32|quality:80")
     assert (await originals_at_last(world), world.origin.opened) == ([LARGE] * 2, ["cat.jpg", "dog.jpg"])
+
+
+async def test_a_failed_store_is_tried_again(world):
+    def once(*arguments):
+        world.error = None
+        return Unavailable(*arguments)
+
+    world.error = once
+    assert (await originals_at_last(world), world.origin.opened) == ([LARGE], ["cat.jpg"])
 
 
 async def test_the_next_size_repairs_a_failed_store(world):
