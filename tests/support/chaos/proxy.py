@@ -5,6 +5,7 @@ they ask for is in force.
 """
 
 import asyncio
+import random
 import socket
 import struct
 import threading
@@ -13,6 +14,7 @@ from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from types import TracebackType
 from typing import Any, Literal, Self, TypeVar
+from weakref import WeakSet
 
 T = TypeVar("T")
 Direction = Literal["to_server", "from_server"]
@@ -41,6 +43,8 @@ class Proxy:
         self._released = asyncio.Event()
         self._bytes_per_second: float | None = None
         self._withheld: dict[asyncio.Event, Sequence[bytes]] = {}
+        self._silenced: WeakSet[asyncio.StreamWriter] = WeakSet()
+        self._stalls: Callable[[], float] | None = None
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -72,6 +76,21 @@ class Proxy:
     def freeze(self) -> None:
         """Open and silent: bytes are held in both directions until it is healed."""
         self._call(self._freeze)
+
+    def silence_old(self) -> None:
+        """The open connections pass nothing any more, as if a NAT had forgotten them. New ones work. `heal` doesn't end this.
+
+        The server sees such a connection end when its client closes it."""
+        self._call(self._silence_old)
+
+    def stall(self, share: float, seconds: float, seed: int = 0) -> None:
+        """Holds this share of the pieces for so long, in both directions."""
+        dice = random.Random(seed)
+        self._stalls = lambda: seconds * (dice.random() < share)
+
+    def lead_to(self, port: int) -> None:
+        """New connections go to another port, as after a change in DNS."""
+        self._upstream = (self._upstream[0], port)
 
     def swallow(self, direction: Direction) -> None:
         """Bytes of one direction are lost; those of the other pass."""
@@ -128,7 +147,7 @@ class Proxy:
     async def _heal(self) -> None:
         self._refuses = self._is_unavailable = False
         self._lost, self._delay_seconds, self._bytes_per_second = None, 0.0, None
-        self._to_hold = None
+        self._to_hold = self._stalls = None
         self._released.set()
         if self._passing is not None:
             self._passing.set()
@@ -140,6 +159,9 @@ class Proxy:
     async def _be_unavailable(self) -> None:
         self._is_unavailable = True
         await self._reset()
+
+    async def _silence_old(self) -> None:
+        self._silenced.update(self._writers)
 
     async def _freeze(self) -> None:
         if self._passing is not None:
@@ -204,19 +226,21 @@ class Proxy:
             if self._to_hold and self._to_hold in chunk:
                 self._to_hold = None
                 await self._released.wait()
+            if self._stalls:
+                await asyncio.sleep(self._stalls())
             if self._delay_seconds:
                 await asyncio.sleep(self._delay_seconds)
             if self._bytes_per_second:
                 await asyncio.sleep(len(chunk) / self._bytes_per_second)
             if self._passing is not None:
                 await self._passing.wait()
-            if self._lost != direction:
+            if self._lost != direction and target not in self._silenced:
                 target.write(self._passed(chunk))
                 self.passed_bytes[direction] += len(chunk)
                 await target.drain()
         if self._passing is not None:
             await self._passing.wait()
-        if target.can_write_eof():
+        if target.can_write_eof() and (direction == "to_server" or target not in self._silenced):
             target.write_eof()
 
     def _end_of_withholding(self, chunk: bytes) -> asyncio.Event | None:
