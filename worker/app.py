@@ -14,6 +14,7 @@ from starlette.routing import Route
 from common.config.settings import Settings
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
+from common.errors import WrongConfiguration
 from common.observability.probes import PROBES
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -42,11 +43,13 @@ LONGEST_TICK_SECONDS = 30.0
 
 @asynccontextmanager
 async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
-    """Starts the pool, with the spare process of `JobSlots`. Raises WrongConfiguration if it renders pictures wrongly."""
+    """Starts the pool, with the spare process of `JobSlots`. Raises WrongConfiguration if it is unfit to render."""
     async with RenderPool(settings, RENDER_WITH_CREDIT if settings.keep_copyright else RENDER, spare_processes=1) as renderer:
         await check_rendering(renderer)
         renderer.end_idle_processes()
         if not renderer.is_sandboxed:
+            if settings.require_sandbox:
+                raise WrongConfiguration("REQUIRE_SANDBOX", f"render processes have no sandbox here. It needs {SANDBOX_NEEDS}.")
             # On another system, nobody can do anything about it.
             level = log.warning if sys.platform == "linux" else log.info
             level(f"render processes have no sandbox: it needs {SANDBOX_NEEDS}")

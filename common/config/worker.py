@@ -34,6 +34,9 @@ class WorkerSettings(BaseModel, title="Worker", defer_build=True):
         " container's memory if that is less",
     )
     render_idle_seconds: float = Field(300, gt=0, description="how long an idle render process is kept for its account")
+    require_sandbox: bool = Field(
+        False, description="refuse to start if render processes can't have their sandbox; otherwise that is only logged"
+    )
     fonts_dir: DirectoryPath | None = Field(
         None,
         description="folder of more fonts (TTF, OTF, TTC) for the step text and for SVG; restart the workers after you add one",
