@@ -326,7 +326,7 @@
 ## port of the worker's health checks and metrics; 0 chooses a free one
 # worker_port: 3001
 
-## pictures that a worker renders at once; default: one for each core
+## pictures that a worker renders at once; default: one for each core that the machine or container may use, but at most one for each 256 MiB of its memory after the first 256
 # worker_processes:
 
 ## maximum CPU time for rendering one picture
@@ -346,6 +346,9 @@
 
 ## how long an idle render process is kept for its account
 # render_idle_seconds: 300
+
+## refuse to start if render processes can't have their sandbox; otherwise that is only logged
+# require_sandbox: false
 
 ## folder of more fonts (TTF, OTF, TTC) for the step text and for SVG; restart the workers after you add one
 # fonts_dir:

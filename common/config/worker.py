@@ -1,10 +1,20 @@
 """Settings for workers, their render processes and their attempts."""
 
-import os
 import sys
 from pathlib import Path
 
 from pydantic import BaseModel, DirectoryPath, Field
+
+from common.runtime.cgroups import usable_bytes, usable_cores
+
+_MAX_PROCESSES = 256
+# About what a process takes with usual photos.
+_PROCESS_BYTES = 256 << 20
+
+
+def _default_processes() -> int:
+    """Leaves one share of the memory to the main process."""
+    return max(1, min(usable_cores(), usable_bytes() // _PROCESS_BYTES - 1, _MAX_PROCESSES))
 
 
 class WorkerSettings(BaseModel, title="Worker", defer_build=True):
@@ -13,10 +23,11 @@ class WorkerSettings(BaseModel, title="Worker", defer_build=True):
         3001, ge=0, le=65535, description="port of the worker's health checks and metrics; 0 chooses a free one"
     )
     worker_processes: int = Field(
-        default_factory=lambda: len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1,
+        default_factory=_default_processes,
         ge=1,
-        le=256,
-        description="pictures that a worker renders at once; default: one for each core",
+        le=_MAX_PROCESSES,
+        description="pictures that a worker renders at once; default: one for each core that the machine or container may use, "
+        "but at most one for each 256 MiB of its memory after the first 256",
     )
     render_seconds: float = Field(30, gt=0, description="maximum CPU time for rendering one picture")
     render_memory_bytes: int = Field(1 << 30, ge=1 << 28, description="maximum memory for rendering one picture")

@@ -16,6 +16,7 @@ from cli.doctor.examine import Grade
 from cli.doctor.examine_machine import examine_packages, examine_sandbox
 from common.config.settings import load
 from common.domain.processing import parse
+from common.errors import WrongConfiguration
 from common.ports.renderer import ResultBuffer
 from tests.support.pictures import photo, photo_jpeg
 from worker.app import open_renderer
@@ -45,6 +46,22 @@ async def test_doctor_tries_the_sandbox(tmp_path, monkeypatch):
 
     assert without.level is Grade.WARNING
     assert "libseccomp" in without.advice
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has the sandbox")
+async def test_a_missing_sandbox_stops_the_start_only_if_required(tmp_path, monkeypatch):
+    required = load(worker_processes=1, require_sandbox=True)
+    async with open_renderer(required) as renderer:
+        assert renderer.is_sandboxed
+
+    (tmp_path / "libseccomp.so.2").write_bytes(b"not a library")
+    monkeypatch.setenv("LD_LIBRARY_PATH", f"{tmp_path}:{os.environ.get('LD_LIBRARY_PATH', '')}")
+
+    async with open_renderer(load(worker_processes=1)) as renderer:
+        assert not renderer.is_sandboxed
+    with pytest.raises(WrongConfiguration, match=r"REQUIRE_SANDBOX.*libseccomp"):
+        async with open_renderer(required):
+            pass
 
 
 async def test_start_and_doctor_name_a_missing_package(monkeypatch):

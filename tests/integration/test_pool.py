@@ -16,6 +16,7 @@ import pytest
 import uvloop
 from PIL import Image
 from prometheus_client import REGISTRY
+from structlog.testing import capture_logs
 
 from bench.processes import tree
 from common.config.settings import load
@@ -396,21 +397,62 @@ async def test_children_that_cannot_start_are_an_outage(tmp_path: Path, monkeypa
             await render(tmp_path / "first")
 
 
-async def test_killing_a_child_leaves_its_neighbour_alone(tmp_path: Path) -> None:
+async def _kill_beside_others(source: Path) -> None:
+    """Returns when the pool has dropped what the child wrote."""
+    os.kill(await _pid(source), signal.SIGKILL)
+    await asyncio.to_thread(wait_until, lambda: not _target_of(source).stat().st_size, "the pool to notice")
+
+
+async def test_killed_renders_are_repeated_one_by_one_after_their_neighbour(tmp_path: Path) -> None:
+    first, second, neighbour, later = (tmp_path / f"wait:{number}" for number in range(4))
+    async with _open(worker_processes=3) as render:
+        renders = {source: render(source) for source in (neighbour, first, second)}
+        neighbours_pid, *_ = [await _pid(source) for source in renders]
+
+        await _kill_beside_others(first)
+        await _kill_beside_others(second)
+        renders[later] = render(later)
+
+        for source in list(renders):
+            await _pid(source)
+            assert [each for each in renders if _target_of(each).stat().st_size] == [source]
+            if source == first:
+                await asyncio.to_thread(wait_until, lambda: not _is_alive(neighbours_pid), "the idle child to be gone")
+            source.write_bytes(b"go")
+            await renders.pop(source)
+        assert await _pid(neighbour) == neighbours_pid
+
+
+async def test_cancelling_a_killed_render_frees_all_slots(tmp_path: Path) -> None:
     async with _open(worker_processes=2) as render:
-        # given two children at work
         victim, neighbour = render(tmp_path / "hang"), render(tmp_path / "wait")
-        pid, neighbours_pid = await _pid(tmp_path / "hang"), await _pid(tmp_path / "wait")
+        await _kill_beside_others(tmp_path / "hang")
 
-        # when
-        os.kill(pid, signal.SIGKILL)
+        victim.cancel()
 
-        # then
-        with pytest.raises(RenderInterrupted, match="crashed"):
-            await victim
+        await render(tmp_path / "next")
+        assert not neighbour.done()
         (tmp_path / "wait").write_bytes(b"go")
         await neighbour
-        assert await _pid(tmp_path / "wait") == neighbours_pid != pid
+
+
+async def test_a_render_that_is_killed_alone_too_names_the_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("worker.pool.renderer.usable_bytes", lambda: 512 << 20)
+    source = tmp_path / "hang"
+    async with _open() as render:
+        rendering, pid = render(source), await _pid(source)
+        assert Path(f"/proc/{pid}/oom_score_adj").read_bytes() == b"1000\n"
+
+        with capture_logs() as lines:
+            os.kill(pid, signal.SIGKILL)
+            await asyncio.to_thread(wait_until, lambda: int(_target_of(source).read_bytes() or pid) != pid, "another child")
+            os.kill(await _pid(source), signal.SIGKILL)
+            with pytest.raises(RenderInterrupted, match="container or machine has 512 MiB") as interrupted:
+                await rendering
+
+        assert interrupted.value.failure_code is FailureCode.MEMORY_LIMIT
+        assert [line["memory_bytes"] for line in lines if line["log_level"] == "error"] == [512 << 20]
+        await render(tmp_path / "next")
 
 
 @pytest.mark.parametrize("with_servers", [False, True])

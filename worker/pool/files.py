@@ -33,6 +33,11 @@ class Files(NamedTuple):
         target = closing.enter_context(os.fdopen(descriptors[1], "wb"))
         return cls(source, target, others[marks] if len(others) > marks else None, others[:marks], last)
 
+    def empty_target(self) -> None:
+        """Drops what a render process has written. The next one then writes from the start."""
+        os.lseek(self.target.fileno(), 0, os.SEEK_SET)
+        os.ftruncate(self.target.fileno(), 0)
+
     def read_source(self) -> bytes:
         return self.source.read(size_of(self.source))
 

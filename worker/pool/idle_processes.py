@@ -10,7 +10,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from common.observability.telemetry import CHILDREN_KEPT
-from worker.pool.memory_usage import machine_bytes
+from common.runtime.cgroups import usable_bytes
 from worker.pool.process_handles import RenderProcess
 
 # Fits into the 512 MiB that Compose and Kubernetes allow for the worker itself.
@@ -29,7 +29,7 @@ HALF_LIFE_RENDERS = 512
 
 
 def default_idle_bytes() -> int:
-    return min(_DEFAULT_BYTES, machine_bytes() // _DEFAULT_SHARE_OF_MACHINE)
+    return min(_DEFAULT_BYTES, usable_bytes() // _DEFAULT_SHARE_OF_MACHINE)
 
 
 @dataclass(slots=True, eq=False)

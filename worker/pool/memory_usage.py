@@ -1,24 +1,11 @@
-"""Measures memory from outside, because a render process could lie about its own. Sources: proc(5), cgroups(7)."""
+"""Measures memory from outside, because a render process could lie about its own. Source: proc(5)."""
 
-import os
 import resource
-from contextlib import suppress
 from pathlib import Path
 
-# A container's limit, in cgroups 2 and 1.
-_LIMITS = (Path("/sys/fs/cgroup/memory.max"), Path("/sys/fs/cgroup/memory/memory.limit_in_bytes"))
 _TOLERANCE_BYTES = 1 << 19
 # About what a small picture takes again after a rest.
 _MAX_ESTIMATED_BYTES = 3 << 20
-
-
-def machine_bytes() -> int:
-    """Returns the memory of this machine, or its container's limit if that is less."""
-    sizes = [os.sysconf("SC_PHYS_PAGES") * resource.getpagesize()]
-    for limit in _LIMITS:
-        with suppress(OSError, ValueError):  # no limit reads "max"
-            sizes.append(int(limit.read_bytes()))
-    return min(sizes)
 
 
 class PrivateMemory:

@@ -1,8 +1,8 @@
 """The worker's handles on its fork server (see fork_server.py) and on its render processes (see render_process.py)."""
 
 import asyncio
+import errno
 import os
-import signal
 import socket
 import sys
 from contextlib import suppress
@@ -169,7 +169,7 @@ class RenderProcess:
         try:
             return parse_response(line.removeprefix(OUTGROWN))
         except ValueError:
-            return -signal.SIGKILL  # it is killed now for its invalid response
+            return errno.EPROTO  # an invalid response counts as a crash
 
     async def _starts(self) -> bool:
         """The first line can be trusted, because the process hasn't read a picture yet."""

@@ -13,9 +13,10 @@ import socket
 import sys
 import traceback
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
 from functools import cache
+from pathlib import Path
 from typing import Concatenate, NoReturn
 from uuid import UUID
 
@@ -154,6 +155,8 @@ def serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoRe
         _quieten_decoders()
         if sys.platform == "linux":
             _statm(os.getpid())
+            with suppress(OSError):  # when memory runs out, the kernel kills a render process rather than the worker
+                Path("/proc/self/oom_score_adj").write_bytes(b"1000")
         is_confined = sandbox.enter()
         respond(channel.fileno(), os.getpid(), STARTED)
         last = LastPicture()

@@ -4,7 +4,9 @@
   of anybody else. One fork server forks all children (fork_server.py), and idle ones wait for their owners (idle_processes.py).
 - On Linux, a child is in a sandbox, and the worker checks its responses. So a decoder that is taken over can't read
   others' pictures either.
-- If a child hangs, crashes or is killed, only the picture that it rendered loses an attempt. If the fork server ends, none does.
+- If a child hangs or crashes, only the picture that it rendered loses an attempt. If the fork server ends, none does.
+- If a child is killed, as when the container's memory runs out, its render is repeated with no other child beside it. The picture
+  loses an attempt only if that child is killed too.
 - No child outlives the worker. A signal to the worker's process group doesn't end what is being rendered.
 - A child that keeps too much memory after a picture releases it.
 
@@ -16,7 +18,7 @@ import os
 import pickle
 import signal
 from collections.abc import AsyncIterator, Sequence
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO, Self
 
@@ -29,6 +31,7 @@ from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unava
 from common.formats import SNIFFED_BYTES, Format, Size, sniff
 from common.observability.telemetry import CHILDREN_LOST, CHILDREN_USED, POOL_RESTARTS, log
 from common.ports.renderer import FACE_MODELS, INSTALL_MODELS, ResultBuffer
+from common.runtime.cgroups import usable_bytes
 from common.runtime.face_models import are_installed
 from worker.pool.files import Files
 from worker.pool.idle_processes import IdleProcesses, default_idle_bytes
@@ -55,6 +58,10 @@ class _ProcessLost(Exception):
     """A render process has ended through no fault of the picture, so another one can take the render."""
 
 
+class _ProcessKilled(Exception):
+    """A render process got SIGKILL, which the kernel sends when memory runs out. Other processes may have taken that memory."""
+
+
 class RenderPool:
     """A Renderer. Leaving its context ends what is still being rendered.
 
@@ -64,10 +71,11 @@ class RenderPool:
     def __init__(self, settings: Settings, render: RenderFunction | str = RENDER, spare_processes: int = 0) -> None:
         self._settings = settings
         self._render = render if isinstance(render, str) else f"{render.__module__}:{render.__name__}"
-        slots = settings.worker_processes + spare_processes
+        self._slots = slots = settings.worker_processes + spare_processes
         idle_bytes = default_idle_bytes() if settings.render_idle_bytes is None else settings.render_idle_bytes
         self._idle = IdleProcesses(slots, idle_bytes, settings.render_idle_seconds)
         self._free = asyncio.Semaphore(slots)
+        self._next_in_queue = asyncio.Lock()
         self._restarting = asyncio.Lock()
         self._is_closed = False
         self.is_sandboxed = True
@@ -163,15 +171,35 @@ class RenderPool:
         settings = self._settings
         limits = settings.limits, cpu_seconds, settings.render_memory_bytes, settings.render_resident_bytes
         request = pickle.dumps((len(files.marks), function, processing.canonical, how, *limits))
-        async with self._free:
-            if processing.needs_faces:
-                await self._require_face_models()
-            for number in range(_MAX_PROCESSES_PER_RENDER):
-                try:
-                    async with self._process_for(owner, is_new=number > 0) as process:
-                        return await self._outcome_in(process, request, files, cpu_seconds)
-                except _ProcessLost:
-                    continue
+        try:
+            async with self._occupy(1):
+                if processing.needs_faces:
+                    await self._require_face_models()
+                return await self._outcome_for(owner, request, files, cpu_seconds)
+        except _ProcessKilled:
+            log.warning("render process killed, probably for lack of memory; trying again alone", memory_bytes=usable_bytes())
+        try:
+            async with self._occupy(self._slots):
+                self._idle.end_all()
+                return await self._outcome_for(owner, request, files, cpu_seconds)
+        except _ProcessKilled:
+            raise _out_of_memory() from None
+
+    @asynccontextmanager
+    async def _occupy(self, slots: int) -> AsyncIterator[None]:
+        """Holds so many slots. Callers get them in order, so one that needs all neither starves nor deadlocks with another."""
+        with ExitStack() as held:
+            async with self._next_in_queue:
+                for _ in range(slots):
+                    await self._free.acquire()
+                    held.callback(self._free.release)
+            yield
+
+    async def _outcome_for(self, owner: str, request: bytes, files: Files, cpu_seconds: float) -> Outcome:
+        for number in range(_MAX_PROCESSES_PER_RENDER):
+            with suppress(_ProcessLost):
+                async with self._process_for(owner, is_new=number > 0) as process:
+                    return await self._outcome_in(process, request, files, cpu_seconds)
         raise Unavailable("renderer", "its child processes end before they render anything")
 
     async def _outcome_in(self, process: RenderProcess, request: bytes, files: Files, cpu_seconds: float) -> Outcome:
@@ -184,14 +212,17 @@ class RenderPool:
         try:
             response = await process.response(self._settings.render_seconds * HANG_FACTOR)
         except EOFError:
-            files.target.seek(0)
-            files.target.truncate()
+            files.empty_target()
             raise _ProcessLost from None
         except TimeoutError:
             CHILDREN_LOST.labels("hung").inc()
             log.error("renderer hung")
             detail = "The renderer hung on this picture. Try it in another format."
             raise RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, detail) from None
+        if response == -signal.SIGKILL:
+            CHILDREN_LOST.labels("crashed").inc()
+            files.empty_target()
+            raise _ProcessKilled
         if isinstance(response, int):
             raise self._lost(response, files, cpu_seconds)
         return response
@@ -266,6 +297,17 @@ class RenderPool:
             )
             return PictureRefused(FailureCode.MEMORY_LIMIT, detail)
         return crashed()
+
+
+def _out_of_memory() -> RenderInterrupted:
+    """Logs that a render doesn't fit, and returns its error. It isn't final, because another worker may have more memory."""
+    size = usable_bytes()
+    log.error("render process killed although it ran alone; give the container or machine more memory", memory_bytes=size)
+    detail = (
+        f"Memory ran out while rendering this picture: the service's container or machine has {size >> 20} MiB. "
+        "Send a smaller picture, or ask the operator for more memory."
+    )
+    return RenderInterrupted(FailureCode.MEMORY_LIMIT, detail)
 
 
 def _plugin_failed(fault: PluginFault, processing: Processing) -> RenderInterrupted:
