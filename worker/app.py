@@ -19,6 +19,7 @@ from common.observability.probes import PROBES
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS, Renderer
+from common.ports.upkeep import DueWork
 from common.runtime.http_server import listen, serve
 from common.usecases.check_dependencies import Dependencies
 from common.usecases.fetch_file import MarkFiles
@@ -35,6 +36,7 @@ from worker.selftest import check_rendering
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores
 from worker.upkeep.erase_accounts import erase_accounts
 from worker.upkeep.measure_backlog import measure
+from worker.upkeep.watch_due_work import DueWatcher
 from worker.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy
 
 # The longest pause between two checks of whether the periodic upkeep is due.
@@ -91,21 +93,12 @@ async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyn
     async with asyncio.TaskGroup() as tasks:
         requests = RequestRenderer(ports, renderer, slots.renders, marks)
         tasks.create_task(ports.renders.serve(requests.render, settings.worker_processes, stop))
-        policy = DispatchPolicy(stale_after=timedelta(seconds=settings.stale_seconds), retry=retry_policy(settings))
-
-        async def dispatch() -> None:
-            await notice_lost_messages(ports)
-            await dispatch_due(ports, policy)
 
         async def measure_surplus() -> None:
             slots.surplus_messages = await measure(ports)
 
         tasks.create_task(stop.wait()).add_done_callback(lambda _: slots.held.stop())
-        tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, dispatch))
-        # In a task of its own, so that an object store that is unavailable delays deletions only.
-        tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, lambda: finish_due_deletions(ports)))
-        tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, lambda: erase_accounts(ports, stop)))
-        tasks.create_task(Deliveries(ports, delivery_policy(settings)).run(stop))
+        tasks.create_task(_do_due_work(settings, ports, stop))
         tasks.create_task(_repeat(stop, settings.measure_interval_seconds, measure_surplus))
         upkeep, pause = upkeep_policy(settings), partial(_pause, stop)
         often = min(LONGEST_TICK_SECONDS, settings.sweep_interval_seconds / 2)
@@ -116,6 +109,26 @@ async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyn
             stop.set()
             # A sweep may take longer than a worker has to stop. Like a crash, this does no harm.
             doing_chores.cancel()
+
+
+async def _do_due_work(settings: Settings, ports: Ports, stop: asyncio.Event) -> None:
+    watcher = DueWatcher(ports.upkeep)
+    policy = DispatchPolicy(stale_after=timedelta(seconds=settings.stale_seconds), retry=retry_policy(settings))
+
+    async def whenever(kind: DueWork, work: Callable[[], Awaitable[None]]) -> None:
+        async for _ in watcher.wakeups(kind):
+            await work()
+
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(whenever(DueWork.WAITING, lambda: notice_lost_messages(ports)))
+        tasks.create_task(whenever(DueWork.JOBS, lambda: dispatch_due(ports, policy)))
+        tasks.create_task(whenever(DueWork.JOBS, lambda: finish_due_deletions(ports)))
+        tasks.create_task(whenever(DueWork.ERASURES, lambda: erase_accounts(ports, stop)))
+        tasks.create_task(Deliveries(ports, delivery_policy(settings)).run(watcher.wakeups(DueWork.DELIVERIES), stop))
+        # The last task, so that the others already wait for its first poll.
+        tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, watcher.poll))
+        await stop.wait()
+        watcher.stop()
 
 
 async def _consume(
@@ -158,7 +171,6 @@ def upkeep_policy(settings: Settings) -> UpkeepPolicy:
 
 def delivery_policy(settings: Settings) -> DeliveryPolicy:
     return DeliveryPolicy(
-        poll_seconds=settings.dispatch_interval_seconds,
         link_of=lambda row: settings.link(row.image_id, row.processing),
         link_keys=settings.signing_keys,
         retention=settings.retention,

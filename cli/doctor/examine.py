@@ -19,6 +19,7 @@ from common.ports import Ports
 CLOCK_SECONDS = 2.0
 # Workers look for due images every second.
 OVERDUE_SECONDS = 60.0
+FEW_CONNECTIONS = 5
 
 
 class Grade(StrEnum):
@@ -52,7 +53,7 @@ async def examine(
     """Runs all examinations, and returns their findings. Raises no error if a service is unavailable. `more`: further
     examinations, by name. `without`: those to leave out. `other_advice`: replaces entries of ADVICE."""
     examinations: list[tuple[str, Examination]] = [
-        ("database", lambda: _responds(ports.images.check, "responds, and is migrated to this program's revision or a later one")),
+        ("database", lambda: _database(ports)),
         ("clock", lambda: _clock(ports)),
         ("object store", lambda: _object_store(ports)),
         ("pictures", lambda: _pictures(ports)),
@@ -93,10 +94,12 @@ ADVICE = {
     "backlog": "See the database.",
 }
 
+CONNECTIONS_ADVICE = "Lower POSTGRES_POOL_SIZE, raise PostgreSQL's max_connections, or use PgBouncer."
 RIGHTS_ADVICE = "Does this account have the rights that docs/operations/security.md lists?"
 # Advice by a part of an adapter's reason, which contains what OpenSSL or the service said.
 REASONS = {
     **dict.fromkeys(("permission denied", "AccessDenied", "ACCESS_REFUSED - access", "NoPermissionError"), RIGHTS_ADVICE),
+    **dict.fromkeys(("too many clients", "remaining connection slots"), CONNECTIONS_ADVICE),
     "set MINIO_REGION=": "Set MINIO_REGION for the gateways and the workers, and start them again.",
     "is the virtual host wrong": "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
     "docs/operations/security.md lists them.",
@@ -149,6 +152,16 @@ def _explained(error: Exception, seconds: float, if_unavailable: str) -> tuple[s
 async def _responds(check: Callable[[], Awaitable[None]], detail: str) -> Finding:
     await check()
     return Finding(detail=detail)
+
+
+async def _database(ports: Ports) -> Finding:
+    await ports.images.check()
+    if usage := await ports.upkeep.connection_usage():
+        used, allowed = usage
+        if allowed - used < max(FEW_CONNECTIONS, allowed / 10):
+            detail = f"responds, but {used} of its {allowed} connections are in use"
+            return Finding(level=Grade.WARNING, detail=detail, advice=CONNECTIONS_ADVICE)
+    return Finding(detail="responds, and is migrated to this program's revision or a later one")
 
 
 async def _clock(ports: Ports) -> Finding:

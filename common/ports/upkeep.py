@@ -3,6 +3,7 @@
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from enum import StrEnum
 from typing import Protocol
 from uuid import UUID
 
@@ -21,6 +22,15 @@ class Backlog:
     oldest_seconds: dict[ImageStatus, float]
     overdue_seconds: float
     undelivered_seconds: float = 0.0
+
+
+class DueWork(StrEnum):
+    """JOBS: a job is due, for a message or to be removed. WAITING: a job waits for a worker, so its message may be lost."""
+
+    JOBS = "jobs"
+    WAITING = "waiting"
+    DELIVERIES = "deliveries"
+    ERASURES = "erasures"
 
 
 class Upkeep(Protocol):
@@ -54,6 +64,12 @@ class Upkeep(Protocol):
 
     async def was_transferred(self) -> bool:
         """Returns whether `transfer` has copied a server's rows into this database."""
+
+    async def due_work(self) -> set[DueWork]:
+        """Returns which kinds of work there are now. It is one query, whose time doesn't grow with the amount of work."""
+
+    async def connection_usage(self) -> tuple[int, int] | None:
+        """Returns how many connections the database's server has, and how many it allows. None if there is no server."""
 
     async def backlog(self) -> Backlog: ...
 

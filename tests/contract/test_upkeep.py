@@ -13,12 +13,13 @@ from common.domain.image import IdempotencyKey
 from common.domain.job import Job
 from common.domain.rendition import ImageStatus
 from common.domain.variant import VariantId
-from common.ports.upkeep import Upkeep
+from common.ports.upkeep import DueWork, Upkeep
 from common.ports.variant_store import VariantUse
 from tests.support.builders import image
 from tests.support.image_stores import EVERY_STATE, HOUR, PAST, added, age_keys, claimed, completed, failed, queued
 from tests.support.polling import eventually
 from tests.support.stores import AllStores
+from tests.support.webhooks import webhook
 
 DAY = timedelta(days=1)
 MINUTE = timedelta(minutes=1)
@@ -177,3 +178,33 @@ async def test_overdue_seconds_come_from_the_most_overdue_row(images: AllStores,
 
 async def test_the_stores_clock(upkeep: Upkeep) -> None:
     assert abs(await upkeep.now() - datetime.now(UTC)).total_seconds() < ABOUT
+
+
+async def test_due_work_names_waiting_due_and_deleted_jobs(images):
+    done = await completed(images)
+    await claimed(images)
+    assert await images.due_work() == set()
+    job = await queued(images)
+    assert await images.due_work() == {DueWork.WAITING}
+    await images.claim(job.id, PAST)
+    assert await images.due_work() == {DueWork.JOBS}
+    await images.claim(job.id, HOUR)
+    assert await images.due_work() == set()
+    await images.mark_deleted(done.id, None, PAST)
+    assert await images.due_work() == {DueWork.JOBS}
+
+
+@pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True)
+async def test_due_work_names_deliveries_and_erasures(images):
+    await images.add_webhook(hook := webhook(), 1)
+    assert await images.due_work() == set()
+    await completed(images)
+    assert await images.due_work() == {DueWork.DELIVERIES}
+    await images.change_webhook(hook.id, enabled=False)
+    await images.begin_erasure("bob")
+    assert await images.due_work() == {DueWork.ERASURES}
+
+
+async def test_only_a_server_has_a_connection_usage(images, request):
+    usage = await images.connection_usage()
+    assert 1 <= usage[0] < usage[1] if request.node.callspec.params["images"] == "postgres" else usage is None

@@ -204,6 +204,12 @@ async def test_without_the_index_of_what_is_due_everything_would_be_read(large: 
     assert found.rows_read > 90_000
 
 
+async def test_due_work_is_found_in_the_first_rows_of_two_indexes(large: str) -> None:
+    [found] = await explained(large, lambda store: store.due_work())
+    assert "using images_due" in found.plan
+    assert found.rows_read <= 2, found.plan
+
+
 async def test_taking_what_is_due_reads_the_partial_index(large: str) -> None:
     [found] = await explained(large, lambda store: store.take_due(10, HOUR))
     assert "Index Scan using images_due" in found.plan
@@ -576,8 +582,9 @@ async def test_due_webhooks_are_found_without_reading_the_deliveries_of_a_delete
         FROM (SELECT gen_random_uuid() AS id FROM generate_series(1, 20000)) AS events""",
     )
     await execute(empty, "ANALYZE")
-    [found] = await explained(empty, lambda store: store.due_webhooks())
-    assert found.rows_read <= 10, found.plan
+    for name in ("due_webhooks", "due_work"):
+        [found] = await explained(empty, methodcaller(name))
+        assert found.rows_read <= 10, found.plan
 
 
 async def test_a_plan_that_is_made_for_a_small_table_uses_an_index_too(empty: str) -> None:
@@ -605,6 +612,7 @@ OTHERS: dict[str, Call] = {
     "take_due, deleted": lambda store: store.take_due(10, HOUR, deleted=True),
     "take_due, of an owner": lambda store: store.take_due(10, HOUR, after_owner="alice"),
     "make_waiting_due": lambda store: store.make_waiting_due(HOUR, HOUR, 10),
+    "due_work": lambda store: store.due_work(),
     "make_all_due": lambda store: store.make_all_due(),
     "add with a key": lambda store: store.add(image(), HOUR, IdempotencyKey(text="a key", fingerprint="1")),
     "mark_deleted": lambda store: store.mark_deleted(WAITING, None, HOUR),

@@ -59,10 +59,14 @@ async def working(store: SqlStores, hold: timedelta = HOLD, seconds: float = 10)
     web = HttpWebClient(["localhost"], seconds)
     world = World()
     ports = replace(world.ports, **store.ports | {"webhooks": store}, web=web)
-    policy = DeliveryPolicy(
-        poll_seconds=QUICKLY, hold=hold, link_keys=delivery_policy(Settings()).link_keys, link_of=lambda row: f"link of {row.id}"
-    )
-    running = asyncio.create_task(Deliveries(ports, policy).run(asyncio.Event()))
+    policy = DeliveryPolicy(hold=hold, link_keys=delivery_policy(Settings()).link_keys, link_of=lambda row: f"link of {row.id}")
+
+    async def wakeups():
+        while True:
+            yield
+            await asyncio.sleep(QUICKLY)
+
+    running = asyncio.create_task(Deliveries(ports, policy).run(wakeups(), asyncio.Event()))
     try:
         yield
     finally:

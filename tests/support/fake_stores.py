@@ -29,7 +29,7 @@ from common.ports.image_store import AddedImage, ChangedImage
 from common.ports.job_store import NEXT_TURNS, EndedJob
 from common.ports.path_store import Committed, PathState
 from common.ports.rendition_store import DELETION_GRACE
-from common.ports.upkeep import Backlog
+from common.ports.upkeep import Backlog, DueWork
 from common.ports.variant_store import Freed, Recorded
 from tests.support.stores import AllStores
 
@@ -910,6 +910,13 @@ class FakeUpkeep:
 
     async def was_transferred(self):
         return any(name.startswith("transferred ") for name in self._db.chores)
+
+    async def due_work(self):
+        is_due = any(row.due and self._db.is_due(row) for row in self._db.rows.values())
+        return {kind for kind, found in ((DueWork.JOBS, is_due), (DueWork.WAITING, self._db.waiting())) if found}
+
+    async def connection_usage(self):
+        return None
 
     async def backlog(self) -> Backlog:
         waiting = [row for row in self._db.rows.values() if not (row.job.deleted or row.job.status.is_final)]

@@ -20,7 +20,8 @@ from worker.jobs.held_jobs import Claim, HeldJobs, NotBegun
 from worker.renders.render_slots import RenderSlots
 
 # How often a busy worker asks for a job for its spare process. That job's message may be behind a whole backlog.
-POLL_SECONDS = 0.1
+# The pause grows while it finds none.
+POLL_SECONDS, MAX_POLL_SECONDS = 0.1, 0.5
 # Deleted images leave their messages behind. A busy worker drops those beyond this number, which take 10 MB in the broker.
 ALLOWED_SURPLUS = 10_000
 
@@ -37,6 +38,7 @@ class JobSlots:
         self.renders = RenderSlots(processes)
         self.held = HeldJobs(self.renders)
         self._claiming = asyncio.Lock()
+        self._poll_seconds = POLL_SECONDS
 
     @property
     def lacks_messages(self) -> bool:
@@ -68,10 +70,12 @@ class JobSlots:
                 return None, False
             account = await self._account_for_spare(store)
             if account and (job := await store.claim_next(lease, account, newest_link=_is_newest_link_next())):
+                self._poll_seconds = POLL_SECONDS
                 return job, True
             if not self.held.needs_job:
+                has_slow_job = any(each.is_slow for each in self.held.unrendered)
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(POLL_SECONDS):
+                    async with asyncio.timeout(self._poll_seconds if has_slow_job else POLL_SECONDS):
                         await self.held.changed.wait()
         raise NotBegun
 
@@ -81,6 +85,7 @@ class JobSlots:
         is_spare_free = len(claims) <= self._processes or len({each.job.owner for each in claims}) == 1
         if not (is_spare_free and any(each.is_slow for each in claims)) or self.held.is_full(spare=1):
             return None
+        self._poll_seconds = min(1.2 * self._poll_seconds, MAX_POLL_SECONDS)
         accounts = await store.next_accounts()
         return next((each for each in accounts if each.owner not in {claim.job.owner for claim in claims}), None)
 

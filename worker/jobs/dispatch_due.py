@@ -56,7 +56,7 @@ async def notice_lost_messages(ports: Ports) -> None:
 
     The broker may have lost their messages, or a busy worker may hold them."""
     try:
-        if ports.gauge is not None and await ports.jobs.next_accounts():
+        if ports.gauge is not None:
             depths = await ports.gauge.depths()
             if not any(depths[queue] for queue in Priority):
                 await ports.dispatch.make_waiting_due(CLAIM_WITHIN, CLAIM_WITHIN, BATCH)

@@ -6,7 +6,7 @@ noted that, another worker sends the event again, with the same `webhook-id`.
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
@@ -41,10 +41,9 @@ GONE = 410
 class DeliveryPolicy:
     """How a worker delivers webhooks.
 
-    `poll_seconds`: seconds between two queries for new deliveries. `link_of`, `link_keys`: see `describe_event`.
+    `link_of`, `link_keys`: see `describe_event`.
     `hold`: time after which a delivery is sent again because its worker has died."""
 
-    poll_seconds: float
     link_of: Callable[[Rendition], str]
     link_keys: tuple[bytes, ...] = field(default=(), repr=False)
     retention: Retention = field(default_factory=Retention)
@@ -64,10 +63,10 @@ class Deliveries:
         self._reading = asyncio.Semaphore(READING_AT_ONCE)
         self._owner_slots: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
-    async def run(self, stop: asyncio.Event) -> None:
-        """Sends until `stop` is set. Then what is being sent comes to its end."""
+    async def run(self, wakeups: AsyncIterator[None], stop: asyncio.Event) -> None:
+        """Looks for due deliveries at each wakeup. Once `stop` is set, what is being sent comes to its end."""
         async with asyncio.TaskGroup() as tasks:
-            while not stop.is_set():
+            async for _ in wakeups:
                 try:
                     for webhook in await self._ports.webhooks.due_webhooks():
                         if self._senders[webhook.id] < OF_ONE_WEBHOOK and self._of_owners[webhook.owner] < self._free:
@@ -76,7 +75,6 @@ class Deliveries:
                             tasks.create_task(self._send_all(webhook, stop))
                 except Unavailable as error:
                     log.warning("webhooks postponed", service=error.service, reason=error.reason)
-                await sleep_or_stop(stop, self._policy.poll_seconds)
 
     @property
     def _free(self) -> int:

@@ -21,7 +21,7 @@ from common.errors import Unavailable
 _C = RENDER_CALLS.c
 POLL_SECONDS = 0.05
 # Every worker polls, because only a gateway may have lost Redis. It does so less often if it has had no call for IN_USE_SECONDS.
-IDLE_POLL_SECONDS = 0.4
+IDLE_POLL_SECONDS = 1.0
 IN_USE_SECONDS = 30.0
 TIDY_SECONDS = 60.0
 # The `account` of the rows that count queued requests. A call's account is a hash.

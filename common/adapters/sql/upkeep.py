@@ -2,18 +2,22 @@
 
 from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
+from functools import cached_property
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, delete, func, or_, select, tuple_, type_coerce
+from sqlalchemy import ColumnElement, delete, func, or_, select, text, tuple_, type_coerce
 
 from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.image_rows import mark_rows_deleted
 from common.adapters.sql.pins import IS_PINNED
+from common.adapters.sql.prepared import PreparedStatement
+from common.adapters.sql.scheduler import lowest_turn
 from common.adapters.sql.tables import (
     CHORES,
     DELIVERIES,
+    ERASURES,
     IMAGES,
     IN_TRASH,
     KEY_LIFE,
@@ -23,15 +27,21 @@ from common.adapters.sql.tables import (
     WEBHOOKS,
     UtcDateTime,
 )
+from common.adapters.sql.webhooks import select_due_webhooks
 from common.domain.job import Job
 from common.domain.rendition import ImageStatus
 from common.domain.variant import VariantId
-from common.ports.upkeep import Backlog
+from common.ports.upkeep import Backlog, DueWork
 
 _C = IMAGES.c
 _UNFINISHED = (ImageStatus.UPLOADED, ImageStatus.QUEUED, ImageStatus.PROCESSING)
 # `transfer` records a chore as its receipt. This is the prefix of that chore's name.
 TRANSFERRED = "transferred "
+# Every role may read these. `reserved_connections` came with PostgreSQL 16.
+_CONNECTIONS = text("""
+SELECT sum(numbackends), current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+    - coalesce(current_setting('reserved_connections', true)::int, 0)
+FROM pg_stat_database""")
 
 
 class SqlUpkeep:
@@ -96,6 +106,32 @@ class SqlUpkeep:
     async def was_transferred(self) -> bool:
         receipts = select(CHORES.c.name).where(CHORES.c.name.startswith(TRANSFERRED)).limit(1)
         return (await self._db.execute(receipts)).first() is not None
+
+    async def due_work(self) -> set[DueWork]:
+        finding = self._finding_due_work
+        # It reads a row for each webhook, which must not delay SQLite's lookups for links.
+        [found] = (
+            await self._db.rows(finding, {}) if self._db.is_postgres else (await self._db.execute(finding.statement)).mappings()
+        )
+        return {kind for kind in DueWork if found[kind.value]}
+
+    @cached_property
+    def _finding_due_work(self) -> PreparedStatement:
+        # Unlike EXISTS, the first in an index's order is read from that index, whatever the statistics say.
+        earliest = select(_C.due_at).where(_C.due_at.is_not(None)).order_by(_C.due_at).limit(1).scalar_subquery()
+        conditions: dict[DueWork, ColumnElement[bool]] = {
+            DueWork.JOBS: earliest <= self._db.current_time(),
+            DueWork.WAITING: lowest_turn().is_not(None),
+            DueWork.DELIVERIES: select_due_webhooks(self._db).exists(),
+            DueWork.ERASURES: select(ERASURES).exists(),
+        }
+        return self._db.prepared(select(*(condition.label(kind.value) for kind, condition in conditions.items())))
+
+    async def connection_usage(self) -> tuple[int, int] | None:
+        if not self._db.is_postgres:
+            return None
+        used, allowed = (await self._db.scan(_CONNECTIONS)).one()
+        return used, allowed
 
     async def backlog(self) -> Backlog:
         columns: list[ColumnElement[Any]] = [self._clock()]

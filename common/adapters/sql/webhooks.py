@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, and_, case, delete, func, insert, select, update
+from sqlalchemy import ColumnElement, Select, and_, case, delete, func, insert, select, update
 
 from common.adapters.sql.database import Database
 from common.adapters.sql.tables import DELIVERIES, KNOWN_EVENTS, WEBHOOKS, Row
@@ -77,10 +77,7 @@ class SqlWebhookStore:
         return await self._db.one(again, _delivery)
 
     async def due_webhooks(self) -> Sequence[Webhook]:
-        due = select(_D.event_id).where(_D.webhook_id == _W.id, _D.due_at <= self._db.current_time(), _is_known)
-        # With EXISTS, PostgreSQL may read the deliveries of all webhooks, also of deleted ones.
-        has_due = due.order_by(_D.due_at).limit(1).scalar_subquery().is_not(None)
-        return [_webhook(row) for row in (await self._db.execute(select(WEBHOOKS).where(_W.enabled, has_due))).mappings()]
+        return [_webhook(row) for row in (await self._db.execute(select_due_webhooks(self._db))).mappings()]
 
     async def take_delivery(self, webhook_id: UUID, hold: timedelta) -> Delivery | None:
         now = self._db.current_time()
@@ -121,6 +118,12 @@ class SqlWebhookStore:
         if failing_for is not None:
             disabled = disabled.where(_W.failing_since <= self._db.after(-failing_for))
         return (await self._db.execute(disabled.returning(_W.id))).one_or_none() is not None
+
+
+def select_due_webhooks(database: Database) -> Select[Any]:
+    due = select(_D.event_id).where(_D.webhook_id == _W.id, _D.due_at <= database.current_time(), _is_known)
+    # With EXISTS, PostgreSQL may read the deliveries of all webhooks, also of deleted ones.
+    return select(WEBHOOKS).where(_W.enabled, due.order_by(_D.due_at).limit(1).scalar_subquery().is_not(None))
 
 
 def _is(webhook_id: UUID, event_id: Any) -> ColumnElement[bool]:

@@ -4,14 +4,16 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta, tzinfo
 from email.utils import format_datetime
 from typing import Any, Self
+from unittest.mock import AsyncMock
 
 import httpx
 import pytest
 import respx
 
 from cli.doctor.command import examine_issuer, examine_public_store
-from cli.doctor.examine import Grade
+from cli.doctor.examine import ADVICE, Grade, examine
 from common.config.settings import Settings
+from tests.support.world import World
 
 SETTINGS = Settings(_env_file=None, keycloak_url="http://keycloak:8080")
 DISCOVERY = f"{SETTINGS.issuer}/.well-known/openid-configuration"
@@ -90,3 +92,13 @@ async def test_a_write_to_the_public_store(keycloak: respx.MockRouter, answer: h
     found = await examine_public_store(SETTINGS.model_copy(update={"minio_public_endpoint": "https://files.example.com"}))
 
     assert found.level is level
+
+
+@pytest.mark.parametrize(("usage", "warns"), [(None, False), ((87, 97), False), ((88, 97), True), ((18, 22), True)])
+async def test_few_free_connections_are_a_warning(tmp_path, usage, warns):
+    world = World(tmp_path)
+    world.images.connection_usage = AsyncMock(return_value=usage)
+
+    [found] = await examine(world.ports, 30, without={*ADVICE, "queue"} - {"database"})
+
+    assert (found.level, "max_connections" in found.advice) == (Grade.WARNING if warns else Grade.OK, warns)

@@ -585,6 +585,7 @@ PORTS: dict[str, type] = {
     "notifier": StatusNotifier,
 }
 READ_ONLY = {
+    *("upkeep.due_work", "upkeep.connection_usage"),
     *("images.check", "blobs.check", "queue.check", "gauge.depths", "cache.check", "cache.version"),
     *("upkeep.backlog", "catalog.usage", "catalog.page", "blobs.open", "blobs.link", "notifier.subscribe"),
     *(
