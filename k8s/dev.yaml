@@ -502,6 +502,9 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: worker
+  strategy:
+    rollingUpdate:
+      maxSurge: 1
   template:
     metadata:
       annotations:

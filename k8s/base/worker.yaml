@@ -11,6 +11,9 @@ metadata:
   name: worker
   labels: { app.kubernetes.io/name: worker }
 spec:
+  strategy:
+    # Each further pod needs connections to PostgreSQL.
+    rollingUpdate: { maxSurge: 1 }
   selector:
     matchLabels: { app.kubernetes.io/name: worker }
   template:

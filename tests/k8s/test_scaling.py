@@ -13,7 +13,20 @@ from common.config.settings import Settings
 from common.domain.image import Priority
 from common.domain.rendition import ImageStatus
 from common.observability.telemetry import BACKLOG
-from tests.support.manifests import ALL, CHOICES, K8S, Document, chosen, config_maps_of, name_of, of_kind, rendered, shown
+from tests.support.manifests import (
+    ALL,
+    CHOICES,
+    K8S,
+    Document,
+    chosen,
+    config_maps_of,
+    name_of,
+    named,
+    of_kind,
+    rendered,
+    shown,
+    variables_of,
+)
 
 PROMETHEUS_ADAPTER = K8S / "components" / "backlog-hpa" / "prometheus-adapter-values.yaml"
 
@@ -43,6 +56,17 @@ def test_in_production_gateway_and_worker_have_one_autoscaler_each(name: str) ->
     assert 2 <= gateway["minReplicas"] < gateway["maxReplicas"]
     least, most = ("minReplicas", "maxReplicas") if "minReplicas" in worker else ("minReplicaCount", "maxReplicaCount")
     assert 1 == worker[least] < worker[most]
+
+
+def test_an_upgrade_at_the_maxima_fits_100_connections() -> None:
+    connections = 3 + 3  # reserved for superusers, and for `migrate`
+    for name, [scaler] in autoscalers("prod").items():
+        spec = named(rendered("prod"), "Deployment", name)["spec"]
+        pods = scaler["spec"].get("maxReplicas") or scaler["spec"]["maxReplicaCount"]
+        pool_size = int(variables_of("prod", spec["template"]["spec"]["containers"][0])["POSTGRES_POOL_SIZE"])
+        connections += (pods + spec["strategy"]["rollingUpdate"]["maxSurge"]) * pool_size
+
+    assert connections <= 100
 
 
 def test_the_two_ways_to_scale_workers_agree_and_shut_each_other_out() -> None:

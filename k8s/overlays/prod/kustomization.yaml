@@ -30,6 +30,8 @@ configMapGenerator:
       - KEYCLOAK_URL=https://keycloak.example.com
       - KEYCLOAK_PUBLIC_URL=https://keycloak.example.com
       - PUBLIC_URL=https://images.example.com
+      # For gateways; workers have their own. So the autoscalers' maxima fit PostgreSQL's default of 100 connections.
+      - POSTGRES_POOL_SIZE=5
 labels:
   - pairs: { app.kubernetes.io/part-of: image-processor }
     includeTemplates: true
