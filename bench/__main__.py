@@ -54,6 +54,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     service.server,
     service.files,
     service.pipeline,
+    service.fleet,
     service.simulate,
     rendering.costs,
     page,

@@ -9,6 +9,7 @@ import typer
 
 from bench import beside_imgproxy, distance, first_requests, imgproxy_cases, installed
 from bench import files as other_files
+from bench import fleet as many_workers
 from bench import memory as after_work
 from bench import pipeline as pipelines
 from bench import server as one_server
@@ -98,6 +99,15 @@ def files(
 ) -> None:
     """How fast a source sends a large file, beside nginx, and what stalled downloads cost its pictures."""
     other_files.run(out, quick=quick)
+
+
+def fleet(
+    workers: Annotated[list[int] | None, typer.Option(metavar="N", min=1, help="may be given again; default 1, 4, 16, 40")] = None,
+    seconds: Annotated[float, typer.Option(min=0.5, max=9, help="how long a render sleeps; raise it if the CPU is full")] = 3,
+    out: Out = Path("bench-results"),
+) -> None:
+    """How busy many workers stay, and their connections and queries. Renders sleep, so that few cores are enough."""
+    many_workers.run(out, workers or list(many_workers.SIZES), seconds)
 
 
 def simulate(
