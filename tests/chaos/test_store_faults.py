@@ -88,9 +88,8 @@ def test_minio_cut_off_in_the_middle_of_a_workers_fetch(idle_system: System) -> 
     system.proxies["minio"].throttle(SLOWLY)
     system.proxies["minio"].reset()
     system.start_worker(**ONE_ATTEMPT)
-    for _ in range(3):
-        wait_for_a_transfer(system, "from_server")
-        system.proxies["minio"].reset()
+    wait_for_a_transfer(system, "from_server")
+    system.proxies["minio"].cut()  # after a reset alone, the fetch goes on
     wait_until(lambda: outages(system) >= 1, "the fetch to be given up", 20)
 
     system.proxies["minio"].heal()

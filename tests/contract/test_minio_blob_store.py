@@ -32,7 +32,7 @@ def folder(tmp_path: Path) -> Path:
 @pytest.fixture
 def no_pauses(monkeypatch):
     monkeypatch.setattr("urllib3.Retry.sleep", lambda *_: None)
-    monkeypatch.setattr("common.adapters.minio.retries.pause_seconds", lambda _: 0)
+    monkeypatch.setattr("common.adapters.http_retries.pause_seconds", lambda _: 0)
 
 
 def asked(script: ScriptedHttp) -> list[str]:
@@ -386,7 +386,7 @@ async def test_https_is_spoken_where_it_is_asked_for(folder: Path) -> None:
         await unavailable_in_time(put(store, folder))
 
     tls_handshake = b"\x16"
-    assert first == [tls_handshake]
+    assert set(first) == {tls_handshake}
 
 
 @pytest.mark.parametrize("endpoint", ["host:9000/path", "user@host"])

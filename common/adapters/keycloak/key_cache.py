@@ -11,6 +11,7 @@ from typing import Any
 import httpx
 from jose.backends.base import Key
 
+from common.adapters.hedging import hedge
 from common.adapters.keycloak.key_fallback import SharedKeys
 from common.adapters.keycloak.key_set import Keys, public_entries, read_jwks
 from common.errors import Unavailable
@@ -98,7 +99,7 @@ class RemoteJwks:
         started = self._clock()
         try:
             async with asyncio.timeout(self._timeout_seconds):
-                document = await self._download()
+                document = await hedge(self._download, self._timeout_seconds)
             self._keys = read_jwks(document)
             self._fetched_at = self._clock()
             JWKS_FETCHES.labels("ok").inc()

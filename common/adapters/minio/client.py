@@ -1,13 +1,14 @@
 """Signed requests to the store, sent by aiohttp on the event loop.
 
 The timeout is for silence: to connect, to take each piece of a body, to respond, and to send each piece. A transfer that makes
-progress may take longer. A request is repeated if the store responds that it is busy or has failed, and once if it closes the
-connection without a response, as it may do with an idle one. After silence, only the callers know whether a retry makes sense.
+progress may take longer. A request is repeated if the store is busy, or its connection breaks or is silent (http_retries.py).
+An abandoned write may still land, even after its object was deleted. The sweep removes such an object.
 """
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
-from contextlib import aclosing, nullcontext
+from contextlib import aclosing
+from functools import cached_property, partial
 from http import HTTPStatus
 from ssl import SSLContext
 from typing import NamedTuple, cast
@@ -19,12 +20,16 @@ from aiohttp.http import StreamWriter
 from minio.credentials.credentials import Credentials
 from yarl import URL
 
+from common.adapters.http_retries import HttpRetries
 from common.adapters.minio import retries
+from common.adapters.minio.response import S3Response
 from common.adapters.minio.signing import signed_headers
 from common.ports.blob_store import CHUNK_BYTES
 
 # An error, or the result of a copy, is much shorter.
 _LONGEST_DOCUMENT_BYTES = 64 * 1024
+# Two attempts share twice the timeout. The first ends early, so that the last can outlast a stall.
+_FIRST_SHARE, _LAST_SHARE = 0.6, 1.4
 _SUCCESSES = (HTTPStatus.OK, HTTPStatus.NO_CONTENT, HTTPStatus.PARTIAL_CONTENT)
 
 
@@ -46,7 +51,11 @@ class S3Client:
         timeout_seconds: float,
         tls: SSLContext | None,
         proxy: str | None = None,
+        *,
+        is_origin: bool = False,
     ) -> None:
+        """`is_origin`: the caller only reads, and waits no longer than the timeout. So a slow request is hedged, not ended."""
+        self._is_origin = is_origin
         self._region = region
         self._credentials = credentials
         self._timeout_seconds = timeout_seconds
@@ -62,44 +71,45 @@ class S3Client:
 
     async def request(
         self, method: str, url: SplitResult, headers: Mapping[str, str], body: ObjectBody | None = None
-    ) -> ClientResponse:
+    ) -> S3Response:
         """Returns a successful response, which the caller releases. Raises one of `retries.FAILURES`."""
         if body:
             headers = {**headers, "Content-Length": str(body.size_bytes), "Content-MD5": body.md5}
-        repeats = 0
-        while (response := await self._send(method, url, headers, body)).status not in _SUCCESSES:
-            document = await self.document(response)
-            if response.status not in retries.BUSY or repeats == retries.MAX_RETRIES:
-                raise retries.ErrorResponse(response.status, response.headers, document)
-            await asyncio.sleep(retries.pause_seconds(repeats))
-            repeats += 1
+        sent = await self._retries.request(partial(self._send, method, url, headers, body))
+        response = S3Response(sent, self._timeout_seconds, partial(self._get_again, url) if method == "GET" else None)
+        if response.status not in _SUCCESSES:
+            raise retries.ErrorResponse(response.status, response.headers, await self.document(response))
         return response
 
-    async def piece(self, response: ClientResponse, max_bytes: int) -> bytes:
-        """Returns the next bytes of the body, or none at its end. A body that breaks off raises an error."""
-        # If the whole body has arrived, there is nothing to wait for, and a timer would cost more than the read.
-        async with nullcontext() if response.content.is_eof() else asyncio.timeout(self._timeout_seconds):
-            return await response.content.read(max_bytes)
-
-    async def content(self, response: ClientResponse, max_bytes: int) -> bytes:
+    async def content(self, response: S3Response, max_bytes: int) -> bytes:
         """Reads up to `max_bytes` of the body and releases the response. If more is on its way, the connection is closed."""
         pieces = []
         async with response:
-            while max_bytes > 0 and (piece := await self.piece(response, max_bytes)):
+            while max_bytes > 0 and (piece := await response.piece(max_bytes)):
                 pieces.append(piece)
                 max_bytes -= len(piece)
         return b"".join(pieces)
 
-    async def document(self, response: ClientResponse) -> bytes:
+    async def document(self, response: S3Response) -> bytes:
         """Reads a body that isn't an object, and releases the response."""
         return await self.content(response, _LONGEST_DOCUMENT_BYTES)
 
-    async def _send(self, method: str, url: SplitResult, headers: Mapping[str, str], body: ObjectBody | None) -> ClientResponse:
+    @cached_property
+    def _retries(self) -> HttpRetries:
+        return HttpRetries(self._open_session(), retries.BUSY, self._timeout_seconds if self._is_origin else None)
+
+    async def _get_again(self, url: SplitResult, headers: Mapping[str, str]) -> ClientResponse | None:
+        return await self._retries.request(partial(self._send, "GET", url, headers, None)) if self._retries.reconnect() else None
+
+    async def _send(
+        self, method: str, url: SplitResult, headers: Mapping[str, str], body: ObjectBody | None, is_last: bool
+    ) -> ClientResponse:
+        seconds = self._timeout_seconds * (_LAST_SHARE if is_last or self._is_origin else _FIRST_SHARE)
         signed = signed_headers(method, url, headers, self._region, await self._credentials())
         # Without `encoded`, yarl would change the path that was signed.
         target = URL(url.geturl(), encoded=True)
-        async with asyncio.timeout(self._timeout_seconds) as deadline:
-            payload = _TimedPayload(body, deadline, self._timeout_seconds) if body else None
+        async with asyncio.timeout(seconds) as deadline:
+            payload = _TimedPayload(body, deadline, seconds) if body else None
             try:
                 return await self._open_session().request(method, target, headers=signed, data=payload, allow_redirects=False)
             finally:

@@ -1,7 +1,6 @@
 """How a store fails: what is tried again, and what the log says about the rest."""
 
 import os
-import random
 import re
 from collections.abc import Mapping
 from contextlib import suppress
@@ -14,6 +13,7 @@ from minio.error import MinioException, S3Error
 from urllib3 import Retry
 from urllib3.exceptions import HTTPError, MaxRetryError
 
+from common.adapters.http_retries import BACKOFF_SECONDS, JITTER_SECONDS, MAX_RETRIES
 from common.errors import BlobNotFound, Unavailable
 
 NO_OBJECT = "NoSuchKey"
@@ -35,15 +35,13 @@ class ErrorResponse(Exception):
 
 # What the SDK and aiohttp raise if the store doesn't respond, or if the response isn't S3.
 FAILURES = (MinioException, HTTPError, ErrorResponse, ClientError, HttpProcessingError, OSError, ParseError, UnicodeDecodeError)
-# S3 responds with 500 now and then, and with 503 (SlowDown) while it scales. The pauses add up to less than a second.
+# S3 responds with 500 now and then, and with 503 (SlowDown) while it scales.
 BUSY = (429, 500, 502, 503, 504)
-MAX_RETRIES = 3
-_BACKOFF_SECONDS, _JITTER_SECONDS = 0.1, 0.15
 RETRIES = Retry(
     total=MAX_RETRIES,
     status_forcelist=BUSY,
-    backoff_factor=_BACKOFF_SECONDS,
-    backoff_jitter=_JITTER_SECONDS,
+    backoff_factor=BACKOFF_SECONDS,
+    backoff_jitter=JITTER_SECONDS,
     respect_retry_after_header=False,
     raise_on_status=False,
     connect=False,
@@ -55,14 +53,11 @@ RETRIES = Retry(
 ELSEWHERE = (HTTPStatus.MOVED_PERMANENTLY, HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.BAD_REQUEST)
 
 
-def pause_seconds(retries: int) -> float:
-    """Returns the pause before a transfer's next retry, after so many. It is the same as the SDK makes with RETRIES."""
-    return retries and _BACKOFF_SECONDS * 2.0**retries + random.uniform(0, _JITTER_SECONDS)  # noqa: S311 - no secret
-
-
 def translated(error: Exception, region: str, timeout_seconds: float) -> BlobNotFound | Unavailable:
     if isinstance(error, ErrorResponse) and error.code == NO_OBJECT:
         return BlobNotFound("The object store has no such object.")
+    if isinstance(error, ErrorResponse) and error.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
+        return BlobNotFound("The object is shorter than it was stored.")
     if isinstance(error, TimeoutError):
         return Unavailable("object store", f"timed out: the store was silent for {timeout_seconds} s")
     return Unavailable("object store", reason_of(error, region)[:500])

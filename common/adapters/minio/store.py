@@ -2,7 +2,7 @@
 
 Transfers run on the event loop (transfers.py, client.py). The MinIO SDK lists objects and manages buckets. It blocks, so its calls
 run in threads. A limited number of calls of both kinds run at once. The timeout is for silence: half of it for a free slot, and
-half for the store.
+half for the store. A transfer that is repeated after silence waits for the whole timeout in all.
 
 A caller that is cancelled first waits for the end of its write. Otherwise the store could still finish the write, and an object
 would appear after the caller has deleted it.
@@ -23,7 +23,6 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import SplitResult, quote
 
-from aiohttp import ClientResponse
 from minio import Minio
 from minio.credentials.credentials import Credentials
 from minio.credentials.providers import StaticProvider
@@ -35,6 +34,7 @@ from urllib3.exceptions import HTTPError
 from common.adapters.minio.client import S3Client
 from common.adapters.minio.cors import allow_uploads
 from common.adapters.minio.credentials import AwsCredentials
+from common.adapters.minio.response import S3Response
 from common.adapters.minio.retries import FAILURES, NO_BUCKET, RETRIES, ErrorResponse, translated
 from common.adapters.minio.signing import presigned_get, presigned_put, signed_headers
 from common.adapters.minio.transfers import Transfers
@@ -244,23 +244,33 @@ class MinioBlobStore:
             if error.code not in MADE_MEANWHILE:
                 raise
 
-    async def _chunks(self, response: ClientResponse, read_bytes: int) -> AsyncGenerator[bytes, None]:
+    async def _chunks(self, response: S3Response, read_bytes: int) -> AsyncGenerator[bytes, None]:
         """Takes `read_bytes` from the connection before it yields any. MinIO can't delete an object while it waits to send it."""
         ahead: deque[bytes] = deque()
         try:
-            while not response.content.at_eof():
+            while True:
                 bytes_left = read_bytes
-                while bytes_left and (chunk := await self._s3.piece(response, min(bytes_left, CHUNK_BYTES))):
+                while bytes_left and (chunk := await response.piece(min(bytes_left, CHUNK_BYTES))):
                     ahead.append(chunk)
                     bytes_left -= len(chunk)
+                if not ahead:
+                    return
                 while ahead:
                     yield ahead.popleft()
         except FAILURES as error:
             raise translated(error, self._region, self._timeout_seconds) from error
 
     async def _call(self, call: Callable[[], T]) -> T:
-        """Runs a blocking call in a thread."""
-        return await self._run(partial(run_to_end, self._threads, call))
+        """Runs a call of the SDK in a thread. After a failure, such calls get no retries until one succeeds."""
+        # These calls are rare, and urllib3 would reuse a connection however long it was idle.
+        self._http.clear()
+        try:
+            result = await self._run(partial(run_to_end, self._threads, call))
+        except Unavailable:
+            self._http.connection_pool_kw["retries"] = RETRIES.new(total=0)
+            raise
+        self._http.connection_pool_kw["retries"] = RETRIES
+        return result
 
     async def _write(self, write: Callable[[], Coroutine[Any, Any, None]]) -> None:
         def start() -> Coroutine[Any, Any, None]:

@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import TypeVar
 from urllib.parse import SplitResult
 
-from aiohttp import ClientError, ClientPayloadError, ClientResponse
+from aiohttp import ClientError, ClientPayloadError
 
 from common.adapters.minio.client import ObjectBody, S3Client
+from common.adapters.minio.response import S3Response
 from common.adapters.minio.retries import NO_BUCKET, NO_OBJECT, ErrorResponse
 from common.adapters.minio.signing import CHECKSUM, digest_of
 from common.adapters.threads import run_to_end
@@ -65,7 +66,7 @@ class Transfers:
 
     async def get(
         self, url: SplitResult, part: range | None = None, headers: Mapping[str, str] | None = None
-    ) -> tuple[ClientResponse, int]:
+    ) -> tuple[S3Response, int]:
         """Returns the response, which the caller releases, and how many bytes will follow."""
         range_header = {"Range": f"bytes={part.start}-{part.stop - 1}"} if part else {}
         response = await self._client.request("GET", url, {**range_header, **(headers or {})})
@@ -73,6 +74,9 @@ class Transfers:
         size_bytes = response.content_length
         if size_bytes is None or (part and size_bytes != len(part)):
             response.close()
+            end = part.start + size_bytes if part and size_bytes else 0
+            if part and end < part.stop and response.headers.get("Content-Range") == f"bytes {part.start}-{end - 1}/{end}":
+                raise ErrorResponse(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, {}, b"")
             expected = len(part) if part else "a known number"
             raise ClientPayloadError(f"a response of {size_bytes} bytes, where {expected} were asked for")
         return response, size_bytes
@@ -96,11 +100,11 @@ class Transfers:
                     digest.update(piece)
                     file.write(piece)
 
-                while piece := await self._client.piece(response, PIECE_BYTES):
+                while piece := await response.piece(PIECE_BYTES):
                     await self._on_disk(size_bytes, partial(write, piece))
         return digest.hexdigest()
 
-    async def _get_with_checksum(self, url: SplitResult) -> tuple[ClientResponse, int]:
+    async def _get_with_checksum(self, url: SplitResult) -> tuple[S3Response, int]:
         """Like `get`. The response has the object's checksum if the store has one, and is willing to send it."""
         try:
             return await self.get(url, headers={CHECKSUM_MODE: "ENABLED"})
@@ -126,7 +130,7 @@ class Transfers:
             async with response:
                 if current_bytes != size_bytes:
                     raise ClientPayloadError("the object was replaced while it was copied")
-                while piece := await self._client.piece(response, PIECE_BYTES):
+                while piece := await response.piece(PIECE_BYTES):
                     yield piece
 
         body = ObjectBody(size_bytes, md5, pieces)
@@ -142,7 +146,7 @@ class Transfers:
         """Downloads the object, and compares it with its checksum if the store has one. The MD5 is in Base64."""
         (response, size_bytes), md5, sha256 = await self._get_with_checksum(url), _md5(), hashlib.sha256()
         async with response:
-            while piece := await self._client.piece(response, PIECE_BYTES):
+            while piece := await response.piece(PIECE_BYTES):
                 md5.update(piece)
                 sha256.update(piece)
         if digest_of(response.headers.get(CHECKSUM, "")) not in (None, sha256.hexdigest()):

@@ -9,12 +9,12 @@ from http import HTTPStatus
 from pathlib import Path
 from urllib.parse import SplitResult, quote, unquote
 
-from aiohttp import ClientResponse
 from minio.credentials.credentials import Credentials
 from minio.helpers import BaseURL
 
 from common.adapters.minio.client import S3Client
 from common.adapters.minio.credentials import AwsCredentials
+from common.adapters.minio.response import S3Response
 from common.adapters.minio.retries import FAILURES, NO_OBJECT, ErrorResponse, reason_of
 from common.adapters.origins import ask_for_missing_file, refusal, time_limit
 from common.adapters.origins.compression import decompressed, is_compressed
@@ -104,13 +104,13 @@ class S3Origin:
         query = f"list-type=2&max-keys=1&prefix={quote(f'{self._prefix}{path}/', safe='')}"
         with suppress(OriginFailed, Unavailable, *FAILURES):
             async with time_limit(self._time_limit_seconds), await self._request("", query, {}) as response:
-                return b"<Contents>" in await response.content.read(CHUNK_BYTES)
+                return b"<Contents>" in await response.piece(CHUNK_BYTES)
         return False
 
     async def check(self) -> None:
         await ask_for_missing_file(self)
 
-    async def _get(self, path: str, target: str, headers: dict[str, str]) -> ClientResponse | None:
+    async def _get(self, path: str, target: str, headers: dict[str, str]) -> S3Response | None:
         """Returns None if the object doesn't meet the headers' condition, or doesn't have their range."""
         written, _, query = target.partition("?")
         key = self._prefix + (unquote(written) or path)
@@ -131,7 +131,7 @@ class S3Origin:
                 raise refusal("403", self._failure(error).reason, self._missing) from error
             raise self._failure(error) from error
 
-    async def _request(self, key: str, query: str, headers: dict[str, str]) -> ClientResponse:
+    async def _request(self, key: str, query: str, headers: dict[str, str]) -> S3Response:
         """Sends a request. If the store says that the bucket is in another region, this and all later requests go there.
 
         The address comes from the endpoint and that region's name, never from the response's `Location`."""
@@ -150,12 +150,12 @@ class S3Origin:
     def _client_of(self, region: str) -> S3Client:
         if region not in self._clients:
             proxy = None if self._is_own_store else proxy_for(self._address(region).geturl())
-            self._clients[region] = S3Client(region, self._credentials, self._time_limit_seconds, self._tls, proxy)
+            self._clients[region] = S3Client(region, self._credentials, self._time_limit_seconds, self._tls, proxy, is_origin=True)
         return self._clients[region]
 
-    async def _chunks(self, response: ClientResponse) -> AsyncGenerator[bytes, None]:
+    async def _chunks(self, response: S3Response) -> AsyncGenerator[bytes, None]:
         try:
-            while chunk := await self._client_of(self._region).piece(response, CHUNK_BYTES):
+            while chunk := await response.piece(CHUNK_BYTES):
                 yield chunk
         except FAILURES as error:
             raise self._failure(error) from error

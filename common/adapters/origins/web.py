@@ -21,6 +21,7 @@ from aiohttp import ClientError, ClientResponse, ClientSession, ClientTimeout, D
 from aiohttp.http import HttpProcessingError
 from yarl import URL
 
+from common.adapters.http_retries import HttpRetries
 from common.adapters.origins import ask_for_missing_file, refusal, time_limit
 from common.adapters.origins.compression import decompressed, is_compressed
 from common.adapters.origins.connector import OriginConnector
@@ -41,6 +42,8 @@ _USABLE = re.compile(r"[ -~]{1,200}")
 _LEADS_OUT = re.compile(r"\A\.\.?(?:;|\Z)|[/\\]")
 _OF_A_FILE = (HTTPStatus.OK, HTTPStatus.NON_AUTHORITATIVE_INFORMATION)
 _OF_A_PART = (*_OF_A_FILE, HTTPStatus.PARTIAL_CONTENT, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE)
+# Not 429: a site that limits our requests should get no more of them.
+_BUSY = (500, 502, 503, 504)
 _FAILURES = (ClientError, HttpProcessingError, httpcore.NetworkError, httpcore.ProtocolError, OSError)
 
 
@@ -80,6 +83,10 @@ class WebOrigin:
             # Many sites have a longer Content-Security-Policy than aiohttp allows by default.
             max_field_size=64 * 1024,
         )
+
+    @cached_property
+    def _retries(self) -> HttpRetries:
+        return HttpRetries(self._session, _BUSY, self._time_limit_seconds)
 
     async def close(self) -> None:
         await self._guarded.close()
@@ -177,9 +184,13 @@ class WebOrigin:
     async def _request(self, url: str, more_headers: dict[str, str]) -> ClientResponse:
         # aiohttp would show a session's headers to the proxy, with the origin's password.
         headers = self._headers | more_headers
-        try:
+
+        async def send(_is_last: bool) -> ClientResponse:
             # Without `encoded`, yarl would decode parts of the path.
             return await self._session.get(URL(url, encoded=True), headers=headers, allow_redirects=False)
+
+        try:
+            return await self._retries.request(send)
         except _FAILURES as error:
             raise _failure(error) from error
 
