@@ -1,5 +1,6 @@
 """Publish an image's message, with the trace that it belongs to."""
 
+import asyncio
 from datetime import timedelta
 
 from common.domain.job import Job
@@ -11,6 +12,8 @@ from common.ports import Ports
 
 # The gateway publishes at once. If the broker hasn't confirmed that after this time, the dispatcher publishes.
 FIRST_DISPATCH = timedelta(seconds=5)
+# How long a request waits for the broker's confirmation.
+WAIT_SECONDS = 2.0
 
 
 async def send_job(ports: Ports, job: Job) -> None:
@@ -25,7 +28,7 @@ async def send_job(ports: Ports, job: Job) -> None:
 async def publish(ports: Ports, job: Job, stale_after: timedelta, *, is_new_image: bool = False) -> None:
     """Sends the message of a job. If the queue or the database is unavailable, the dispatcher sends it a few seconds later."""
     try:
-        await send_job(ports, job)
+        await _send_promptly(ports, job)
         if is_new_image:
             await ports.dispatch.mark_published(job.id, stale_after)
         else:
@@ -33,3 +36,16 @@ async def publish(ports: Ports, job: Job, stale_after: timedelta, *, is_new_imag
     except Unavailable as error:
         PUBLISH_DEFERRED.inc()
         log.warning("publish left to the dispatcher", image_id=str(job.id), service=error.service, reason=error.reason)
+
+
+async def _send_promptly(ports: Ports, job: Job) -> None:
+    """Publishes the message, or raises Unavailable after WAIT_SECONDS.
+
+    The sending goes on then: an adapter replaces a silent connection only when it reaches its own time limit."""
+    sending = asyncio.create_task(send_job(ports, job))
+    # Otherwise asyncio would log a late failure as never retrieved.
+    sending.add_done_callback(lambda _: sending.cancelled() or sending.exception())
+    await asyncio.wait([sending], timeout=WAIT_SECONDS)
+    if not sending.done():
+        raise Unavailable("queue", f"no confirmation in {WAIT_SECONDS:g} s")
+    sending.result()

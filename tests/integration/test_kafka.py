@@ -72,6 +72,8 @@ async def test_no_client_keeps_a_connection_idle_for_as_long_as_azure_allows(que
             pass
     limits = [call.kwargs[name] for call in created.call_args_list for name in ("connections_max_idle_ms", "metadata_max_age_ms")]
     assert max(limits) < 240_000
+    # A NAT may allow only two minutes.
+    assert max(call.kwargs["connections_max_idle_ms"] for call in created.call_args_list) < 120_000
 
 
 @pytest.fixture(scope="module")

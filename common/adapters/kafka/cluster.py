@@ -22,8 +22,8 @@ from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 
 CLOSE_SECONDS = 2.0
-# Azure drops connections that are idle for 240 seconds. Event Hubs recommends these values in its Kafka client configurations.
-IDLE_LIMITS = {"connections_max_idle_ms": 180_000, "metadata_max_age_ms": 180_000}
+# A NAT may forget a connection after two idle minutes, and aiokafka has no keepalive. Event Hubs recommends the metadata's age.
+IDLE_LIMITS = {"connections_max_idle_ms": 100_000, "metadata_max_age_ms": 180_000}
 # How a TLS alert begins (RFC 8446, section 5.1). aiokafka takes it for the first two of a response size's four bytes.
 TLS_ALERT = 0x1503
 # Six are shared evenly by one, two, three or six workers.

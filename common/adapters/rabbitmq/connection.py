@@ -22,8 +22,9 @@ from common.adapters.rabbitmq.topology import declare
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 
-# Without a response the client closes the connection after three heartbeats, and the broker after two.
-HEARTBEAT_SECONDS = 15
+# Without a response the client closes the connection after 3 * (this + 1) seconds, and the broker after two heartbeats.
+# A consumer has no other way to notice silence, and must receive again within 35 seconds.
+HEARTBEAT_SECONDS = 5
 CLOSE_SECONDS = 5.0
 # The parameters of a URL that name the trusted certificates.
 CERTIFICATE_PARAMETERS = {"cafile", "capath", "cadata"}

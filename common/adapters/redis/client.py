@@ -19,14 +19,19 @@ BATCH_ITERATIONS = 2
 PAUSE_SECONDS = 1.0
 # OSError includes TimeoutError. uvloop raises RuntimeError when something is written to a connection that was closed a moment ago.
 CONNECTION_ERRORS = (RedisError, OSError, RuntimeError)
+# Running these twice is harmless. A script may count, or take something from a queue.
+REPEATABLE = {"GET", "GETRANGE", "SET", "PUBLISH", "XADD", "XGROUP CREATE"}
 # A command's words, and the options for parsing its response.
 Command = tuple[tuple[Any, ...], dict[str, Any]]
 
 
 class RedisClient(Redis):
-    """Raises Unavailable for every failure, in `timeout_seconds` at most, and never tries a command twice.
+    """Raises Unavailable for every failure. A round trip may take `timeout_seconds`.
 
-    After a failure it raises at once for a while, so that requests don't each wait for a Redis that is unavailable.
+    The first failure may concern only the old connections. So they are replaced, and REPEATABLE commands are sent once more, with
+    half the time.
+
+    After any other failure it raises at once for a while, so that requests don't each wait for a Redis that is unavailable.
 
     A failover turns the primary into a replica, and leaves its connections open. So when a server responds as a replica, the client
     closes all connections. New ones look up the address again."""
@@ -43,6 +48,9 @@ class RedisClient(Redis):
         self._round_trip: asyncio.Task[list[Any]]
         # Stays checked out between round trips: the pool's locks and counters cost as much CPU time as a round trip.
         self._cached: Connection | None = None
+        # The connections that have responded since the last failure, and those that must connect again before their next use.
+        self._working: set[Connection] = set()
+        self._stale: set[Connection] = set()
         self._ended_by_failover: set[asyncio.Timeout] = set()
 
     @asynccontextmanager
@@ -82,10 +90,20 @@ class RedisClient(Redis):
         if self._paused_until:
             # The pause is over, and these commands find out whether Redis is back. Others don't wait for that.
             self._paused_until = now() + self._timeout_seconds
+        return await self._attempt(commands, self._timeout_seconds, may_repeat=bool(self._working))
+
+    async def _attempt(self, commands: list[Command], seconds: float, *, may_repeat: bool = False) -> list[Any]:
+        now = asyncio.get_running_loop().time
         try:
-            async with asyncio.timeout(self._timeout_seconds):
+            async with asyncio.timeout(seconds):
                 responses = await self._exchange(commands)
         except CONNECTION_ERRORS as error:
+            self._stale |= self._working
+            self._working.clear()
+            if may_repeat and not self._paused_until:
+                again = [(words, options) for words, options in commands if words[0] in REPEATABLE]
+                repeated = iter(await self._attempt(again, seconds / 2) if again else [])
+                return [next(repeated) if words[0] in REPEATABLE else error for words, _ in commands]
             self._paused_until = now() + PAUSE_SECONDS
             return [error] * len(commands)
         if any(isinstance(response, ReadOnlyError | MasterDownError) for response in responses):
@@ -102,8 +120,11 @@ class RedisClient(Redis):
         connection = cached or await self.connection_pool.get_connection()  # type: ignore[no-untyped-call]  # the SDK's gap
         responses = []
         try:
-            if cached:
-                await self.connection_pool.ensure_connection(cached)
+            if connection in self._stale:
+                self._stale.remove(connection)
+                await connection.disconnect(nowait=True)
+            if cached or not connection.is_connected:
+                await self.connection_pool.ensure_connection(connection)
             await connection.send_packed_command(connection.pack_commands([command for command, _ in commands]))
             for command, options in commands:
                 try:
@@ -111,12 +132,15 @@ class RedisClient(Redis):
                 except ResponseError as error:
                     responses.append(error)
         except BaseException:
+            self._working.discard(connection)
+            self._stale.discard(connection)
             # The next commands must not get responses that are still on their way.
             try:
                 await connection.disconnect(nowait=True)
             finally:
                 await self.connection_pool.release(connection)
             raise
+        self._working.add(connection)
         if self._cached is None and not connection.should_reconnect():
             self._cached = connection
         else:

@@ -15,7 +15,7 @@ from common.adapters.redis.client import CONNECTION_ERRORS, PAUSE_SECONDS, Redis
 from common.observability.telemetry import log
 
 CHANNEL = "images:final"
-# Only writing to a connection shows that it has died silently.
+# Only a missing pong shows that a connection has died silently.
 PING_SECONDS = 10.0
 # Any call may have to connect first, and the client has no time limit for subscriptions.
 CONNECT_SECONDS = 5.0
@@ -61,6 +61,8 @@ async def listen(redis: RedisClient, receive: Callable[[bytes | None], Awaitable
                         message = await pubsub.get_message(timeout=PING_SECONDS)
                         if message is None:
                             await pubsub.ping()
+                            # The pong, or any message before it.
+                            message = await pubsub.get_message(timeout=None)
                     if message and message["type"] in ("message", "subscribe"):
                         await receive(message["data"] if message["type"] == "message" else None)
         except CONNECTION_ERRORS as error:
