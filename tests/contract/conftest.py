@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -76,7 +77,9 @@ async def images(
         url = f"sqlite:///{tmp_path / 'images.db'}"
     else:
         await execute(url, ";".join(f"DELETE FROM {table}" for table in TABLES))  # noqa: S608 - constants
-    store = SqlStores(url, POOL_SIZE, 20)
+    # Races need their calls to overlap, and the pool would let a burst share two connections.
+    with patch("common.adapters.sql.postgres_slots.MIN_SLOTS", POOL_SIZE):
+        store = SqlStores(url, POOL_SIZE, 20)
     yield store
     await store.close()
 

@@ -10,7 +10,7 @@ A write that isn't `durable` doesn't wait for the disk. A power failure may undo
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, TypeVar
@@ -20,7 +20,7 @@ from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from common.adapters.sql.conversions import to_job
-from common.adapters.sql.engine import connected, open_engine, translated
+from common.adapters.sql.engine import open_engine, translated
 from common.adapters.sql.postgres_executor import PostgresExecutor
 from common.adapters.sql.prepared import Parameters, PreparedStatement, Script, Statement
 from common.adapters.sql.sqlite_executor import SqliteExecutor
@@ -45,7 +45,7 @@ class Database:
         self._engines = {self._engine, self._scans}
         self._write_lock = asyncio.Lock()
         self._calls = (
-            PostgresExecutor(self._engine)
+            PostgresExecutor(self._engine, pool_size, lambda: self.time_limit_seconds)
             if self.is_postgres
             else SqliteExecutor(url.removeprefix("sqlite:///"), time_limit_seconds, self._write_lock)
         )
@@ -63,12 +63,13 @@ class Database:
             await engine.dispose()
 
     def connected(self) -> AbstractAsyncContextManager[AsyncConnection]:
-        return self._from_pool(self._engine) if self.is_postgres else self._sqlite_connected()
+        return self._from_pool(self._engine, writes=True) if self.is_postgres else self._sqlite_connected()
 
     @asynccontextmanager
-    async def _from_pool(self, engine: AsyncEngine) -> AsyncIterator[AsyncConnection]:
-        with self._calls.using_pool() if isinstance(self._calls, PostgresExecutor) else nullcontext():
-            async with connected(engine, self.time_limit_seconds) as connection:
+    async def _from_pool(self, engine: AsyncEngine, *, writes: bool = False) -> AsyncIterator[AsyncConnection]:
+        lent = self._calls.connected(writes=writes) if isinstance(self._calls, PostgresExecutor) else engine.connect()
+        with translated(self.time_limit_seconds):
+            async with asyncio.timeout(self.time_limit_seconds), lent as connection:
                 yield connection
 
     @asynccontextmanager
@@ -82,8 +83,7 @@ class Database:
         return self._from_pool(self._scans)
 
     async def scan(self, statement: Executable) -> CursorResult[Any]:
-        async with self.scanning() as connection:
-            return await connection.execute(statement)
+        return await self.execute(statement, is_scan=True)
 
     def insert(self, table: Table) -> postgresql.Insert | sqlite.Insert:
         return (postgresql.insert if self.is_postgres else sqlite.insert)(table)
@@ -120,9 +120,17 @@ class Database:
         row = (await self.execute(statement)).mappings().one_or_none()
         return None if row is None else convert(row)
 
-    async def execute(self, statement: Executable, parameters: dict[str, Any] | None = None) -> CursorResult[Any]:
+    async def execute(
+        self, statement: Executable, parameters: dict[str, Any] | None = None, *, is_scan: bool = False
+    ) -> CursorResult[Any]:
+        """Executes a statement as a transaction of its own. A SELECT may be repeated, so it must not write."""
+        if isinstance(self._calls, PostgresExecutor):
+            with translated(self.time_limit_seconds):
+                async with asyncio.timeout(self.time_limit_seconds):
+                    return await self._calls.execute(statement, parameters, is_scan=is_scan)
         # A read needn't keep SQLite's writers waiting.
-        async with self._from_pool(self._engine) if statement.is_select else self.connected() as connection:
+        lent = self.scanning() if is_scan else self._from_pool(self._engine) if statement.is_select else self.connected()
+        async with lent as connection:
             return await connection.execute(statement, parameters)
 
     @asynccontextmanager

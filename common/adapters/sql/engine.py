@@ -3,9 +3,6 @@
 Both run in autocommit: each statement is a transaction, which costs PostgreSQL one round trip. With SQLite, a single write takes
 the write lock before it reads, as BEGIN IMMEDIATE does. So concurrent writers wait for each other and don't fail as "database is
 locked".
-
-Connections aren't pinged before they are used, because that would double the round trips. asyncpg notices when the server closes an
-idle connection, and the pool replaces it. If a connection breaks during a statement, that call raises Unavailable.
 """
 
 import asyncio
@@ -17,8 +14,9 @@ from typing import Any
 from weakref import WeakSet
 
 import asyncpg
-from sqlalchemy import URL, event, exc
+from sqlalchemy import URL, AsyncAdaptedQueuePool, event, exc
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_engine
+from sqlalchemy.pool import ConnectionPoolEntry
 
 from common.adapters.sql.postgres_connections import Connector
 from common.adapters.sql.postgres_url import read_url
@@ -50,9 +48,25 @@ def open_engine(url: str, pool_size: int, time_limit_seconds: float, ca_file: Pa
     return _postgres(url, pool_size, ca_file)
 
 
+class _OpenFirstPool(AsyncAdaptedQueuePool):
+    """Connects only if no idle connection is open. SQLAlchemy has no public way to skip a closed one."""
+
+    # Under this module's name, its log would follow LOG_LEVEL.
+    _sqla_logger_namespace = "sqlalchemy.pool.impl.AsyncAdaptedQueuePool"
+
+    def _do_get(self) -> ConnectionPoolEntry:
+        entry = super()._do_get()
+        while self.checkedin() and (entry.driver_connection is None or entry.driver_connection.is_closed()):
+            self._dec_overflow()
+            entry = super()._do_get()
+        return entry
+
+
 def _postgres(url: str, pool_size: int, ca_file: Path | None) -> AsyncEngine:
     engine = create_async_engine(
         "postgresql+asyncpg://",
+        poolclass=_OpenFirstPool,
+        pool_use_lifo=True,
         isolation_level="AUTOCOMMIT",
         pool_size=pool_size,
         max_overflow=0,
@@ -156,7 +170,7 @@ def translated(time_limit_seconds: float | None) -> Iterator[None]:
     try:
         yield
     except BUGS as error:
-        if missing := _lacking_right(error):
+        if missing := cause_of(error, asyncpg.InsufficientPrivilegeError):
             # An operator has changed the role's rights. That isn't the picture's fault, and can be corrected at any time.
             raise Unavailable("database", f"this role may not do that: {missing}") from error
         raise
@@ -176,9 +190,9 @@ def translated(time_limit_seconds: float | None) -> Iterator[None]:
         raise Unavailable("database", str(error)) from error
 
 
-def _lacking_right(error: BaseException | None) -> asyncpg.InsufficientPrivilegeError | None:
-    """Returns the server's error about a missing right, if that caused `error`."""
-    while error is not None and not isinstance(error, asyncpg.InsufficientPrivilegeError):
+def cause_of(error: BaseException | None, *kinds: type[BaseException]) -> BaseException | None:
+    """Returns the error of one of these kinds that is or caused `error`, if any."""
+    while error is not None and not isinstance(error, kinds):
         error = error.__cause__ or getattr(error, "orig", None)
     return error
 

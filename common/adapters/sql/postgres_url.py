@@ -28,6 +28,7 @@ TCP_OPTIONS = {
     "keepalives_count": ("TCP_KEEPCNT", 127),
     "tcp_user_timeout": ("TCP_USER_TIMEOUT", 2**31 - 1),
 }
+KEEPALIVE_DEFAULTS = {"keepalives_idle": 30, "keepalives_interval": 5, "keepalives_count": 3}
 LACKING = "the driver doesn't support it"
 WITHOUT_EFFECT = {
     **dict.fromkeys(("gssdelegation", "load_balance_hosts", "min_protocol_version", "max_protocol_version"), LACKING),
@@ -130,13 +131,12 @@ def _take_protections(asked: dict[str, str]) -> dict[str, str]:
 def _take_socket_options(asked: dict[str, str], without_effect: dict[str, str]) -> list[tuple[int, int, int]]:
     options = []
     for name, (option, maximum) in TCP_OPTIONS.items():
-        if value := _take_number(asked, name):
-            if hasattr(socket, option):
-                options.append((socket.IPPROTO_TCP, getattr(socket, option), min(value, maximum)))
-            else:
-                without_effect[name] = "this operating system doesn't support it"
-    keeps_alive = _take_switch(asked, "keepalives")
-    if keeps_alive or (options and keeps_alive is None):
+        given = _take_number(asked, name)
+        if (value := given or KEEPALIVE_DEFAULTS.get(name)) and hasattr(socket, option):
+            options.append((socket.IPPROTO_TCP, getattr(socket, option), min(value, maximum)))
+        elif given:
+            without_effect[name] = "this operating system doesn't support it"
+    if _take_switch(asked, "keepalives") is not False:
         options.append((socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1))
     return options
 

@@ -1,0 +1,126 @@
+"""PostgreSQL's connections: how many a process uses, and what it does about bad ones."""
+
+import asyncio
+import socket
+from contextlib import AsyncExitStack, asynccontextmanager
+from datetime import timedelta
+from urllib.parse import urlsplit
+from uuid import uuid4
+
+import pytest
+from sqlalchemy import func, select
+
+from common.adapters.sql.postgres_connections import socket_of
+from common.domain.image import IdempotencyKey
+from common.errors import Unavailable
+from tests.support.builders import image
+from tests.support.chaos.proxy import Proxy
+from tests.support.databases import execute, opened, patient
+from tests.support.deliveries import until
+
+HOUR = timedelta(hours=1)
+SQL = "common.adapters.sql"
+
+
+@asynccontextmanager
+async def proxied(database, time_limit_seconds=30):
+    """Yields a store with four idle connections, and its proxy."""
+    parts = urlsplit(database)
+    with Proxy(parts.port or 5432) as proxy:
+        url = parts._replace(netloc=f"{parts.username}:{parts.password}@127.0.0.1:{proxy.port}").geturl()
+        async with opened(url, 10, time_limit_seconds) as store:
+            with patient(store):
+                async with AsyncExitStack() as held:
+                    for _ in range(4):
+                        await held.enter_async_context(store.connected())
+            yield store, proxy
+
+
+@pytest.mark.parametrize("has_key", [False, True], ids=["statement", "transaction"])
+async def test_writes_work_again_after_a_read_only_failover(database, postgres_url, has_key):
+    def add():
+        return store.add(image(), HOUR, IdempotencyKey(text=uuid4().hex, fingerprint="1") if has_key else None)
+
+    setting = f"ALTER DATABASE {urlsplit(database).path[1:]} SET default_transaction_read_only = "
+    async with opened(database) as store:
+        await execute(postgres_url, setting + "on")
+        try:
+            with pytest.raises(Unavailable):
+                await add()
+            assert await asyncio.gather(store.get(uuid4()), store.get(uuid4())) == [None, None]
+        finally:
+            await execute(postgres_url, setting + "off")
+
+        await asyncio.gather(*(add() for _ in range(6)))
+        await store.check()
+
+
+@pytest.mark.parametrize("is_prepared", [True, False])
+async def test_a_read_on_a_silent_connection_is_repeated_and_drops_the_others(database, is_prepared):
+    async with proxied(database, 6) as (store, proxy):
+        proxy.silence_old()
+
+        assert await (store.get(uuid4()) if is_prepared else store.database.one(select(1).limit(0), dict)) is None
+        await asyncio.gather(*(store.add(image(), HOUR) for _ in range(8)))
+
+
+async def test_a_write_on_a_silent_connection_is_not_repeated_but_drops_the_others(database, monkeypatch):
+    monkeypatch.setattr(f"{SQL}.postgres_executor.PING_AFTER_SECONDS", 3600)
+    monkeypatch.setattr(f"{SQL}.postgres_executor.CLOSE_SECONDS", 0.1)
+    async with proxied(database, 1) as (store, proxy):
+        proxy.silence_old()
+        with pytest.raises(Unavailable):
+            await store.add(lost := image(), HOUR)
+
+        with patient(store):
+            await asyncio.gather(*(store.add(image(), HOUR) for _ in range(8)))
+            assert await store.get(lost.id) is None
+
+
+async def test_connections_that_a_nat_forgot_fail_no_write(database, monkeypatch):
+    async with proxied(database, 6) as (store, proxy):
+        monkeypatch.setattr(f"{SQL}.postgres_executor.PING_AFTER_SECONDS", 0)
+        proxy.silence_old()
+
+        added = await asyncio.gather(*(store.add(image(), HOUR) for _ in range(4)))
+
+        assert all([await store.get(each.image.id) for each in added])
+
+
+@pytest.mark.parametrize(("query", "is_on"), [("", True), ("?keepalives=0", False)])
+async def test_keepalive_is_the_default(database, query, is_on):
+    async with opened(database + query) as store, store.connected() as connection:
+        used = socket_of((await connection.get_raw_connection()).driver_connection)
+        assert bool(used.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)) is is_on
+
+
+async def sessions_of(store, calls, seconds):
+    statement = select(func.pg_backend_pid(), func.pg_sleep(seconds))
+    return {each.scalar() for each in await asyncio.gather(*(store.database.execute(statement) for _ in range(calls)))}
+
+
+@pytest.mark.parametrize("left", [1, 3])
+async def test_calls_wait_for_the_connections_that_are_left(database, left):
+    role, parts = f"test_{uuid4().hex}", urlsplit(database)
+    await execute(database, f"CREATE ROLE {role} LOGIN PASSWORD 'secret' CONNECTION LIMIT {left}")
+    try:
+        async with opened(parts._replace(netloc=f"{role}:secret@{parts.netloc.rpartition('@')[2]}").geturl(), 10, 60) as store:
+            await sessions_of(store, 1, 0)
+            assert len(await sessions_of(store, 30 * left, 0.04)) <= left
+    finally:
+        await execute(database, f"DROP ROLE {role}")
+
+
+async def test_a_burst_shares_two_connections(database, monkeypatch):
+    monkeypatch.setattr(f"{SQL}.postgres_slots.SAMPLE_SECONDS", 3)
+    async with opened(database, 10, 60) as store:
+        assert len(await sessions_of(store, 30, 0)) <= 2
+
+
+async def test_an_idle_pool_shrinks(database, monkeypatch):
+    monkeypatch.setattr(f"{SQL}.postgres_pool.SWEEP_SECONDS", 0.1)
+    async with proxied(database) as (store, proxy):
+        await until(lambda: proxy.connections == 2, "two connections")
+        monkeypatch.setattr(f"{SQL}.postgres_pool.MAX_IDLE_SECONDS", 0)
+        await until(lambda: proxy.connections == 0, "no connection")
+        await store.check()
