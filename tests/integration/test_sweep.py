@@ -25,7 +25,7 @@ from common.usecases.finish_deletion import finish_due_deletions
 from gateway.images.delete_image import delete_image
 from tests.support.databases import execute, opened
 from tests.support.polling import eventually
-from tests.support.sockets import free_port
+from tests.support.sockets import Server, free_port, proxy_to
 from tests.support.world import ALICE, World
 from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores
@@ -234,3 +234,33 @@ async def test_retention_keeps_the_marks_that_presets_name(installation):
 
     assert {key for bucket, key in await installation.left() if bucket is Bucket.RAW} == {mark.raw_key for mark in marks}
     assert [row.id for row in await installation.ports.upkeep.scan(None, 10)] == [mark.id for mark in marks]
+
+
+@pytest.mark.parametrize("url", ["database"], indirect=True)
+async def test_a_stalled_write_that_lands_after_the_deletion_is_swept(installation, settings, minio_endpoint):
+    ports = installation.ports
+    keys = (settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value())
+    stalled = []
+
+    async def stall_first(reader, writer):
+        if stalled:
+            await proxy_to("127.0.0.1", port)(reader, writer)
+        else:
+            stalled.append(asyncio.create_task(reader.read()))
+            await stalled[0]
+
+    port = int(minio_endpoint.rpartition(":")[2])
+    async with Server(stall_first) as server, AsyncExitStack() as stack:
+        far = MinioBlobStore(server.address, *keys, settings.minio_region, 4, locations=ports.blobs._locations)
+        stack.push_async_callback(far.close)
+        image = await installation.world.submit(ports=replace(ports, blobs=far))
+        await delete_image(ports, ALICE, image.id)
+        assert await installation.left() == set()
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        stack.callback(writer.close)
+        writer.write(await stalled[0])
+        await reader.readline()
+
+    assert await installation.left() == {(Bucket.RAW, image.raw_key)}
+    await installation.swept()
+    assert await installation.left() == set()
