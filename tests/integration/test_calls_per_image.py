@@ -117,6 +117,12 @@ class System:
             assert (await self._http.delete(f"/api/v1/images/{image_id}")).status_code == 200
 
 
+@pytest.fixture(autouse=True)
+def _pauses_cost_the_pool_nothing(monkeypatch):
+    monkeypatch.setattr("common.adapters.sql.postgres_executor.PING_AFTER_SECONDS", 3600)
+    monkeypatch.setattr("common.adapters.sql.postgres_pool.SWEEP_SECONDS", 3600)
+
+
 @pytest.fixture
 async def system(
     postgres_url: str, redis_url: str, rabbitmq_url: str, minio_endpoint: str, tmp_path, monkeypatch

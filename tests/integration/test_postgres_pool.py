@@ -124,3 +124,10 @@ async def test_an_idle_pool_shrinks(database, monkeypatch):
         monkeypatch.setattr(f"{SQL}.postgres_pool.MAX_IDLE_SECONDS", 0)
         await until(lambda: proxy.connections == 0, "no connection")
         await store.check()
+
+
+async def test_closing_waits_for_no_silent_connection(database):
+    async with proxied(database) as (store, proxy):
+        proxy.silence_old()
+        await asyncio.wait_for(store.close(), 30)
+        await until(lambda: proxy.connections == 0, "no connection")

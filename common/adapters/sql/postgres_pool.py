@@ -85,6 +85,9 @@ class PostgresPool:
         self._is_closed = True
         if self._next_sweep:
             self._next_sweep.cancel()
+        # SQLAlchemy would wait for a silent connection without end.
+        self._suspect.update(self._used_at)
+        self._close_spare()
         while self._cached:
             self._cached.pop().close()
 
