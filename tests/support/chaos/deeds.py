@@ -10,6 +10,7 @@ import signal
 import sqlite3
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from urllib.parse import urlsplit
 from uuid import UUID
 
 import asyncpg
@@ -253,6 +254,15 @@ def end_sessions(system: System, dice: random.Random) -> End:
     """Ends database sessions in the middle of their transactions."""
     asyncio.run(_execute_once(_url(system), SESSIONS_ENDED))
     return _no_end
+
+
+def fail_over(system: System, dice: random.Random) -> End:
+    """Ends all sessions. Those that begin during the fault stay read-only, as if they had reached the old primary."""
+    altering = f"ALTER DATABASE {urlsplit(_url(system)).path[1:]}"
+    elsewhere = system.servers.postgres.url
+    asyncio.run(_execute_once(elsewhere, f"{altering} SET default_transaction_read_only = on"))
+    end_sessions(system, dice)
+    return lambda: asyncio.run(_execute_once(elsewhere, f"{altering} RESET default_transaction_read_only"))
 
 
 def take_all_connections(system: System, dice: random.Random) -> End:

@@ -56,6 +56,10 @@ def _thin(proxy: Proxy) -> None:
     proxy.throttle(SLOW_BYTES)
 
 
+def _stalling(proxy: Proxy) -> None:
+    proxy.stall(share=0.02, seconds=5)
+
+
 FAULTS = [
     Fault(name=name, part=part, seconds=seconds, begin=begin)
     for part, of_part in {
@@ -141,6 +145,16 @@ FAULTS = [
     }.items()
     for name, seconds, begin in of_part
 ]
+# In a cloud, the services are far, and often only some connections fail.
+DISTANCE_SECONDS = {"minio": 0.05, "postgres": 0.002, "rabbitmq": 0.002, "kafka": 0.002, "redis": 0.001}
+OF_A_CLOUD = [
+    Fault(name="PostgreSQL fails over, and the old primary is read-only", part="postgres", seconds=LONG, begin=deeds.fail_over),
+    Fault(name="MinIO stalls some calls", part="minio", seconds=LONG, begin=way("minio", _stalling)),
+    *(
+        Fault(name=f"old connections to {part} silent", part=part, seconds=ONCE, begin=way(part, Proxy.silence_old))
+        for part in (*DISTANCE_SECONDS, "keycloak")
+    ),
+]
 OF_REDIS_AS_BROKER = [
     Fault(name=name, part="redis", seconds=seconds, begin=begin)
     for name, seconds, begin in [
@@ -167,25 +181,27 @@ OF_SERVE = [
 ]
 
 
-def faults_of_serve(pictures: str) -> list[Fault]:
+def faults_of_serve(pictures: str, *, cloud: bool) -> list[Fault]:
     """`pictures`: folder or bucket."""
-    return OF_SERVE + [fault for fault in FAULTS if fault.part == "minio" and pictures == "bucket"]
+    return OF_SERVE + [fault for fault in FAULTS + OF_A_CLOUD * cloud if fault.part == "minio" and pictures == "bucket"]
 
 
-def faults_with(broker: str, *, only_broker: bool) -> list[Fault]:
+def faults_with(broker: str, *, only_broker: bool, cloud: bool) -> list[Fault]:
     unused = {"rabbitmq", "kafka"} - {broker}
-    faults = FAULTS + (OF_REDIS_AS_BROKER if broker == "redis" else [])
+    faults = FAULTS + OF_A_CLOUD * cloud + (OF_REDIS_AS_BROKER if broker == "redis" else [])
     return [fault for fault in faults if (fault.part == broker if only_broker else fault.part not in unused)]
 
 
 def make_schedule(seed: int, seconds: float, faults: list[Fault], stretch: float = 1) -> Iterator[Planned]:
-    """Every kind once, in random order, and again from the beginning. `stretch`: multiplies the pauses."""
+    """Every kind once, in random order, and again from the beginning. `stretch`: multiplies the pauses.
+
+    The faults of a cloud come first, so that a run of two minutes has them all."""
     dice = random.Random(f"faults {seed}")
     at = FIRST_AT
     deck: list[Fault] = []
     while at < seconds - CALM_SECONDS:
         if not deck:
-            deck = dice.sample(faults, len(faults))
+            deck = sorted(dice.sample(faults, len(faults)), key=OF_A_CLOUD.__contains__)
         fault = deck.pop()
         yield Planned(at=at, seconds=dice.uniform(*fault.seconds), fault=fault, seed=dice.randrange(1 << 32))
         at += stretch * dice.uniform(*(PAIR_PAUSE if dice.random() < PAIRED else PAUSE))

@@ -24,7 +24,9 @@ UNAVAILABLE_RESPONSE = b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r
 
 
 class Proxy:
-    """A context manager: listens on a free port of loopback while it is open. `passed_bytes`: by direction."""
+    """A context manager: listens on a free port of loopback while it is open. `passed_bytes`: by direction.
+
+    `distance_seconds`: how much later each piece of a response arrives. It is no fault, so `heal` leaves it."""
 
     def __init__(self, upstream_port: int, host: str = "127.0.0.1") -> None:
         self._upstream = (host, upstream_port)
@@ -34,6 +36,7 @@ class Proxy:
         self._connections: set[asyncio.Task[None]] = set()
         self._writers: set[asyncio.StreamWriter] = set()
         self.port = 0
+        self.distance_seconds = 0.0
         self.passed_bytes: Counter[Direction] = Counter()
         self._passing: asyncio.Event | None = None
         self._refuses = self._is_unavailable = False
@@ -226,6 +229,8 @@ class Proxy:
             if self._to_hold and self._to_hold in chunk:
                 self._to_hold = None
                 await self._released.wait()
+            if self.distance_seconds and direction == "from_server":
+                await asyncio.sleep(self.distance_seconds)
             if self._stalls:
                 await asyncio.sleep(self._stalls())
             if self._delay_seconds:

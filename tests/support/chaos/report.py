@@ -54,6 +54,7 @@ class Report:
     workers: int
     broker: str
     only_broker: bool
+    cloud: bool
     versions: Mapping[str, str]
     uploads: int
     judgement: Judgement
@@ -174,7 +175,7 @@ class Report:
         workers = f"{self.rate:g} uploads a second, 2 gateways, {self.workers} workers"
         mode, load = (f"--serve {self.serve}", f"{self.rate:g} uploads a second") if self.serve else (broker, workers)
         lines = [
-            f"`scripts/chaos --minutes {self.minutes:g} --seed {self.seed} {mode}`: {load}.",
+            f"`scripts/chaos --minutes {self.minutes:g} --seed {self.seed} {mode}{'' if self.cloud else ' --no-cloud'}`: {load}.",
             f"Versions: {versions}.",
             "",
             "| | |",

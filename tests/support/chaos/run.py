@@ -19,7 +19,7 @@ import typer
 from rich.console import Console
 
 from common.observability.log_output import configure_logging
-from tests.support.chaos.faults import faults_of_serve, faults_with, in_turn, make_schedule
+from tests.support.chaos.faults import DISTANCE_SECONDS, faults_of_serve, faults_with, in_turn, make_schedule
 from tests.support.chaos.injection import Injection
 from tests.support.chaos.ledger import FINAL, Row, judge
 from tests.support.chaos.leftovers import Leftovers
@@ -55,6 +55,7 @@ class Options:
     only_broker: bool = False
     serve: str | None = None
     ends_holds: bool = False
+    cloud: bool = False
 
     @property
     def seconds(self) -> float:
@@ -108,6 +109,7 @@ class Run:
             workers=self.options.workers,
             broker=self.system.servers.broker,
             only_broker=self.options.only_broker,
+            cloud=self.options.cloud,
             serve=self.options.serve,
             versions=services,
             uploads=load.sent,
@@ -145,7 +147,10 @@ class Run:
         load.authorization = await asyncio.to_thread(self.system.as_user)
         watching = asyncio.create_task(self._watch(load))
         serve, broker = self.options.serve, self.system.servers.broker
-        faults = faults_of_serve(serve) if serve else faults_with(broker, only_broker=self.options.only_broker)
+        cloud, only_broker = self.options.cloud, self.options.only_broker
+        faults = faults_of_serve(serve, cloud=cloud) if serve else faults_with(broker, only_broker=only_broker, cloud=cloud)
+        for name, proxy in self.system.proxies.items():
+            proxy.distance_seconds = DISTANCE_SECONDS.get(name, 0) if cloud else 0
         # No other server takes over while this one starts, so it needs time between faults to accept anything.
         schedule = make_schedule(self.options.seed, self.options.seconds, faults, stretch=2 if serve else 1)
         kills = in_turn(self.options.seed, self.options.seconds, [] if self.options.only_broker else self.newcomers.faults())
@@ -273,6 +278,7 @@ def main(
     workers: Annotated[int, typer.Option(min=1, help="workers; with --serve, render processes")] = 2,
     broker: Annotated[Literal["rabbitmq", "kafka", "redis"], typer.Option(help="no other is started")] = "rabbitmq",
     only_broker: Annotated[bool, typer.Option("--only-broker", help="no faults but the broker's")] = False,
+    cloud: Annotated[bool, typer.Option(help="distant services, silent connections, stalls and a failover")] = True,
     serve: Annotated[
         Literal["folder", "bucket"] | None, typer.Option(help="run `serve` instead of the full stack, with its pictures there")
     ] = None,
@@ -293,7 +299,7 @@ def main(
     if serve and (only_broker or broker != "rabbitmq"):
         raise typer.BadParameter("`serve` has no broker", param_hint="--serve")
     seed = int(time.time()) if seed is None else seed
-    options = Options(minutes=minutes, seed=seed, rate=rate, workers=workers, only_broker=only_broker, serve=serve)
+    options = Options(minutes=minutes, seed=seed, rate=rate, workers=workers, only_broker=only_broker, serve=serve, cloud=cloud)
     folder = logs or ROOT / "chaos-results" / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{serve or broker}-seed-{options.seed}"
     folder.mkdir(parents=True)
     console.print(f"seed {options.seed}; logs in {folder}", markup=False, highlight=False, soft_wrap=True)
