@@ -119,9 +119,14 @@ async def _do_due_work(settings: Settings, ports: Ports, stop: asyncio.Event) ->
         async for _ in watcher.wakeups(kind):
             await work()
 
+    async def dispatch() -> None:
+        # At once, to give up a picture that kills workers before its old message makes this one claim it.
+        await dispatch_due(ports, policy)
+        await whenever(DueWork.JOBS, lambda: dispatch_due(ports, policy))
+
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(whenever(DueWork.WAITING, lambda: notice_lost_messages(ports)))
-        tasks.create_task(whenever(DueWork.JOBS, lambda: dispatch_due(ports, policy)))
+        tasks.create_task(dispatch())
         tasks.create_task(whenever(DueWork.JOBS, lambda: finish_due_deletions(ports)))
         tasks.create_task(whenever(DueWork.ERASURES, lambda: erase_accounts(ports, stop)))
         tasks.create_task(Deliveries(ports, delivery_policy(settings)).run(watcher.wakeups(DueWork.DELIVERIES), stop))
