@@ -214,6 +214,8 @@ class Proxy:
                 ways.create_task(self._pass_on(reader, to_server, "to_server"))
                 ways.create_task(self._pass_on(there, writer, "from_server"))
         except* OSError:
+            while writer in self._silenced and await reader.read(CHUNK_BYTES):  # nor does the server's reset arrive
+                pass
             _send_reset(writer)
             _send_reset(to_server)
         finally:
