@@ -41,7 +41,7 @@ CHECK_SECONDS = 60.0
 # A folder's smaller file is read faster into memory, with one call.
 IN_PLACE_BYTES = 1024 * 1024
 # The pauses before the further attempts to store a new copy's file. It stays in memory meanwhile.
-STORE_AGAIN_SECONDS: tuple[float, ...] = (1, 3, 9, 27)
+STORE_AGAIN_SECONDS: tuple[float, ...] = (3, 27)
 REFUSALS = (ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed)
 
 

@@ -21,7 +21,7 @@ from worker.renders.render_slots import RenderSlots
 
 # How often a busy worker asks for a job for its spare process. That job's message may be behind a whole backlog.
 # The pause grows while it finds none.
-POLL_SECONDS, MAX_POLL_SECONDS = 0.1, 0.5
+POLL_SECONDS, MAX_POLL_SECONDS = 0.1, 0.35
 # Deleted images leave their messages behind. A busy worker drops those beyond this number, which take 10 MB in the broker.
 ALLOWED_SURPLUS = 10_000
 

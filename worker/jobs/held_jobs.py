@@ -25,6 +25,7 @@ FETCH_MARGIN, MAX_AHEAD_SECONDS = 1.5, 0.18
 MAX_WAIT_SECONDS, DISTRUST_SECONDS = 0.25, 2.0
 # For each process: the files and results that may wait, and their bytes. Each process can always have one, however large.
 MAX_FILES, MAX_BYTES = 32, 32 << 20
+MAX_PAUSE_SECONDS = 5.0
 _WITHOUT_NUMBERS = str.maketrans("", "", digits)
 
 
@@ -60,14 +61,14 @@ class HeldJobs:
         self._count = 0
         self._result_sizes: list[int] = []
         self._waits: set[asyncio.Timeout] = set()
-        self._fetch_seconds, self._distrust_until = 0.0, -math.inf
+        self._fetch_seconds, self._distrust_until, self._paused_until = 0.0, -math.inf, -math.inf
         # For each kind of job, the time that it takes on this machine divided by its estimate.
         self._factors: Cache[tuple[str, str, bool], float] = Cache(256, math.inf)
 
     @property
     def needs_job(self) -> bool:
         """Whether a process would soon be idle without another job. Nothing is claimed ahead for a process with a slow job."""
-        if self.is_full():
+        if self.is_full() or _now() < self._paused_until:
             return False
         quick = [each for each in self.unrendered if not each.is_slow]
         processes = self._processes - (len(self.unrendered) - len(quick))
@@ -130,6 +131,10 @@ class HeldJobs:
                 kind = _kind_of(claim.job)
                 self._factors.put(kind, (3 * (self._factors.get(kind) or factor) + factor) / 4)
         self._notify()
+
+    def pause_after_outage(self, claim: Claim) -> None:
+        """Delays the next claim. Failing is quicker than rendering, so a backlog would flood a service that is recovering."""
+        self._paused_until = max(self._paused_until, _now() + min(claim.expected_seconds / self._processes, MAX_PAUSE_SECONDS))
 
     def stop(self) -> None:
         """Releases the jobs that wait for a process, now or later."""

@@ -201,6 +201,7 @@ async def _process(ports: Ports, policy: ProcessPolicy, work: ImageWork, job: Jo
         if error.service == FACE_MODELS:
             return await postpone(ports, job, policy.retry, error.reason)
         log.warning("attempt ended by an outage", service=error.service, reason=error.reason)
+        work.held.pause_after_outage(work.claim)
         what = f"The {error.service} was {'full' if isinstance(error, Full) else 'unavailable'}"
         failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=f"{what} on every attempt. Try again later.")
         await retry_after_outage(ports, job, policy.retry, policy.database_timeout, failure, f"{what}.", error.service)

@@ -2,8 +2,9 @@
 
 import asyncio
 from collections import Counter
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack, aclosing, asynccontextmanager
 from dataclasses import replace
+from datetime import timedelta
 from unittest.mock import patch
 
 import pytest
@@ -62,11 +63,23 @@ class TimedRenderer(FakeRenderer):
 class Fleet(World):
     def __init__(self, folder):
         super().__init__(folder)
+        self.receiving = asyncio.Lock()
         self.store, self.stop, self.renderers, self.workers = FarStore(self.blobs.objects), asyncio.Event(), [], []
+
+    async def deliveries(self, capacity):
+        """Serves waiting workers in turn, as brokers do. The queue in memory is made for one."""
+        async with aclosing(self.queue.deliveries(capacity)) as deliveries:
+            while True:
+                async with self.receiving:
+                    delivery = await anext(deliveries)
+                yield delivery
 
     def start(self, processes=1):
         self.renderers.append(TimedRenderer())
-        settings, ports = load(worker_processes=processes, shutdown_seconds=10), replace(self.ports, blobs=self.store)
+        settings, ports = (
+            load(worker_processes=processes, shutdown_seconds=10),
+            replace(self.ports, blobs=self.store, messages=self),
+        )
         self.workers.append(asyncio.create_task(run_worker(settings, ports, self.renderers[-1], self.stop, with_health=False)))
 
     async def send(self, count, seconds=QUICK, principal=ALICE, **changes):
@@ -80,6 +93,7 @@ class Fleet(World):
             while (await self.images.get(image.id)).status is not ImageStatus.COMPLETED:
                 assert now() - began < 100
                 await asyncio.sleep(0.01)
+                self.let_pass(timedelta(seconds=0.01))
         return now() - began
 
     def jobs(self, status):
@@ -197,3 +211,13 @@ async def test_a_picture_that_kills_workers_makes_none_of_its_many_neighbours_fa
         assert [job.id for job in fleet.jobs(ImageStatus.FAILED)] == [killer.id]
         assert neighbours[0] > 5
         assert set(neighbours[2:]) == {0}
+
+
+@in_virtual_time
+async def test_a_backlog_makes_no_more_calls_to_a_store_that_refuses_them(tmp_path):
+    async with running(tmp_path) as fleet:
+        with patch.object(fleet.store, "read", side_effect=Unavailable("object store", "refused")) as read:
+            await fleet.send(100)
+            await asyncio.sleep(20 * QUICK)
+
+        assert 0 < read.call_count <= 2 * 20
