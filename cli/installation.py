@@ -74,13 +74,18 @@ def quiet_settings(data: Path | None) -> "Settings":
     return settings
 
 
-def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]]) -> T:
-    """Raises NotMigrated if the database isn't at this program's revision."""
+def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]], *, only_reads: bool = False) -> T:
+    """Runs a command's work, on a replica too if it `only_reads`. Raises NotMigrated if the database is at an earlier revision."""
+    from common.errors import READ_ONLY, Unavailable
     from common.wiring import open_ports
 
     async def session() -> T:
         async with open_ports(settings) as ports:
-            await ports.images.check()
+            try:
+                await ports.images.check()
+            except Unavailable as error:
+                if not (only_reads and error.reason == READ_ONLY):
+                    raise
             return await work(ports)
 
     return asyncio.run(session())

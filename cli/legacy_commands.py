@@ -90,7 +90,10 @@ def list_(
 ) -> None:
     """List failed images: as a table on a terminal, and otherwise one JSON object a line."""
     selection = DeadFilter(reason, older_than, newer_than, image)
-    for row in run_with_ports(quiet_settings(data), lambda ports: selection.find(ports, newest_first=rows or bool(data)))[:limit]:
+    found = run_with_ports(
+        quiet_settings(data), lambda ports: selection.find(ports, newest_first=rows or bool(data)), only_reads=True
+    )
+    for row in found[:limit]:
         typer.echo(json.dumps(_summary(row)) if as_json or not sys.stdout.isatty() else to_row(row))
 
 
@@ -101,7 +104,7 @@ def show(image: Annotated[UUID, typer.Argument(metavar="ID")], as_json: AS_JSON 
     async def read(ports: "Ports") -> tuple[Job | None, list[Job]]:
         return await ports.images.job(image), await DeadFilter(None, None, None, [image]).find(ports, newest_first=False)
 
-    row, failed = run_with_ports(quiet_settings(data), read)
+    row, failed = run_with_ports(quiet_settings(data), read, only_reads=True)
     if row is None or row.deleted:
         raise RequestFailed(f"There is no image {image}.")
     body = encode(JobMessage(image_id=image, request_id=row.request_id)).decode()

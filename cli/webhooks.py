@@ -32,7 +32,7 @@ def list_(
             state = "enabled" if webhook.enabled else f"disabled  {webhook.disabled_reason or ''}"
             typer.echo(printable(f"{webhook.id}  {webhook.owner}  {webhook.url}  {state}").rstrip())
 
-    run_with_ports(quiet_settings(data), read)
+    run_with_ports(quiet_settings(data), read, only_reads=True)
 
 
 @app.command()
@@ -50,7 +50,7 @@ def deliveries(
             result = f"{each.status:<9}  {each.attempts:>2}  {each.last_error or ''}"
             typer.echo(printable(f"{each.event.id}  {when}  {each.event.type:<20}  {result}").rstrip())
 
-    run_with_ports(quiet_settings(data), read)
+    run_with_ports(quiet_settings(data), read, only_reads=True)
 
 
 @app.command()

@@ -23,6 +23,10 @@ def readable_size(size_bytes: int) -> str:
     return f"{size_bytes} bytes"
 
 
+# The `reason` of the Unavailable with which a database's check refuses a replica.
+READ_ONLY = "it is read-only: a standby, or set to be so"
+
+
 class ImageProcessorError(Exception):
     """The root of the tree. `detail` tells the caller what is wrong, and what to do about it."""
 

@@ -100,6 +100,7 @@ RIGHTS_ADVICE = "Does this account have the rights that docs/operations/security
 REASONS = {
     **dict.fromkeys(("permission denied", "AccessDenied", "ACCESS_REFUSED - access", "NoPermissionError"), RIGHTS_ADVICE),
     **dict.fromkeys(("too many clients", "remaining connection slots"), CONNECTIONS_ADVICE),
+    "it is read-only": "Let POSTGRES_URL lead to the primary server. The programs need no restart after a failover.",
     "set MINIO_REGION=": "Set MINIO_REGION for the gateways and the workers, and start them again.",
     "is the virtual host wrong": "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
     "docs/operations/security.md lists them.",

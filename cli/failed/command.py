@@ -70,7 +70,7 @@ def list_(
                 if count == limit:
                     return
 
-    run_with_ports(quiet_settings(data), read)
+    run_with_ports(quiet_settings(data), read, only_reads=True)
 
 
 @app.command()
@@ -83,7 +83,7 @@ def show(
     It works for any status, and prints JSON with the errors and attempts."""
     from cli.failed.retry_failed import find_jobs
 
-    jobs = run_with_ports(quiet_settings(data), lambda ports: find_jobs(ports, image_id))
+    jobs = run_with_ports(quiet_settings(data), lambda ports: find_jobs(ports, image_id), only_reads=True)
     if not jobs:
         raise RequestFailed(f"There is no image {image_id}. `image-processor failed list` shows the failed ones.")
     typer.echo(to_json(*jobs, indent=2))

@@ -53,7 +53,7 @@ def list_(data: DATA = None) -> None:
     """List the keys.
 
     It shows the name, account, role, expiry and the day of the last use, in UTC."""
-    keys = run_with_ports(quiet_settings(data), lambda ports: ports.api_keys.all_api_keys())
+    keys = run_with_ports(quiet_settings(data), lambda ports: ports.api_keys.all_api_keys(), only_reads=True)
     if not keys:
         typer.echo("There are no keys. `image-processor keys add NAME` makes one.", err=True)
         return

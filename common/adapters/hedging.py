@@ -14,18 +14,20 @@ async def hedge(
     time_limit_seconds: float,
     may_repeat: Callable[[], bool] = lambda: True,
     is_good: Callable[[T], bool] = lambda _: True,
-    discard: Callable[[T], None] = lambda _: None,
+    discard: Callable[[T], object] = lambda _: None,
 ) -> T:
-    """Returns the first call's result, or the second's if that is earlier and good. The caller enforces the time limit."""
+    """Returns the first call's result, or the second's if it is good and the first has none. The caller limits the time."""
     calls, winner = [first := asyncio.create_task(send())], None
     try:
         await asyncio.wait(calls, timeout=min(time_limit_seconds / 4, MAX_DELAY_SECONDS))
         if not first.done() and may_repeat():
             calls.append(asyncio.create_task(send()))
-        for call in (await asyncio.wait(calls, return_when=asyncio.FIRST_COMPLETED))[0]:
-            if not call.exception() and is_good(call.result()):
-                return (winner := call).result()
-        await asyncio.wait([first])
+        pending = set(calls)
+        while pending and not (first.done() and first.exception() is None):
+            ended, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
+            for call in ended:
+                if not call.exception() and is_good(call.result()):
+                    return (winner := call).result()
         return (winner := first).result()
     finally:
         for call in calls:

@@ -4,19 +4,24 @@ import asyncio
 import socket
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import timedelta
+from functools import partial
 from urllib.parse import urlsplit
 from uuid import uuid4
 
+import asyncpg
 import pytest
 from sqlalchemy import func, select
 
+from cli.installation import run_with_ports
 from common.adapters.sql.postgres_connections import socket_of
+from common.config.settings import load
 from common.domain.image import IdempotencyKey
 from common.errors import Unavailable
 from tests.support.builders import image
 from tests.support.chaos.proxy import Proxy
 from tests.support.databases import execute, opened, patient
 from tests.support.deliveries import until
+from tests.support.polling import eventually
 
 HOUR = timedelta(hours=1)
 SQL = "common.adapters.sql"
@@ -131,3 +136,33 @@ async def test_closing_waits_for_no_silent_connection(database):
         proxy.silence_old()
         await asyncio.wait_for(store.close(), 30)
         await until(lambda: proxy.connections == 0, "no connection")
+
+
+async def test_a_lookup_that_waits_for_a_lock_leaves_no_session_behind(database):
+    async def no_session_waits():
+        return not await locking.fetchval(
+            "SELECT count(*) FROM pg_locks WHERE NOT granted AND $1 = ANY(pg_blocking_pids(pid))", pid
+        )
+
+    locking = await asyncpg.connect(database)
+    pid = locking.get_server_pid()
+    try:
+        async with proxied(database, 2) as (store, _):
+            await locking.execute("BEGIN; LOCK TABLE images")
+            with pytest.raises(Unavailable):
+                await store.get(uuid4())
+            await eventually(no_session_waits, "the abandoned sessions to end", 10)
+    finally:
+        await locking.close()
+
+
+async def test_commands_that_only_read_work_on_a_replica(database, postgres_url):
+    setting = f"ALTER DATABASE {urlsplit(database).path[1:]} SET default_transaction_read_only = "
+    await execute(postgres_url, setting + "on")
+    try:
+        command = partial(asyncio.to_thread, run_with_ports, load(postgres_url=database), lambda ports: ports.images.job(uuid4()))
+        assert await command(only_reads=True) is None
+        with pytest.raises(Unavailable):
+            await command()
+    finally:
+        await execute(postgres_url, setting + "off")

@@ -25,7 +25,7 @@ from common.domain.change import Change
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import Job, image_of, jobs_of
 from common.domain.rendition import Rendered
-from common.errors import IdempotencyMismatch, NotMigrated, Unavailable
+from common.errors import READ_ONLY, IdempotencyMismatch, NotMigrated, Unavailable
 from common.ports.image_store import AddedImage, ChangedImage
 
 _C = IMAGES.c
@@ -150,7 +150,7 @@ class SqlImageStore:
                 f"The database is not migrated (found {found or 'nothing'}, need {need}); run: image-processor migrate"
             )
         if is_read_only:
-            raise Unavailable("database", "it is read-only: a standby, or set to be so")
+            raise Unavailable("database", READ_ONLY)
 
     def _taking(self, key: IdempotencyKey, image: Image) -> Executable:
         """Returns a row if the key was free or has expired. Waits for a concurrent upload with the same key."""

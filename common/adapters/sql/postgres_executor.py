@@ -21,6 +21,7 @@ from common.adapters.sql.tables import Row
 
 T = TypeVar("T")
 CLOSE_SECONDS = 2
+CANCEL_SECONDS = 0.5
 _NOT_DURABLE = "SET LOCAL synchronous_commit = off"
 _BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED"
 # A call that can't be repeated first tests a connection that was idle for so long. Testing each would double the round trips.
@@ -166,7 +167,9 @@ class PostgresExecutor:
     def _on_silence(self, driver: Any, attempt: _Attempt) -> None:
         self._pool.drop_with(driver)
         if attempt.is_quick:
-            driver.terminate()
+            # Unlike `terminate`, this cancels the statement. Otherwise a session that waits for a lock would stay on the server.
+            closing = asyncio.create_task(driver.close(timeout=min(CANCEL_SECONDS, self._time_limit_seconds() / 4)))
+            closing.add_done_callback(lambda _: closing.cancelled() or closing.exception())
 
 
 async def _fetch(driver: Any, statement: PreparedStatement, parameters: Parameters | list[dict[str, Any]]) -> Sequence[Row]:

@@ -125,12 +125,13 @@ class SqlUpkeep:
             DueWork.DELIVERIES: select_due_webhooks(self._db).exists(),
             DueWork.ERASURES: select(ERASURES).exists(),
         }
-        return self._db.prepared(select(*(condition.label(kind.value) for kind, condition in conditions.items())))
+        columns: list[ColumnElement[Any]] = [condition.label(kind.value) for kind, condition in conditions.items()]
+        return self._db.prepared(select(*columns))
 
     async def connection_usage(self) -> tuple[int, int] | None:
         if not self._db.is_postgres:
             return None
-        used, allowed = (await self._db.scan(_CONNECTIONS)).one()
+        used, allowed = (await self._db.scan(_CONNECTIONS)).mappings().one().values()
         return used, allowed
 
     async def backlog(self) -> Backlog:
