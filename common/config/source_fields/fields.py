@@ -1,15 +1,14 @@
 """The fields of one source, and how they may be written. No error shows a value, because an origin may contain a password."""
 
-import os
 import re
-from difflib import get_close_matches
 from pathlib import Path
 from typing import Annotated, Self
 from urllib.parse import quote, unquote, urlencode, urlsplit
 
-from pydantic import AfterValidator, BaseModel, Field, SecretStr, ValidationError, ValidationInfo, field_validator, model_validator
+from pydantic import BaseModel, Field, SecretStr, ValidationInfo, field_validator, model_validator
 
 from common.config.cloudinary import PRESET_NAME, OnePreset, credentials
+from common.config.source_fields.addresses import ENDPOINT, HostName, whole_origin
 from common.config.value_parsing import YEAR_SECONDS, understood
 from common.dialects import imgix
 from common.dialects.imgix.query import Query
@@ -19,31 +18,12 @@ from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.domain.file_types import FILE_TYPES, RUN_BY_BROWSERS, VIDEOS
 from common.domain.labels import LONGEST_KEY
 from common.domain.source import decoded_path
-from common.errors import ImageNotFound, InvalidParameter, WrongConfiguration
+from common.errors import ImageNotFound, InvalidParameter
 from common.formats import EXTENSIONS
 from common.runtime.plugins import plugin_steps
 
-NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
-_HOST = re.compile(r"(?:https?://)?([\w-]+(?:\.[\w-]+)*)\.?(?::[0-9]{1,5})?/?")
-_LOOPBACK = re.compile(r"(?:localhost|127\.0\.0\.1|\[::1\])(?::[0-9]+)?(?:/.*)?", re.IGNORECASE)
-_WITHOUT_SCHEME = re.compile(r"[^/]*:.*@.*|[\w-]+(?:(?:\.[\w-]+)*\.[A-Za-z]{2,}(?::[0-9]+)?|(?:\.[\w-]+)*:[0-9]+)(?:/.*)?")
-_ENDPOINT = re.compile(r"(?:https?://)?(?:[a-z0-9._-]+|\[[0-9a-f:]+\])(?::[0-9]{1,5})?")
 _ALIAS = re.compile(r"(?![^/]*//[^/]*@)[^?#]{0,1000}")
-_AN_ORIGIN = "must be https://HOST/PREFIX/, s3://BUCKET/PREFIX/ or a folder, as in ./photos"
 _OF_BUCKETS = ("endpoint", "access_key", "secret_key", "region")
-
-
-def _host_name(value: str) -> str:
-    """Requests are matched by the name alone, so a scheme and a port are left out."""
-    try:
-        if found := _HOST.fullmatch(value.lower()):
-            return found[1].encode("idna").decode()
-    except UnicodeError:
-        pass
-    raise ValueError("must be the name of a host, without a path, as in img.example.com")
-
-
-HostName = Annotated[str, AfterValidator(_host_name)]
 
 
 class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coerce_numbers_to_str=True):
@@ -116,7 +96,7 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     @field_validator("origin")
     @classmethod
     def _origin(cls, value: SecretStr | None) -> SecretStr | None:
-        return value and SecretStr(_whole_origin(str(understood("origin", str, value.get_secret_value()))))
+        return value and SecretStr(whole_origin(str(understood("origin", str, value.get_secret_value()))))
 
     @field_validator("owner")
     @classmethod
@@ -155,7 +135,7 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
                 raise ValueError(f"can't have {each}: a browser may run scripts in such a file, with the rights of this host")
             if each in EXTENSIONS:
                 raise ValueError(f"can't have {each}: pictures are shown anyway, and their originals may hold a place or a name")
-            raise ValueError(f"takes a list of these extensions{_shown(each, ', unlike ')}: {', '.join(FILE_TYPES)}")
+            raise ValueError(f"takes a list of these extensions{safe_name(each, ', unlike ')}: {', '.join(FILE_TYPES)}")
         return extensions
 
     @field_validator("unsigned")
@@ -200,7 +180,7 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     @field_validator("endpoint")
     @classmethod
     def _endpoint(cls, value: str | None) -> str | None:
-        if value is not None and not _ENDPOINT.fullmatch(value := value.lower().rstrip("/")):
+        if value is not None and not ENDPOINT.fullmatch(value := value.lower().rstrip("/")):
             raise ValueError("must be HOST:PORT, http://HOST:PORT or https://HOST:PORT")
         return value
 
@@ -253,100 +233,6 @@ class TrialSource(SourceFields, frozen=True):
     """A source of `standalone --source`. The demo user may see its images. No setting can make one."""
 
 
-def read_sources(given: object) -> dict[str, SourceFields]:
-    """Reads the value of SOURCES. Raises WrongConfiguration, which names the source and the field."""
-    try:
-        given = understood("sources", dict[str, object], given)
-    except ValueError:
-        given = None
-    if not isinstance(given, dict):
-        example = '{"shop": {"origin": "https://example.com/media/", "public": true}}'
-        raise WrongConfiguration("SOURCES", f"must be NAME=ORIGIN, separated by commas, or names with fields, as in {example}")
-    if len(given) > 1 and isinstance(given.get("origin"), str) and given.keys() <= SourceFields.model_fields.keys():
-        raise WrongConfiguration("SOURCES", "put these fields under the source's name, as in shop: {origin: …}")
-    sources = {}
-    for name, fields in given.items():
-        if not NAME.fullmatch(str(name)):
-            raise WrongConfiguration("SOURCES", f"a name may have 1 to 64 letters, digits, _ and -{_shown(name, ', unlike ')}")
-        try:
-            sources[str(name)] = read_source(fields)
-        except ValueError as error:
-            raise WrongConfiguration("SOURCES", f"{name}: {error}") from None
-    return sources
-
-
-def read_source(given: object) -> SourceFields:
-    """Reads a source's fields, or its origin alone. Raises ValueError, whose text begins with the field."""
-    if isinstance(given, SourceFields):
-        return given
-    if given is None or isinstance(given, str | Path):
-        given = {"origin": given}
-    if not isinstance(given, dict):
-        raise ValueError("must be an origin, or fields such as origin and public")
-    fields: dict[str, object] = {}
-    for key, value in given.items():
-        name = str(key).lower().replace("-", "_")
-        if name not in SourceFields.model_fields:
-            nearest = get_close_matches(name, SourceFields.model_fields, 1)
-            advice = f"did you mean {nearest[0]}?" if nearest else f"the fields are {', '.join(SourceFields.model_fields)}"
-            raise ValueError(f"there is no such field{_shown(key, ' as ')}; {advice}")
-        if name in fields:
-            raise ValueError(f"{name}: is set twice; keep one")
-        # An empty value means the default, but an empty prefix means all of the owner's keys, and an empty alias bare paths.
-        if value is not None and (value != "" or name in ("key_prefix", "aliases")):
-            fields[name] = str(value) if isinstance(value, Path) else value
-    try:
-        return SourceFields.model_validate(fields)
-    except ValidationError as error:
-        first = error.errors(include_url=False, include_input=False)[0]
-        where = first["loc"][: 3 if first["loc"][:1] == ("upload_presets",) else 1]
-        raise ValueError(": ".join([*map(str, where), first["msg"].removeprefix("Value error, ")])) from None
-
-
-def _shown(name: object, before: str) -> str:
+def safe_name(name: object, before: str) -> str:
     """A missing quote or comma can make a password part of a name."""
     return f"{before}{name!r}" if re.fullmatch(r"[\w .-]{1,80}", str(name)) else ""
-
-
-def _whole_origin(text: str) -> str:
-    """Returns the origin as `Source` has it, but with its user and password."""
-    scheme, has_scheme, rest = (f"http://{text}" if _LOOPBACK.fullmatch(text) else text).partition("://")
-    if not text or not text.isprintable():
-        raise ValueError(_AN_ORIGIN)
-    match scheme.lower() if has_scheme else None:
-        case "http" | "https":
-            return _web_origin(f"{scheme.lower()}://{rest}")
-        case "s3":
-            bucket, *folders = rest.rstrip("/").split("/")
-            folders = [folder for encoded in folders for folder in unquote(encoded).split("/")]
-            if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{2,254}", bucket) or {"", ".", ".."} & set(folders):
-                raise ValueError("must be s3://BUCKET/ or s3://BUCKET/PREFIX/; keys go in access_key and secret_key")
-            return f"s3://{rest.rstrip('/')}/"
-        case "file" if rest.startswith("/"):
-            return _folder(unquote(rest))
-        case None if not _WITHOUT_SCHEME.fullmatch(text) or Path(text).is_dir():
-            return _folder(text)
-    raise ValueError(_AN_ORIGIN)
-
-
-def _folder(text: str) -> str:
-    """Keeps symbolic links, because a deployment may point one elsewhere."""
-    return os.path.abspath(str(understood("origin", Path, text))).rstrip("/") + "/"  # noqa: PTH100 - `resolve` follows links
-
-
-def _web_origin(text: str) -> str:
-    escapes = "in a password write %2F for /, %3F for ? and %23 for #"
-    try:
-        parts = urlsplit(text)
-        login, at, host = parts.netloc.rpartition("@")
-        host = host.lower().encode("idna").decode() if not host.isascii() else host.lower()
-        # The second would be a password with digits and a slash.
-        is_malformed = not _ENDPOINT.fullmatch(host) or parts.port == 0 or (parts.port and not at and "@" in parts.path)
-    except ValueError:
-        is_malformed = True
-    if is_malformed:
-        raise ValueError(f"has a malformed host or port; {escapes}")
-    if "?" in text or "#" in text or {".", ".."} & set(unquote(parts.path).split("/")):
-        raise ValueError(f"must be the address of a folder, without ?, # or /../; {escapes}")
-    path = quote(parts.path.rstrip("/"), safe="/%:@!$&'()*+,;=")
-    return f"{parts.scheme}://{login}{at}{host}{path}/"
