@@ -5,9 +5,9 @@ It raises InvalidParameter for all that can be refused without the picture.
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Self
+from typing import NamedTuple, Self
 
 from common.dialects.description import Description
 from common.dialects.watermarks import Mark
@@ -43,6 +43,15 @@ class Original:
         )
 
 
+class Rights(NamedTuple):
+    """What a URL may do without a signature. By default, it may resize, crop and pad, within the original's size."""
+
+    is_preset: bool = False  # only the operator's presets say what is made, so it may have any step and any size
+    any_step: bool = False  # its further steps come from the source's `defaults`
+    passes_presets_only: bool = False  # it chooses a preset, and adds only what PRESETS_ONLY allows
+    signed_only: tuple[str, ...] = ()  # its options that need a signature, whatever steps they lead to
+
+
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class UrlOptions:
     """What a URL asks for.
@@ -57,12 +66,8 @@ class UrlOptions:
     `filename`: the name to save the picture under; None if the URL gives none. `is_attachment`: browsers save it.
     `names_file`: without a `filename`, the response names the picture after its file.
     `as_stored`: the steps are meant for the pixels as the file has them, without EXIF's orientation.
-    `is_preset`: only the operator's presets say what is made, so the bounds of unsigned requests don't apply.
     `page`: that of a PDF. `processing` needs the size of this page.
     `marks`: the watermarks, which `with_marks` adds to the steps.
-    `names_preset`: the URL chooses a preset. imgproxy's `default` is no choice, because every URL gets it.
-    `signed_only`: options that need a signature, whatever steps they lead to.
-    `is_checked`: the URL's own steps need no signature, and any others come from the source's `defaults`.
     `is_file`: the URL asks for one of the source's `files`, unchanged. Only its expiry and the file's name apply.
     `may_send_svg`: an SVG that is only scaled is sent as a cleaned file.
     `description`: the URL asks for this JSON in place of the picture.
@@ -83,12 +88,9 @@ class UrlOptions:
     is_attachment: bool = False
     names_file: bool = False
     as_stored: bool = False
-    is_preset: bool = False
-    names_preset: bool = False
+    rights: Rights = field(default_factory=Rights)
     page: int = 1
     marks: tuple[Mark, ...] = ()
-    signed_only: tuple[str, ...] = ()
-    is_checked: bool = False
     is_file: bool = False
     may_send_svg: bool = False
     description: Description | None = None

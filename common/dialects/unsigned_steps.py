@@ -10,7 +10,7 @@ from common.dialects.imgproxy import option_names as imgproxy_names
 from common.domain.encoder_effort import Effort
 from common.domain.processing import Processing
 from common.domain.steps import STEPS, Crop, Margin, Pad, Recolor, Redact, Resize, Watermark
-from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded
+from common.errors import HOW_TO_SIGN, InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
 
 SIZING = Resize, Crop, Pad, Margin
@@ -34,17 +34,19 @@ _MAX_RECOLORS = 6
 _SAMPLE = Original(Format.PNG, (1200, 800), frames=2)
 
 
-def check_unsigned(options: UrlOptions, allowed: Collection[str] = ()) -> None:
+def check_unsigned(options: UrlOptions, allowed: Collection[str] = (), *, presets_only: bool = False) -> None:
     """Raises SignatureNeeded, which names what needs a signature. It needs no picture, so a refused request fetches none.
 
     `allowed`: the source's `unsigned`."""
-    names = [name for name in options.signed_only if not _is_allowed(name, allowed)]
-    if not (names or options.is_preset or options.is_checked):
+    names = [name for name in options.rights.signed_only if not _is_allowed(name, allowed)]
+    if not (names or options.rights.is_preset or options.rights.any_step):
         # The steps may fit the real picture, and are checked then.
         with suppress(InvalidProcessing, InvalidParameter):
             names = signed_only(options.processing(_SAMPLE), allowed)
     if names:
         raise SignatureNeeded(names)
+    if presets_only and not options.rights.passes_presets_only:
+        raise InvalidLink(f"Without a signature, only presets are allowed here. Name a preset, or sign the URL. {HOW_TO_SIGN}")
 
 
 def signed_only(processing: Processing, allowed: Collection[str]) -> list[str]:

@@ -1,14 +1,12 @@
 """Reads the URL of a picture by path: which source and path it means, what it asks for, and whether it is signed."""
 
 import re
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from functools import cache, cached_property, lru_cache, partial
-from itertools import zip_longest
 from urllib.parse import unquote
 
-from common.dialects import Original, UrlOptions, cloudinary, imgix, imgproxy, thumbor
-from common.dialects.hidden_faces import with_faces_hidden
+from common.dialects import UrlOptions, cloudinary, imgix, imgproxy, thumbor
 from common.dialects.imgix.escaped import MAY_NOT_FIT, read_escaped, unescaped
 from common.dialects.imgix.query import MAX_PARAMETERS, Query
 from common.dialects.imgix.redaction import turns_off
@@ -16,23 +14,18 @@ from common.dialects.imgix.url import WRONG_SIGNATURE, Signing, proxied_address,
 from common.dialects.imgix.watermark import read_marks
 from common.dialects.imgproxy.info import INFO
 from common.dialects.imgproxy.option_names import EXTRAS
-from common.dialects.lighter_output import lighter_canonical
 from common.dialects.other_files import read_file_options
-from common.dialects.stored_orientation import as_stored, turned_back
-from common.dialects.svg_output import CLEANED, drawn, only_scales
-from common.dialects.unsigned_sizes import bounded, within_sizes
+from common.dialects.parsed_request import ParsedRequest
 from common.dialects.unsigned_steps import check_unsigned
-from common.dialects.watermarks import locate_mark, with_marks
+from common.dialects.watermarks import locate_mark
 from common.domain.cloudinary import PREFIX as CLOUD_PREFIX
-from common.domain.image import Upload
-from common.domain.leeway import Leeway
 from common.domain.processing import Processing
 from common.domain.source import NO_PICTURE, PREFIX, Source, SourcePath, path_in
 from common.domain.source_addresses import locate, query_of
 from common.domain.step_arguments import printable
-from common.domain.steps import Redact
 from common.errors import HOW_TO_SIGN, ImageNotFound, InvalidLink, InvalidParameter
-from common.formats import Format
+
+__all__ = ["CLOUDINARY", "IMGPROXY", "NO_CLOUD", "PREFIXES", "THUMBOR", "UNSIGNED", "ParsedRequest", "UrlParser"]
 
 IMGPROXY, THUMBOR, CLOUDINARY = "/imgproxy/", "/thumbor/", CLOUD_PREFIX
 PREFIXES = PREFIX, IMGPROXY, THUMBOR, CLOUDINARY
@@ -42,78 +35,6 @@ NO_CLOUD = "No source has this cloud name. Check the name in the URL, and the so
 _CACHED_QUERY = 512
 _VERSION = re.compile(r"(?:^|&)(?:v|cb)=([^&]+)")
 _CACHEBUSTER = re.compile(r"/(?:cb|cachebuster)(?::|%3A)([^/]+)")
-
-
-@dataclass(frozen=True, slots=True, eq=False)
-class ParsedRequest:
-    """A request that a source allows. `version`: the text of `v` or `cb`, or an address's query that the origin doesn't get.
-
-    `mark_paths`: the file of each of the options' marks. `fallback`: the request for the options' `fallback`.
-    `shows_faces`: a signed URL has turned off the redaction of its source's `defaults`.
-    `simpler`: returns the request with fewer of the parameters that follow an `&amp;`, or without extras, for a picture
-    that they don't fit."""
-
-    source_path: SourcePath
-    options: UrlOptions
-    is_signed: bool
-    version: str = ""
-    mark_paths: tuple[SourcePath, ...] = ()
-    fallback: "ParsedRequest | None" = None
-    shows_faces: bool = False
-    simpler: "Callable[[], ParsedRequest] | None" = None
-
-    @property
-    def source(self) -> Source:
-        return self.source_path.source
-
-    @property
-    def path(self) -> str:
-        return self.source_path.path
-
-    @property
-    def max_age_seconds(self) -> int:
-        """How long caches may keep the picture."""
-        asked = self.options.max_age_seconds
-        usual = min(each.source.max_age_seconds for each in (self.source_path, *self.mark_paths))
-        return usual if asked is None else asked
-
-    @property
-    def literal(self) -> "ParsedRequest":
-        """This request without a look or leeway. Releases up to 1.0 stored its variant for the URL."""
-        return replace(self, options=replace(self.options, look=None, leeway=Leeway.NONE, lossless_webp=False))
-
-    def processing(self, original: Original, mark_images: tuple[Upload, ...] = ()) -> Processing:
-        """Returns the canonical form of what is made of this picture. `mark_images`: those at `mark_paths`.
-
-        Raises InvalidProcessing and InvalidParameter."""
-        upright, original = original, as_stored(original)
-        steps = self.options.processing(original)
-        steps.check_page(original.kind, None)
-        if steps.format is Format.SVG and original.kind is not Format.SVG:
-            raise InvalidParameter("format", "can be svg only if the original is an SVG; choose another, such as png")
-        if original.kind.is_drawn:
-            steps = drawn(steps)
-            if (
-                original.kind is Format.SVG
-                and self.options.may_send_svg
-                and not (self.options.marks or self._redaction_in(self.source))
-                and only_scales(steps, original)
-            ):
-                return CLEANED
-        if not (self.is_signed or self.options.is_preset):
-            widths, allowed = self.source.widths, self.source.unsigned
-            steps = within_sizes(steps, original, widths) if self.options.is_checked else bounded(steps, original, widths, allowed)
-        marks = [*zip_longest(self.options.marks, mark_images)]
-        is_trusted = self.is_signed or (self.options.is_preset and not (self.source.defaults or self.options.is_checked))
-        steps = with_marks(steps, marks, original.size, is_trusted=is_trusted)
-        # A watermark that is named by its id counts as one of the picture's source.
-        sources = {image.id: path.source for image, path in zip(mark_images, self.mark_paths, strict=False)}
-        hidden_marks = [each for each in steps.marks if self._redaction_in(sources.get(each, self.source))]
-        steps = with_faces_hidden(turned_back(steps, upright.orientation), self._redaction_in(self.source), hidden_marks)
-        return lighter_canonical(steps, upright, self.options)
-
-    def _redaction_in(self, source: Source) -> Redact | None:
-        return None if self.shows_faces and source is self.source else source.redaction
 
 
 @dataclass(frozen=True, kw_only=True, eq=False)
@@ -202,8 +123,7 @@ class UrlParser:
         if request.options.is_file:
             return request
         if not request.is_signed:
-            if not request.options.is_checked:
-                self._check_unsigned(request.source, request.options)
+            check_unsigned(request.options, request.source.unsigned, presets_only=self.presets_only)
             if self.presets_only:
                 # The file would give a visitor every size.
                 request = replace(request, options=replace(request.options, may_send_svg=False))
@@ -232,15 +152,10 @@ class UrlParser:
     def _with_mark_paths(self, request: ParsedRequest) -> ParsedRequest:
         """An unsigned URL gets the mark of the source's `defaults` in every dialect."""
         options, source = request.options, request.source
-        if source.defaults and not (request.is_signed or options.is_checked):
+        if source.defaults and not request.is_signed:
             options = replace(options, marks=(*options.marks, *read_marks(Query(source.defaults))))
         paths = tuple(locate_mark(mark, source, self.sources.values()) for mark in options.marks)
         return replace(request, options=options, mark_paths=paths) if paths else request
-
-    def _check_unsigned(self, source: Source, options: UrlOptions) -> None:
-        check_unsigned(options, source.unsigned)
-        if self.presets_only and not (options.names_preset and options.is_preset):
-            raise InvalidLink(f"Without a signature, only presets are allowed here. Name a preset, or sign the URL. {HOW_TO_SIGN}")
 
     def read_parameters(self, source: Source, query: str, *, is_signed: bool) -> UrlOptions:
         """Reads a query. The source's `defaults` need no signature, so an unsigned URL is checked without them."""
@@ -250,8 +165,9 @@ class UrlParser:
         own = imgix.parse(query, self.presets, unsigned=source.unsigned)
         if not defaults:
             return own
-        self._check_unsigned(source, own)
-        return replace(imgix.parse(query, self.presets, defaults=defaults, unsigned=source.unsigned), is_checked=True)
+        check_unsigned(own, source.unsigned, presets_only=self.presets_only)
+        whole = imgix.parse(query, self.presets, defaults=defaults, unsigned=source.unsigned)
+        return replace(whole, marks=(), rights=own.rights._replace(is_preset=whole.rights.is_preset, any_step=True))
 
     def _by_parameters(self, path: str, query: str) -> ParsedRequest:
         name, _, within = path.removeprefix(PREFIX).partition("/")

@@ -6,7 +6,7 @@ import json
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from common.dialects import Original, UrlOptions
+from common.dialects import Original, Rights, UrlOptions
 from common.dialects.description import Description, Facts
 from common.dialects.thumbnail import SIDE, Thumbnail
 from common.dialects.url_parser import ParsedRequest
@@ -21,7 +21,7 @@ from gateway.sources.unsigned_budget import Visitor
 
 # The image's own placeholder may be that of a crop or a marked picture, so a description has a small variant made for it.
 _WHOLE = parse("resize:100x100:down|frame:1|format:png")
-_FOR_PLACEHOLDER = UrlOptions(processing=lambda _: _WHOLE, is_preset=True)
+_FOR_PLACEHOLDER = UrlOptions(processing=lambda _: _WHOLE, rights=Rights(is_preset=True))
 _TINY = parse(f"resize:{SIDE}x{SIDE}:down|frame:1|format:bmp")
 
 

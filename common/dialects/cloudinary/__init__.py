@@ -5,7 +5,7 @@ from dataclasses import replace
 from fractions import Fraction
 from functools import partial
 
-from common.dialects import Original, UrlOptions
+from common.dialects import Original, Rights, UrlOptions
 from common.dialects.cloudinary.effects import read_effects
 from common.dialects.cloudinary.layers import Caption, layer_path, read_layer
 from common.dialects.cloudinary.parameters import Parameters, checked_number
@@ -79,11 +79,9 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
         filename=filename or None,
         is_attachment=filename is not None,
         as_stored=as_stored,
-        is_preset=is_preset,
-        names_preset=reading.preset_count > 0,
+        rights=Rights(is_preset, passes_presets_only=is_preset, signed_only=("watermark",) * bool(reading.marks)),
         page=output.page or 1,
         marks=tuple(reading.marks),
-        signed_only=("watermark",) * bool(reading.marks),
         may_send_svg=True,
         fallback=layer_path(fallback) if fallback and not url.is_fetch else None,
         ignored=tuple(dict.fromkeys(ignored)),

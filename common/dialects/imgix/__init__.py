@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from functools import partial
 
-from common.dialects import Original, UrlOptions
+from common.dialects import Original, Rights, UrlOptions
 from common.dialects.imgix.colours import read_recolors
 from common.dialects.imgix.description import read_description
 from common.dialects.imgix.layout import read_edges, read_face_zoom, read_layout
@@ -98,6 +98,8 @@ def parse(
     adds_steps = layout.needs_size or layout.flips or layout.degrees or layout.filters or steps or edges.trim or any(edges.padding)
     make = partial(_processing, before.steps, layout, (*last, *after.steps), output, page)
     leeway = Leeway.of_url(names_quality=bool(output.quality), is_lossless=prefers_lossless or output.lossless)
+    is_preset = bool(preset) and not (adds_steps or last or asked.background or asked.first_frame)
+    signed_only = (_names_of(after) if steps else ()) + ("watermark",) * bool(marks)
     return UrlOptions(
         processing=(lambda original: _lossless(make(original), original, picks_format)) if prefers_lossless else make,
         auto_formats=frozenset((Format.AVIF, Format.WEBP) if picks_format else ()),
@@ -106,11 +108,9 @@ def parse(
         expires_at=read_expiry(given),
         is_attachment="dl" in given.rest,
         filename=given.text("dl") or None,
-        is_preset=bool(preset) and not (adds_steps or last or asked.background or asked.first_frame),
-        names_preset=bool(preset),
+        rights=Rights(is_preset, passes_presets_only=is_preset, signed_only=signed_only),
         page=page or output.page or 1,
         marks=marks,
-        signed_only=(_names_of(after) if steps else ()) + ("watermark",) * bool(marks),
         may_send_svg=True,
         description=description,
         ignored=tuple(ignored),

@@ -15,8 +15,8 @@ from urllib.parse import quote, unquote_to_bytes
 from common.dialects import UrlOptions
 from common.dialects.imgproxy.encryption import decrypted
 from common.dialects.imgproxy.info import read_info
-from common.dialects.imgproxy.option_names import LONG_NAMES
-from common.dialects.imgproxy.option_parser import CHAIN, Presets, read_options, read_presets
+from common.dialects.imgproxy.option_names import CHAIN, LONG_NAMES
+from common.dialects.imgproxy.option_parser import Presets, read_options, read_presets
 from common.dialects.imgproxy.option_syntax import from_base64
 from common.dialects.imgproxy.options import Options
 from common.dialects.imgproxy.steps import ignored_with_trim, impossible_with_trim, processing_of
@@ -121,7 +121,7 @@ def parse(
 
 
 def _of_picture(of_file: UrlOptions, options: Options, config: Config, *, is_signed: bool) -> UrlOptions:
-    is_trusted = is_signed or options.is_preset
+    is_trusted = is_signed or options.rights.is_preset
     pipelines, auto_formats = options.pipelines, _auto_formats(options, config)
     marks = [
         mark_of(
@@ -149,11 +149,9 @@ def _of_picture(of_file: UrlOptions, options: Options, config: Config, *, is_sig
         leeway=Leeway.of_url(names_quality=bool(names_output)),
         names_file=True,
         as_stored=not options.auto_rotate,
-        is_preset=options.is_preset,
-        names_preset=options.names_preset,
+        rights=options.rights,
         page=options.page + 1,
         marks=tuple(filter(None, marks)),
-        signed_only=() if options.is_preset else tuple(dict.fromkeys(name for each in pipelines for name in each.effects)),
         may_send_svg=True,
         fallback=_whole(options.fallback, config) if options.fallback else None,
         has_extras=options.background_alpha < 1 or any(options.auto_quality),
@@ -174,8 +172,7 @@ def parse_info(path: str, config: Config, *, unsigned: Collection[str] | None = 
         address=address,
         expires_at=options.expires_at,
         max_age_seconds=config.ttl_seconds,
-        is_preset=options.is_preset,
-        names_preset=options.names_preset,
+        rights=options.rights._replace(signed_only=()),
         description=info.description,
         ignored=info.ignored,
     )

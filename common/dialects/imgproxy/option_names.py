@@ -40,3 +40,5 @@ LACKING = _by_alias(
     *("video_thumbnail_tile vtt", "video_thumbnail_animation vta", "hashsum hs", "raw", "skip_processing skp"),
 )
 LONG_NAMES = SUPPORTED | ALWAYS_ON | IGNORED | LACKING
+# Starts the next pipeline.
+CHAIN = "-"

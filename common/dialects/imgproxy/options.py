@@ -4,6 +4,7 @@ from copy import copy
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from common.dialects import Rights
 from common.dialects.imgproxy.gravity import Gravity
 from common.domain.steps import Overlay
 from common.formats import Format, Size
@@ -77,8 +78,6 @@ class Options:
     mark_size: tuple[int, int] = (0, 0)
     mark_address: bytes = b""
     mark_text: str = ""
-    # The options by which the URL itself draws a picture as a watermark, or changes what a preset draws or hides.
-    overrides: tuple[str, ...] = ()
 
     background: str | None = None
     background_alpha: float = 1
@@ -100,8 +99,7 @@ class Options:
     filename: str | None = None
     is_attachment: bool = False
     fallback: bytes = b""
-    is_preset: bool = False
-    names_preset: bool = False
+    rights: Rights = field(default_factory=Rights)
     lacking: dict[str, str] = field(default_factory=dict)
     ignored: dict[str, str] = field(default_factory=dict)
     earlier: "tuple[Options, ...]" = ()
@@ -128,7 +126,7 @@ class Options:
             "colorize": self.colorize,
             "gradient": self.gradient,
         }
-        return *(name for name, is_used in used.items() if is_used), *self.overrides
+        return tuple(name for name, is_used in used.items() if is_used)
 
     def turned(self, size: Size) -> Size:
         """Returns a size after the rotation, or the size before it."""

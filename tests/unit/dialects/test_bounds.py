@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from common.dialects import Original, UrlOptions, imgix
+from common.dialects import Original, Rights, UrlOptions, imgix
 from common.dialects.canonical import canonical
 from common.dialects.unsigned_sizes import bounded
 from common.dialects.unsigned_steps import check_unsigned
@@ -21,7 +21,7 @@ NOTHING = "effort:normal"
 
 
 def wanting(text, **fields):
-    return UrlOptions(processing=lambda original: parse(text), **fields)
+    return UrlOptions(processing=lambda original: parse(text), rights=Rights(**fields))
 
 
 def unsigned(query, original, widths=()):

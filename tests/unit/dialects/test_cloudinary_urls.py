@@ -381,7 +381,7 @@ def test_any_url_is_refused_or_gives_steps_that_workers_can_parse():
             continue
         served += 1
         longest = max((max(size) for _, size in processing.sizes(original.size)), default=0)
-        assert is_signed or request.options.is_preset or longest <= max(2 * max(original.size), 2048), rest
+        assert is_signed or request.options.rights.is_preset or longest <= max(2 * max(original.size), 2048), rest
         # A larger picture is refused before a worker gets it.
         assert longest > 16384 or parse(processing.canonical).canonical == processing.canonical, rest
     assert served > 400

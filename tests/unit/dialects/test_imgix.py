@@ -138,11 +138,11 @@ def test_download_and_expiry():
 
 
 def test_only_output_may_come_with_a_preset():
-    assert wanted("preset=thumb&fm=png&q=9&auto=format&dl=a&ixlib=js&blur=0&fit=max").is_preset
+    assert wanted("preset=thumb&fm=png&q=9&auto=format&dl=a&ixlib=js&blur=0&fit=max").rights.is_preset
     for more in ("w=9", "rect=0,0,9,9", "rot=180", "flip=h", "blur=1", "bg=red", "frame=1", "corner-radius=2", "steps=flip"):
-        assert not wanted(f"preset=thumb&{more}").is_preset, more
-    assert not wanted("q=9").is_preset
-    assert (wanted("steps=resize:9").signed_only, wanted("w=9").signed_only) == (("steps",), ())
+        assert not wanted(f"preset=thumb&{more}").rights.is_preset, more
+    assert not wanted("q=9").rights.is_preset
+    assert (wanted("steps=resize:9").rights.signed_only, wanted("w=9").rights.signed_only) == (("steps",), ())
 
 
 def test_all_that_would_draw_or_hide_is_refused():

@@ -183,9 +183,9 @@ def test_presets_apply_in_order_after_the_default():
 def test_only_a_pure_preset_escapes_the_bounds_of_unsigned_urls():
     pure, changed = wanted("pr:thumb/cb:1/f:webp", PRESETS), wanted("pr:thumb/dpr:2/rot:90", PRESETS)
 
-    assert (pure.is_preset, pure.signed_only) == (True, ())
-    assert (changed.is_preset, changed.signed_only) == (False, ("rotate", "blur"))
-    assert not wanted("").is_preset
+    assert (pure.rights.is_preset, pure.rights.signed_only) == (True, ())
+    assert (changed.rights.is_preset, changed.rights.signed_only) == (False, ("rotate", "blur"))
+    assert not wanted("").rights.is_preset
 
 
 @pytest.mark.parametrize("preset", ["a", "a=", "=w:1", "a=w", "a=w:x", "a=nothing:1", "a=pr:b", "a=w:1/plain"])
@@ -345,7 +345,7 @@ def test_presets_alone_need_no_setting_if_they_have_one_meaning():
     assert steps("thumb:soft", WIDE, config) == "resize:50|blur:2"
     assert steps("blur", WIDE, config) == "blur:9"
     assert steps("blur:3", WIDE, config) == "blur:3"
-    assert (wanted("thumb", config).is_preset, wanted("thumb", config).names_preset) == (True, True)
+    assert (wanted("thumb", config).rights.is_preset, wanted("thumb", config).rights.passes_presets_only) == (True, True)
     assert {parse(path, config).address for path in ("/thumb/YS5wbmc.jpg", "/YS5w/bmc", "/plain/a.png")} == {"a.png"}
 
 
@@ -360,7 +360,7 @@ def test_only_presets_allows_no_options():
 
 def test_neutral_values_need_no_signature():
     neutral = "bl:0/bl:0.01/sh:0.2/pix:1/rot:360/fl:0:0/mb:0/t:/pd:0/c:0/z:1/dpr:1/q:0"
-    assert (steps(neutral), wanted(neutral).signed_only) == (steps(""), ())
+    assert (steps(neutral), wanted(neutral).rights.signed_only) == (steps(""), ())
 
 
 def test_a_crop_beyond_the_edge_is_moved_inside():

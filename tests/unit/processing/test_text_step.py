@@ -144,7 +144,7 @@ def test_unsigned_text_needs_leave_and_shrinks_with_the_picture():
     with pytest.raises(SignatureNeeded, match="text"):
         by_path(url)
     assert by_path(url, unsigned=("text",)) == "text:~YQ:size=50:color=000000:at=bottom-right:pad=5"
-    assert not imgix.parse("preset=p&txt=a", {"p": parse("flip")}).is_preset
+    assert not imgix.parse("preset=p&txt=a", {"p": parse("flip")}).rights.is_preset
 
 
 @pytest.mark.parametrize("query", ["", "txt=", "txt-color=0000", "tsz=1"])
