@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from common.errors import Unavailable
+from common.errors import RateLimited, Unavailable
 from common.ports.work_limits import Client
 from common.runtime.coalescer import Coalescer, Key, Value
 
@@ -22,7 +22,17 @@ class WaitingClient:
         self._watchers: tuple[asyncio.Task[Exception], asyncio.Task[bool]] | None = None
 
     async def wait_for(self, coalescer: Coalescer[Key, Value], key: Key) -> Value:
-        """Raises the client's error if it disconnects, and Unavailable at the deadline or when the gateway stops."""
+        """Returns a shared task's result. A task that was refused for another client's address doesn't count.
+
+        Raises the client's error if it disconnects, and Unavailable at the deadline or when the gateway stops."""
+        while True:
+            try:
+                return await self._join(coalescer, key)
+            except RateLimited as error:
+                if not error.address or error.address == self._client.address:
+                    raise
+
+    async def _join(self, coalescer: Coalescer[Key, Value], key: Key) -> Value:
         with coalescer.join(key) as task:
             if (seconds := self._watch_at - self._now()) > 0:
                 await asyncio.wait([task], timeout=seconds)

@@ -26,7 +26,7 @@ from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.images.add_rendition import check_models
 from gateway.images.call_worker import WorkerCall, read_on_worker, render_on_worker
 from gateway.sources.opt_in_formats import check_shown
-from gateway.sources.show_picture import SourcePictures
+from gateway.sources.show_picture import ShownPicture, SourcePictures
 from gateway.uploads.accept_upload import UploadPolicy, receive_file
 from gateway.uploads.measure_file import measure_file
 
@@ -119,9 +119,12 @@ class Transformer:
 
     async def make(self, client: Client, variant: EagerVariant) -> EagerVariant:
         """Renders and stores the variant. The upload is safe already, so a failure is left to the first request for its URL."""
+
+        async def describe(_: ParsedRequest, picture: ShownPicture) -> EagerVariant:
+            return replace(variant, kind=Format(picture.content.content_type), size_bytes=picture.content.size_bytes)
+
         with suppress(ImageProcessorError):
-            content = (await self._shown.find(client, self._parser.parse(PREFIX + variant.path, ""))).content
-            return replace(variant, kind=Format(content.content_type), size_bytes=content.size_bytes)
+            return await self._shown.show(client, self._parser.parse(PREFIX + variant.path, ""), describe)
         return variant
 
     def _read(self, path: str, public_id: str) -> ParsedRequest:

@@ -23,7 +23,7 @@ from gateway.sources.fetch_copy import REFUSALS, CopyFetcher, Fetch, Overtaken, 
 from gateway.sources.recent_failures import FAILURE_SECONDS, PathFailure, path_failure, unraised
 from gateway.sources.records import PathImage, Records, with_version
 from gateway.sources.resolve_path import PathResolver
-from gateway.sources.unsigned_budget import Visitor, spending_on_fetch, wait_on_own_budget
+from gateway.sources.unsigned_budget import Visitor, spending_on_fetch
 from gateway.uploads.accept_upload import UploadPolicy
 
 # How long requests wait for a revalidation. Then they get the copy, and the revalidation goes on.
@@ -174,7 +174,7 @@ class PathImages:
             if shown:
                 return await self._wait_briefly(shared, visitor, shown)
             try:
-                return await wait_on_own_budget(waiting, visitor, self._admissions, (shared, visitor))
+                return await waiting.wait_for(self._admissions, (shared, visitor))
             except RateLimited as error:
                 raise failure or error from None
 

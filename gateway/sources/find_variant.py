@@ -17,7 +17,7 @@ from common.domain.leeway import Leeway
 from common.domain.processing import Processing
 from common.domain.rendition import Failure, FailureCode
 from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant, VariantId
-from common.errors import BlobNotFound, RateLimited, Unavailable
+from common.errors import BlobNotFound, InvalidProcessing, OriginFailed, RateLimited, Unavailable
 from common.formats import Format
 from common.observability.telemetry import SOURCE_HANDOVERS, SOURCE_RENDER_SECONDS, log, stage
 from common.ports import Ports
@@ -33,7 +33,7 @@ from gateway.images.call_worker import Render, WorkerCall, render_on_worker
 from gateway.images.legacy_variants import as_variant
 from gateway.sources.eviction import SourceStorage
 from gateway.sources.file_facts import FileFacts
-from gateway.sources.unsigned_budget import Visitor, is_half_spent, spend_on_overrun, spend_on_variant, wait_on_own_budget
+from gateway.sources.unsigned_budget import Visitor, is_half_spent, spend_on_overrun, spend_on_variant
 
 CACHE_BYTES, OVERHEAD_BYTES = 32 * 1024 * 1024, 4096
 # While this many pictures wait to be stored, further ones aren't stored.
@@ -42,6 +42,7 @@ MAX_UNSTORED = 128
 FLUSH_SECONDS = 2.0
 # A drawing's size says little about its cost. Unsigned, it gets this much CPU time, and this multiple of its estimate.
 DRAWING_SECONDS, DRAWING_FACTOR = 2.0, 4
+Substitute = Callable[[], Awaitable[Variant | None]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,9 +96,19 @@ class Variants:
         self._storing: set[asyncio.Task[None]] = set()
         self.storage = SourceStorage(ports, policy.max_renditions)
 
-    async def find(
-        self, client: Client, request: VariantRequest, substitute: Callable[[], Awaitable[Variant | None]] | None = None
-    ) -> Variant:
+    async def find_best(self, client: Client, choices: list[VariantRequest], substitute: Substitute | None) -> Variant:
+        """Returns the first variant that is stored or can be made, or else the substitute. Raises what `find` does."""
+        try:
+            for request in choices[:-1]:
+                with suppress(InvalidProcessing):  # its watermark is deleted, and this format isn't stored
+                    return await self.find(client, request, substitute)
+            return await self.find(client, choices[-1], substitute)
+        except (RateLimited, Unavailable, OriginFailed, InvalidProcessing):
+            if substitute and (variant := await substitute()):
+                return variant
+            raise
+
+    async def find(self, client: Client, request: VariantRequest, substitute: Substitute | None = None) -> Variant:
         """Returns the variant, and makes it if it isn't stored.
 
         `substitute` may find a picture that will do for now. The second half of the budget is kept for requests that have none.
@@ -113,7 +124,7 @@ class Variants:
             began, rendering = time.perf_counter(), 0.0
             try:
                 async with self._limits.waits.slot(request.visitor.account):
-                    made, rendering = await wait_on_own_budget(waiting, request.visitor, self._renders, request)
+                    made, rendering = await waiting.wait_for(self._renders, request)
             finally:
                 waited = time.perf_counter() - began
                 client.timings.add("queue", max(0, waited - rendering))

@@ -14,8 +14,6 @@ from common.domain.source import Source
 from common.errors import RateLimited, Unavailable
 from common.observability.telemetry import RATE_UNKNOWN, log
 from common.ports import Ports
-from common.runtime.coalescer import Coalescer, Key, Value
-from gateway.client_wait import WaitingClient
 
 # A variant counts as one more for each of these amounts in its estimate.
 UNIT_SECONDS, UNIT_BYTES = 0.5, 4 * 1024 * 1024
@@ -86,16 +84,6 @@ async def is_half_spent(ports: Ports, visitor: Visitor) -> bool:
         except RateLimited:
             return True
     return False
-
-
-async def wait_on_own_budget(waiting: WaitingClient, visitor: Visitor, tasks: Coalescer[Key, Value], key: Key) -> Value:
-    """Waits for a task that visitors share. Starts it again if it was refused only because of another client's address."""
-    while True:
-        try:
-            return await waiting.wait_for(tasks, key)
-        except RateLimited as error:
-            if error.address in ("", visitor.address):
-                raise
 
 
 async def _spend(ports: Ports, visitor: Visitor, budget: str, units: int) -> None:

@@ -1,7 +1,6 @@
 """Pictures by path, for anybody: the URLs of sources, of imgproxy and of thumbor."""
 
-from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import PurePosixPath
 
 from fastapi import APIRouter, Request, Response
@@ -13,7 +12,7 @@ from common.domain.cache_tags import key_tag
 from common.domain.file_types import extension_of
 from common.domain.filenames import safe_name
 from common.domain.source import PREFIX
-from common.errors import ImageNotFound, VariantLost
+from common.errors import ImageNotFound
 from gateway.auth import CallerOrReader
 from gateway.http.filenames import content_disposition
 from gateway.http.negotiation import require_json
@@ -21,9 +20,9 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.client import HttpClient
 from gateway.responses.pictures import picture_response, public_headers, tag_headers, tagged_not_found
 from gateway.responses.reading import BYTES, NOT_CACHED, add_read, json_response
-from gateway.sources.find_fitting import find_fitting
 from gateway.sources.routes.files import file_response
-from gateway.state import InGateway, gateway_of
+from gateway.sources.show_picture import ShownPicture
+from gateway.state import Gateway, InGateway, gateway_of
 
 # Longer URLs are parsed for each request, so that the caches stay small.
 CACHED_CHARACTERS = 1000
@@ -98,13 +97,6 @@ async def thumbor_healthcheck(request: Request) -> Response:
     return Response("WORKING", headers={"Cache-Control": "no-cache"}, media_type="text/plain")
 
 
-async def show_by_path(request: Request) -> Response:
-    """A source's picture, in the size that imgix's parameters ask for. It is fetched and made on the first request, and kept."""
-    with suppress(VariantLost):  # the second attempt makes it again
-        return await _respond(request)
-    return await _respond(request)
-
-
 def _parse(parser: UrlParser, path: str, query: str) -> tuple[ParsedRequest, str]:
     """Returns the request, and the cache tag of its path."""
     parsed = parser.parse(path, query)
@@ -114,7 +106,8 @@ def _parse(parser: UrlParser, path: str, query: str) -> tuple[ParsedRequest, str
 _parse_cached = lru_cache(maxsize=2048)(_parse)
 
 
-async def _respond(request: Request) -> Response:
+async def show_by_path(request: Request) -> Response:
+    """A source's picture, in the size that imgix's parameters ask for. It is fetched and made on the first request, and kept."""
     gateway = await gateway_of(request)
     path, query = request.scope["raw_path"].decode(errors="replace"), request.scope["query_string"].decode(errors="replace")
     parse = _parse_cached if len(path) + len(query) <= CACHED_CHARACTERS else _parse
@@ -127,10 +120,13 @@ async def _respond(request: Request) -> Response:
             response = await file_response(request, gateway, client, parsed, path_tag)
             timings.format, timings.is_file = extension_of(parsed.path), True
             return response
-        parsed, picture = await find_fitting(gateway.sources, client, parsed)
+        return await gateway.sources.show(client, parsed, partial(_respond, request, gateway, path_tag))
     except ImageNotFound as error:
         return tagged_not_found(request, error, path_tag)
-    content, options = picture.content, parsed.options
+
+
+async def _respond(request: Request, gateway: Gateway, path_tag: str, parsed: ParsedRequest, picture: ShownPicture) -> Response:
+    content, options, timings = picture.content, parsed.options, request.scope["state"]["timings"]
     headers = public_headers(picture.max_age_seconds, options.expires_at, picks_format=bool(options.auto_formats))
     headers |= tag_headers([*map(str, picture.image_ids), path_tag])
     if (options.ignored or options.slips) and (ignored := ignored_names(options)):
