@@ -1,0 +1,138 @@
+"""An unsigned URL gets the picture with all its source's protections, or a refusal.
+
+Each URL is rendered from files that differ in one thing. A hidden part must change no pixel of the result. A watermark must change
+one that shows the picture. PROTECTED_URLS sets how many URLs are rendered in all; refused ones don't count."""
+
+import io
+import math
+import os
+import random
+from dataclasses import replace
+from functools import cache, reduce
+from types import SimpleNamespace
+from uuid import UUID
+
+import pytest
+from PIL import Image, ImageChops, ImageOps
+
+from common.config.settings import load
+from common.dialects import Original
+from common.domain.steps import Crop
+from common.errors import InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
+from common.formats import Format
+from tests.support.rendering import render
+from tests.support.settings import empty_folder  # noqa: F401 - a fixture
+from tests.support.unsigned_urls import IMGPROXY_PRESETS, ORIGIN, PRESETS, VALUES, random_url
+
+URLS = int(os.environ.get("PROTECTED_URLS", "400"))
+SIZE, SECRET = (120, 80), Crop(x=20, y=20, width=24, height=24)
+LOGO = SimpleNamespace(id=UUID(int=1), width=16, height=8)
+# Each `redact` covers SECRET in the URL without parameters.
+DEFAULTS = {
+    "area": "steps=redact:24x24%2B20%2B20:000000",
+    "area-after-resize": "w=60&flip=h&steps=redact:20x20%2B34%2B6:000000",
+    "area-after-crop": "steps=crop:100x60%2B10%2B10|rotate:180|redact:24x24%2B66%2B26:000000",
+    "faces": "face-pixel=100",
+    "faces-in-steps": "steps=redact:faces:000000",
+    "mark": "mark=logo.png",
+    "mark-far-out": "mark=logo.png&mark-x=100&mark-y=70",
+    "mark-scaled": "mark=logo.png&mark-scale=20&mark-align=top,left&mark-pad=10",
+    "mark-in-steps": f"steps=watermark:{LOGO.id}",
+    "mark-and-area": "mark=logo.png&steps=redact:24x24%2B20%2B20:pixelate",
+}
+REFUSALS = InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
+
+
+@cache
+def original(orientation, *, other_secret=False, inverted=False):
+    """Returns a PNG with a border to trim. Both secrets have the same mean in each block that pixelation leaves."""
+    picture = Image.new("L", SIZE, 0)
+    picture.paste(16, (4, 4, 116, 76))
+    for x in range(SECRET.x, SECRET.x + SECRET.width, 4):
+        picture.paste(250, (x + 2 * other_secret, SECRET.y, x + 2 * other_secret + 2, SECRET.y + SECRET.height))
+    picture = ImageOps.invert(picture) if inverted else picture
+    exif, file = Image.Exif(), io.BytesIO()
+    exif[0x0112] = orientation
+    picture.rotate({1: 0, 6: 90}[orientation], expand=True).convert("RGB").save(file, "PNG", exif=exif)
+    return file.getvalue()
+
+
+def changed(one, other, by=0):
+    """Returns a mask of the pixels that differ by more than so many levels."""
+    if one.size != other.size:
+        return Image.new("L", one.size, 255)
+    return reduce(ImageChops.lighter, ImageChops.difference(one, other).split()).point([0] * (by + 1) + [255] * (255 - by))
+
+
+class ProtectedSource:
+    def __init__(self, folder, defaults):
+        self.folder, self.defaults = folder, defaults
+        fields = {"public": True, "owner": "alice", "defaults": defaults, "unsigned": ["all"]}
+        sources = {"shop": {"origin": ORIGIN, **fields}, "cloud": {"cloudinary_url": f"cloudinary://1:{'s' * 20}@demo", **fields}}
+        self.parser = load(sources=sources, presets=PRESETS, imgproxy_presets=IMGPROXY_PRESETS).url_parser
+        for name, colour in {"clear": "#0000", "white": "#fff", "black": "#000"}.items():
+            Image.new("RGBA", (LOGO.width, LOGO.height), colour).save(folder / name, "PNG")
+
+    def escape(self, url, orientation=1):
+        """Returns how the URL escapes a protection, or None. Raises one of REFUSALS."""
+        request = self.parser.parse(*url.partition("?")[::2])
+        header = Original(Format.PNG, SIZE, orientation=orientation if request.options.as_stored else 1)
+        steps = request.processing(header, (LOGO,) * len(request.mark_paths))
+        # A lossy format would spread a difference to the pixels around it.
+        text = replace(steps, format=Format.PNG, quality=None, max_bytes=None).canonical
+
+        def result(logo="clear", **how):
+            _, content = render(self.folder, original(orientation, **how), text, marks=[self.folder / logo] * len(steps.marks))
+            return Image.open(io.BytesIO(content)).convert("RGBA")
+
+        plain = result()
+        if ("redact" in self.defaults or "face" in self.defaults) and changed(plain, result(other_secret=True)).getbbox():
+            return f"{url} shows the hidden part: {text}"
+        # A result that shows nothing of the picture needs no watermark.
+        if "mark" in self.defaults and changed(plain, inverted := result(inverted=True), by=64).getbbox():
+            picture = changed(plain, inverted, by=16)
+            marked = (ImageChops.darker(picture, changed(plain, result(logo), by=8)) for logo in ("white", "black"))
+            if not any(each.getbbox() for each in marked):
+                return f"{url} has no watermark on the picture: {text}"
+        return None
+
+
+@pytest.fixture(autouse=True)
+def face_detector(monkeypatch):
+    """Finds SECRET, but only in the whole upright picture: a real detector may miss a face that is cut, turned or small."""
+    monkeypatch.setattr("worker.imaging.steps.redaction.heads_in", lambda image: [SECRET] * (image.size == SIZE))
+
+
+@pytest.mark.parametrize("dialect", VALUES)
+@pytest.mark.parametrize("protection", DEFAULTS)
+def test_random_urls_keep_the_protections(tmp_path, protection, dialect):
+    source, rng = ProtectedSource(tmp_path, DEFAULTS[protection]), random.Random(f"{protection} {dialect}")
+    wanted, outcomes = math.ceil(URLS / len(DEFAULTS) / len(VALUES)), {}
+    for _ in range(wanted * 10):
+        url = random_url(rng, dialect)
+        try:
+            outcomes[url] = outcomes.get(url) or source.escape(url, rng.choice((1, 6)))
+        except REFUSALS:
+            continue
+        if len(outcomes) == wanted:
+            break
+
+    escapes = sorted(filter(None, outcomes.values()), key=len)
+    assert not escapes, "\n".join([f"{len(escapes)} URLs escape {source.defaults}", *escapes[:5]])
+    assert len(outcomes) == wanted, "Nearly all URLs were refused."
+
+
+@pytest.mark.parametrize(
+    ("protection", "url"),
+    [
+        ("area", "/s/shop/a.png?steps="),
+        ("area", f"/imgproxy/unsafe/plain/{ORIGIN}a.png"),
+        ("area", f"/thumbor/unsafe/{ORIGIN}a.png"),
+        ("mark-far-out", "/s/shop/a.png?w=100"),
+        ("mark", "/s/shop/a.png?rect=0,40,120,5"),
+        ("mark", "/s/shop/a.png?preset=padded&rect=0,0,150,150"),
+        ("mark", "/s/shop/a.png?preset=padded&fit=crop&crop=focalpoint&fp-z=1.2&w=100&h=80"),
+    ],
+)
+def test_usual_urls_get_a_protected_picture(tmp_path, protection, url):
+    assert ProtectedSource(tmp_path, DEFAULTS[protection]).escape(url) is None
