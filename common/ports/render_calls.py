@@ -10,6 +10,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Protocol, overload
 
+from common.domain.editions import LATEST_EDITION
 from common.domain.image import RawObject
 from common.domain.job import Account
 from common.domain.leeway import Leeway
@@ -20,6 +21,15 @@ from common.ports.renderer import Measured
 MEASURE_SECONDS = 3.0
 # Each call may have its original and its result in memory.
 MAX_CALLS_PER_PROCESS = 8
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StandIn:
+    """The `large_key` and `leeway` for a worker that lacks this edition (see common/domain/editions.py)."""
+
+    edition: int
+    large_key: str
+    leeway: Leeway
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,6 +48,7 @@ class RenderRequest:
     is_quick: bool = False
     cpu_seconds: float | None = None
     leeway: Leeway = Leeway.NONE
+    stand_in: StandIn | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,13 +56,14 @@ class RenderedPicture:
     """`content` has at most SMALL_BYTES (see common/domain/variant.py). It is None if the picture is stored under `large_key`.
 
     `seconds`: how long it kept a render process busy. `fetch_seconds`: how long its original took to come from the store,
-    if it did. Only the worker knows that."""
+    if it did. Only the worker knows that. `edition`: the latest one that the worker has."""
 
     rendered: Rendered
     made_at: datetime
     content: bytes | None
     seconds: float = 0
     fetch_seconds: float | None = None
+    edition: int = LATEST_EDITION
 
 
 class CallPace:

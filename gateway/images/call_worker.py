@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 from uuid import UUID
 
+from common.domain.editions import STAND_IN_PREFIX, stand_in_leeway
 from common.domain.image import Upload
 from common.domain.job import VALIDATION, Account
 from common.domain.leeway import Leeway
@@ -17,7 +18,7 @@ from common.domain.variant import VariantId
 from common.errors import FileLost, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.ports.render_calls import MeasureReply, MeasureRequest, RenderReply, RenderRequest
+from common.ports.render_calls import MeasureReply, MeasureRequest, RenderedPicture, RenderReply, RenderRequest, StandIn
 from common.ports.renderer import FACE_MODELS
 from common.ports.work_limits import WorkLimits
 from common.usecases.fetch_file import mark_is_gone
@@ -33,7 +34,7 @@ class WorkerCall:
     """Who pays for a call, and what it may take. It takes the gateway's slots of `sender`, and the workers charge `account`.
 
     `wait_seconds` includes the wait for a slot. Without it, only the port's own timeout applies.
-    `is_quick`, `cpu_seconds`, `leeway`: as for `Renderer.render`."""
+    `is_quick`, `cpu_seconds`, `leeway`: as for `Renderer.render`. A worker that lacks the `edition` renders a stand-in."""
 
     sender: str
     account: Account
@@ -41,6 +42,7 @@ class WorkerCall:
     is_quick: bool = False
     cpu_seconds: float | None = None
     leeway: Leeway = Leeway.NONE
+    edition: int = 0
 
 
 class Render(NamedTuple):
@@ -89,6 +91,7 @@ async def render_on_worker(
     async with _in_slot(limits, call), located as original:
 
         async def render(made: Processing) -> Render:
+            stand_in = _stand_in(call, image, key_prefix + made.canonical)
             request = RenderRequest(
                 account=call.account,
                 original=original,
@@ -98,8 +101,11 @@ async def render_on_worker(
                 is_quick=call.is_quick,
                 cpu_seconds=call.cpu_seconds,
                 leeway=call.leeway,
+                stand_in=stand_in,
             )
-            return Render(await ports.renders.call(request), made, request.large_key, unpinned)
+            reply = await ports.renders.call(request)
+            used = stand_in if stand_in and isinstance(reply, RenderedPicture) and reply.edition < call.edition else request
+            return Render(reply, made, used.large_key, unpinned)
 
         try:
             return await render(steps)
@@ -125,6 +131,13 @@ async def measure_on_worker(
     located = located_original(ports, pdf) if isinstance(pdf, Upload) else nullcontext(pdf)
     async with _in_slot(limits, call), located as original:
         return await ports.renders.call(MeasureRequest(account=call.account, original=original, page=page))
+
+
+def _stand_in(call: WorkerCall, image: Upload, name: str) -> StandIn | None:
+    if not call.edition:
+        return None
+    key = VariantId.of(image.id, STAND_IN_PREFIX + name).key
+    return StandIn(edition=call.edition, large_key=key, leeway=stand_in_leeway(image, call.leeway))
 
 
 @asynccontextmanager

@@ -12,6 +12,7 @@ from uuid import UUID
 
 from common.domain.cloudinary import is_free
 from common.domain.cost import FETCHED_BYTES_PER_SECOND, render_seconds
+from common.domain.editions import STAND_IN_PREFIX, edition_of
 from common.domain.image import Upload
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing
@@ -53,7 +54,7 @@ class VariantRequest:
 
     `is_first`: the image was added while this request ran, so the store has no variant of it. `content`: its file, if at hand.
     `for_placeholder`: the variant keeps its placeholder. It has a name of its own, so no URL shows its picture.
-    `leeway` is part of the name too, so a plain name always means exactly its processing."""
+    `leeway` and `edition` are part of the name too, so a plain name always means exactly its processing."""
 
     upload: Upload = field(compare=False)
     steps: Processing = field(compare=False)
@@ -63,14 +64,18 @@ class VariantRequest:
     for_placeholder: bool = False
     leeway: Leeway = Leeway.NONE
     content: bytes | None = field(default=None, compare=False)
+    is_stand_in: bool = False
+    edition: int = field(init=False)
     id: VariantId = field(init=False)
 
     def __post_init__(self) -> None:
+        object.__setattr__(self, "edition", edition_of(self.upload, self.leeway))
         object.__setattr__(self, "id", VariantId.of(self.upload.id, self.key_prefix + self.steps.canonical))
 
     @property
     def key_prefix(self) -> str:
-        return "placeholder of " if self.for_placeholder else f"leeway {self.leeway.value} for " if self.leeway else ""
+        kind = "placeholder of " if self.for_placeholder else f"leeway {self.leeway.value} for " if self.leeway else ""
+        return f"{STAND_IN_PREFIX if self.is_stand_in else ''}edition {self.edition} of {kind}" if self.edition else kind
 
 
 class VariantFailed(Exception):
@@ -170,7 +175,7 @@ class Variants:
         if variant:
             self.storage.count_variant(visitor.source, request.id, variant, is_new=False)
         # Earlier releases drew an SVG wrongly, and left metadata in its cleaned file.
-        elif request.upload.content_type != Format.SVG and not request.leeway:
+        elif request.upload.content_type != Format.SVG and not request.key_prefix:
             async with self._limits.reads.slot(visitor.account):
                 rendition = await ports.renditions.rendition(request.upload.id, request.steps.canonical)
             if rendition:
@@ -183,7 +188,8 @@ class Variants:
 
     async def _render(self, request: VariantRequest) -> tuple[Variant, float]:
         """Returns the variant, and the seconds of its render."""
-        if variant := self._memory.get(request.id):  # another render has ended since the read
+        stand_in = replace(request, is_stand_in=True)
+        if variant := self._memory.get(request.id) or self._memory.get(stand_in.id):  # another render has just ended
             return variant, 0
         if failure := self._facts.failure_of(request.upload, request):
             raise VariantFailed(failure)
@@ -195,12 +201,13 @@ class Variants:
             raise VariantFailed(reply)
         SOURCE_HANDOVERS.labels("taken" if reply.content else "missed").inc()
         SOURCE_RENDER_SECONDS.labels(request.visitor.source.name).inc(reply.seconds)
+        served = stand_in if reply.edition < request.edition else request
         # A large picture has to pass through the store. It gets the key of what it shows, so it is never found as `fill:face`.
-        made = request if steps == request.steps else replace(request, steps=steps)
+        made = served if steps == request.steps else replace(served, steps=steps)
         variant = replace(Variant.of(key, reply.rendered, reply.made_at, reply.content), is_provisional=made is not request)
         if request.for_placeholder and reply.rendered.color and reply.rendered.thumbhash:
             variant = replace(variant, placeholder=(reply.rendered.color, reply.rendered.thumbhash))
-        self._memory.put(request.id, variant)
+        self._memory.put(served.id, variant)
         self.storage.lend_placeholder(request.upload, made.steps, reply.rendered)
         if variant.body is None or (len(self._storing) < MAX_UNSTORED and not variant.is_provisional):
             task = asyncio.create_task(self._store(made, variant))
@@ -224,7 +231,9 @@ class Variants:
         made = await render_on_worker(
             ports,
             self._limits,
-            WorkerCall(visitor.account, account, is_quick=True, cpu_seconds=cpu_seconds, leeway=request.leeway),
+            WorkerCall(
+                visitor.account, account, is_quick=True, cpu_seconds=cpu_seconds, leeway=request.leeway, edition=request.edition
+            ),
             upload,
             steps,
             self._policy,

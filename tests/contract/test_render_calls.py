@@ -23,6 +23,7 @@ from common.adapters.render_calls.gateway_side import RemoteRenderCalls
 from common.adapters.render_calls.queue import FILE_BUDGET_BYTES, MAX_FILE_BYTES
 from common.adapters.sql.database import Database
 from common.adapters.sql.render_queue import SqlCallQueue
+from common.domain.editions import LATEST_EDITION
 from common.domain.image import RawObject
 from common.domain.job import Account
 from common.domain.leeway import Leeway
@@ -30,7 +31,7 @@ from common.domain.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.variant import TRAILER_BYTES, Variant
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
-from common.ports.render_calls import MeasureRequest, RenderedPicture, RenderRequest
+from common.ports.render_calls import MeasureRequest, RenderedPicture, RenderRequest, StandIn
 from tests.support.brokers import running_valkey
 from tests.support.databases import execute
 from tests.support.polling import eventually
@@ -406,3 +407,13 @@ async def test_a_worker_deletes_expired_rows(stack):
     with pytest.raises(Unavailable):
         await queue.collect(call_id)
     await database.close()
+
+
+@between_processes
+async def test_only_a_worker_that_lacks_the_edition_renders_the_stand_in(stack):
+    worker = stack.start_worker()
+    for edition in (LATEST_EDITION, LATEST_EDITION + 1):
+        stand_in = StandIn(edition=edition, large_key="large/other", leeway=Leeway.NONE)
+        reply = await stack.gateway.call(replace(request_for("a"), leeway=Leeway.ORIGINAL, stand_in=stand_in))
+        assert reply.edition == LATEST_EDITION
+    assert [(each.large_key, each.leeway) for each in worker.seen] == [("large/a", Leeway.ORIGINAL), ("large/other", Leeway.NONE)]

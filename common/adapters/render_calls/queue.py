@@ -63,6 +63,15 @@ class CallQueue(Protocol):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ForEdition:
+    """Replaces a RenderMessage's `large_key` and `leeway` in a worker that has this edition. Releases up to 1.9 ignore it."""
+
+    edition: int
+    large_key: str
+    leeway: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RenderMessage:
     """A RenderRequest as a message. If `original` isn't set, the original's bytes follow the JSON.
 
@@ -76,6 +85,7 @@ class RenderMessage:
     is_quick: bool
     cpu_seconds: float | None
     leeway: int = Leeway.NONE.value
+    for_edition: ForEdition | None = None
     request_id: str | None
     traceparent: str | None
 
@@ -100,6 +110,7 @@ class PictureMessage:
 
     rendered: Rendered
     made_at: datetime
+    edition: int = 0
     seconds: float = 0
 
 

@@ -21,6 +21,7 @@ from common.adapters.render_calls.queue import (
     decode,
     encode,
 )
+from common.domain.editions import LATEST_EDITION
 from common.domain.leeway import Leeway
 from common.domain.variant import Variant
 from common.errors import Unavailable
@@ -117,7 +118,9 @@ async def _render_and_reply(queue: CallQueue, blobs: BlobStore, handle: RenderHa
             if not isinstance(result, RenderedPicture):
                 reply = result
             else:
-                reply = PictureMessage(rendered=result.rendered, made_at=result.made_at, seconds=result.seconds)
+                reply = PictureMessage(
+                    rendered=result.rendered, made_at=result.made_at, edition=LATEST_EDITION, seconds=result.seconds
+                )
                 if (content := result.content) and isinstance(request, RenderRequest):
                     if queue.carries_files and len(content) <= MAX_FILE_BYTES and await _has_replied(queue, taken, reply, content):
                         return
@@ -131,15 +134,16 @@ async def _render_and_reply(queue: CallQueue, blobs: BlobStore, handle: RenderHa
 def _request_in(message: RenderMessage | MeasureMessage, file: bytes) -> AnyRequest:
     if isinstance(message, MeasureMessage):
         return MeasureRequest(account=message.account, original=message.original or file, page=message.page)
+    own = message.for_edition if message.for_edition and message.for_edition.edition <= LATEST_EDITION else message
     return RenderRequest(
         account=message.account,
         original=message.original or file,
         processing=message.processing,
-        large_key=message.large_key,
+        large_key=own.large_key,
         marks=message.marks,
         is_quick=message.is_quick,
         cpu_seconds=message.cpu_seconds,
-        leeway=Leeway(message.leeway),
+        leeway=Leeway(own.leeway),
     )
 
 

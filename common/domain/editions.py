@@ -1,0 +1,45 @@
+"""Lists the kinds of variant that earlier releases rendered wrongly. They get new names, so that they are made again.
+
+Each row begins an *edition*, whose number is part of the names of the variants that it concerns. All other variants are of
+edition 0, and keep their names. During an upgrade, a worker that lacks a variant's edition renders a stand-in under another name.
+"""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from common.domain.image import Upload
+from common.domain.leeway import Leeway
+from common.formats import Format
+
+
+class Edition(NamedTuple):
+    """Concerns the variants of these `originals`. With `leeway`, it concerns only those that have it, and stand-ins lack it."""
+
+    originals: Callable[[Upload], bool]
+    leeway: Leeway = Leeway.NONE
+
+
+def _has_partial_jpeg_blocks(upload: Upload) -> bool:
+    return upload.content_type == Format.JPEG and bool(upload.width % 16 or upload.height % 16)
+
+
+# Add a row with the next number, together with the worker's correction. Never change a released row.
+EDITIONS = {
+    1: Edition(_has_partial_jpeg_blocks, Leeway.ORIGINAL),  # reused with pixels beyond the edge
+}
+LATEST_EDITION = max(EDITIONS)
+# A large stand-in has to pass through the store. With this in its name, no request finds it there.
+STAND_IN_PREFIX = "stand-in for "
+
+
+def edition_of(upload: Upload, leeway: Leeway) -> int:
+    """Returns the latest edition that concerns a variant."""
+    return max((number for number, each in EDITIONS.items() if each.leeway in leeway and each.originals(upload)), default=0)
+
+
+def stand_in_leeway(upload: Upload, leeway: Leeway) -> Leeway:
+    """Returns the part of a leeway that workers of every edition use correctly."""
+    for each in EDITIONS.values():
+        if each.originals(upload):
+            leeway &= ~each.leeway
+    return leeway
