@@ -36,6 +36,7 @@ export function recipesFor(image, offer, marks) {
     ["Social card", aroundFocus(`resize:1200x630:fill|overlay:000000cc:down:0.4:1|text:${words}:size=6p:weight=bold|format:jpeg|quality:80`, image.focus)],
     ["Product on white", "trim|resize:900x900|pad:1000x1000|background:ffffff|format:jpeg|quality:80"],
     ["Screenshot", "resize:1600:down|quality:lossless|format:webp"],
+    ["Hide faces", "redact:faces|resize:1200:down|format:webp|quality:80"],
     ["Watermark", `resize:1200:down|${markStep(marks)}|quality:80`],
     ...presets,
   ]

@@ -10,6 +10,7 @@ import { blobAddress, button, find, icon, make, say, sayError } from "./dom.js"
 import { stopDrawing } from "./playground-area.js"
 import { showControls } from "./playground-controls.js"
 import { BY_PATH, WAYS, explained, isByPath, needsLink, signatureNote, wayOf, waysOf, written } from "./playground-copy.js"
+import { areaWarnings, keepHidden } from "./playground-hiding.js"
 import { suggestName, watchKeeping } from "./playground-keep.js"
 import { howToGetMark, markStep, recipesFor } from "./playground-recipes.js"
 import { labelOf, nameOf, stepsOf } from "./playground-steps.js"
@@ -95,7 +96,7 @@ async function prepare(steps) {
   }
   const all = recipesFor(image, offer, marks)
   dialog.classList.toggle("presets-only", offer.presets_only)
-  recipes.replaceChildren(...all.map(([label, each]) => button(label, () => use(each), { title: each })))
+  recipes.replaceChildren(...all.map(([label, each]) => button(label, () => use(offer.presets_only ? each : keepHidden(each, cards.dataset.steps ?? "")), { title: each })))
   const options = offer.steps.map((step) => make("option", { value: step.name, title: step.description }, labelOf(step.name)))
   adding.replaceChildren(make("option", { value: "" }, "Choose a step …"), ...options)
   if (offer.presets_only && !all.length) return fail(new Error("This service makes only presets, and has none. Ask its operator for one."))
@@ -178,6 +179,9 @@ async function previewed(typed, signal) {
     throw Object.assign(new Error(howToGetMark(image)), { status: 422 })
   }
   const preview = await rendered(processing, signal)
+  const warnings = await areaWarnings(image, processing, signal)
+  signal.throwIfAborted()
+  remarks.append(...warnings.map(paragraph))
   if (needsSignature && !preview.needsSignature) remarks.append(make("p", {}, ...signatureNote(typed)))
   return preview
 }
@@ -224,7 +228,7 @@ function clear() {
   picture.removeAttribute("src")
   figure.dataset.state = "waiting"
   for (const each of [facts, problem, cards, remarks, advice, kept]) each.replaceChildren()
-  snippet.value = ""
+  snippet.value = cards.dataset.steps = ""
 }
 
 async function showSnippet() {

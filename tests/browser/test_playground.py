@@ -356,6 +356,25 @@ def test_hide_has_fields_and_warns_about_missed_faces(page, stack):
     expect(hide.get_by_text("Some faces are missed")).to_be_visible()
 
 
+def test_recipes_keep_what_is_hidden_and_an_area_outside_gets_a_warning(page, stack):
+    panel = playground(page, stack, stored(stack, "plates.jpg", "none"))
+    steps, remarks = panel.get_by_label("Steps"), page.locator("#remarks p")
+    hidden = "redact:9x9+400+0|redact:9x9+399+0|resize:100|redact:9x9+0+50|redact:9x9+0+49"
+    steps.fill(f"format:png|{hidden}|blur:2")
+
+    panel.get_by_role("button", name="Screenshot").click()
+
+    expect(steps).to_have_value(f"{hidden}|resize:1600:down|quality:lossless|format:webp")
+    expect(remarks).to_have_text([re.compile(r"\+400\+0 hides nothing.*400 × 200"), re.compile(r"\+50 hides nothing.*100 × 50")])
+    steps.fill("blur:2")
+    panel.get_by_role("button", name="Hide faces").click()
+    panel.get_by_label("Style").select_option("Pixelate")
+    panel.get_by_role("button", name="Hide faces").click()
+    expect(steps).to_have_value("redact:faces:pixelate|resize:1200:down|format:webp|quality:80")
+    expect(page.locator("#preview")).to_have_attribute("data-state", "shown")
+    expect(remarks).to_have_count(0)
+
+
 def test_a_watermarks_controls_keep_redact(page, stack):
     logo = stored(stack, "logo.png", "none", halves("red", "blue"), tag="watermark")
     panel = playground(page, stack, stored(stack, "marked.jpg", "none"))
