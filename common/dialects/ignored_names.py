@@ -6,7 +6,7 @@ from collections.abc import Collection
 from common.dialects import UrlOptions
 from common.dialects.cloudinary.parameters import IGNORED as CLOUDINARY_NAMES
 from common.dialects.imgix.names import OPT_IN
-from common.dialects.imgix.slips import MISTAKEN_FITS, SLIP_REASONS
+from common.dialects.imgix.slips import FACE_SLIPS, MISTAKEN_FITS, SLIP_REASONS
 from common.dialects.imgproxy import option_names
 
 _IMGIX = (
@@ -24,7 +24,7 @@ _IMGPROXY = (
 )
 _THUMBOR = "background_color convolution equalize format noise red_eye rgb round_corner"
 _CLOUDINARY = "a_ignore b_auto b_blurred b_gen_fill dpr_auto g_custom w_auto"
-_NAMES = frozenset({*OPT_IN, *option_names.OPT_IN, *f"{_IMGIX} {_IMGPROXY} {_THUMBOR} {_CLOUDINARY}".split()})
+_NAMES = frozenset({*OPT_IN, *FACE_SLIPS, *option_names.OPT_IN, *f"{_IMGIX} {_IMGPROXY} {_THUMBOR} {_CLOUDINARY}".split()})
 # The dialects' notes are phrases for `check-urls`, such as `fit=clamp` or `a_ignore, unless …`.
 _NAME_IN_NOTE = re.compile(r"(?:an unknown value of )?([\w-]*)")
 

@@ -1,6 +1,7 @@
 """Finds the usual slips in a query: parameters that do nothing at imgix either, although their writer expects an effect."""
 
 from collections.abc import Mapping
+from itertools import product
 
 from common.dialects.imgix.steps import CUTS, PADS, Layout
 
@@ -10,8 +11,16 @@ _MEANT = {
     "crop": "gravity position", "rot": "rotate", "flip=h": "mirror flop", "bg": "background", "pad": "padding",
     "corner-radius": "radius", "txt": "text", "mark": "watermark", "sharp": "sharpen", "px": "pixelate",
     "bri": "brightness", "con": "contrast", "sat": "saturation", "sat=-100": "grayscale greyscale",
+    "steps=redact:WxH+X+Y": "blur-area blur-areas blur_areas blur-region blur_region",
 }  # fmt: skip
-_MISTAKEN_NAMES = {name: meant for meant, names in _MEANT.items() for name in names.split()}
+# Guesses at how to hide faces, such as `blur-faces`, `face_blur` and `hidefaces`.
+FACE_SLIPS = dict.fromkeys(("redact", "anonymize", "anonymise", "censor"), "face-blur") | {
+    name: "face-pixel" if verb.startswith("pixel") else "face-blur"
+    for verb, noun, joint in product(("blur", "hide", "redact", "pixel", "pixelate"), ("face", "faces"), ("-", "_", ""))
+    for name in (verb + joint + noun, noun + joint + verb)
+    if name not in ("face-blur", "face-pixel", "face-pixelate")
+}
+_MISTAKEN_NAMES = {name: meant for meant, names in _MEANT.items() for name in names.split()} | FACE_SLIPS
 # The words of CSS and of other services for `fit`.
 MISTAKEN_FITS = {"cover": "crop", "contain": "clip", "inside": "clip", "scale-down": "max", "pad": "fill", "stretch": "scale"}
 # For each name that `find_slips` may return.

@@ -84,6 +84,8 @@ async def test_a_response_names_ignored_parameters_from_a_fixed_list():
             f"{CAT}?w=32&ar=1:1&crop=top&fp-x=0.2": "ar, crop, fp-x",
             f"{CAT}?w=32&ar=1:1&fit=crop&crop=focalpoint&fp-x=0.2&auto=format,compress": None,
             f"{CAT}?w=32&ixlib=js&utm_source=mail&video-hello=1&sepia=0&rotate=0&format=": None,
+            f"{CAT}?blur-faces=1&pixelate_faces=9&redact=faces&hide-faces=0": "blur-faces, pixelate_faces, redact",
+            f"/thumbor/unsafe/filters:blur_faces()/{ORIGIN}cat.jpg": "blur_faces",
             f"{CAT}?palette=json&colors=3": "colors, palette",
             signed(f"{CAT}?palette=css&rasterize-bypass=1&video-thumbnail=auto"): "palette, rasterize-bypass, video-thumbnail",
             signed(f"{CAT}?w=32&sepia=80"): None,
