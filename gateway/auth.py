@@ -15,7 +15,7 @@ from common.errors import Forbidden, Unauthorized
 from gateway.rate_limit import check_rate
 from gateway.requests.parameters import only_known_parameters
 from gateway.state import gateway_of
-from gateway.watch_erasures import check_may_write
+from gateway.watch_erasures import admit_writer
 
 
 def bearer_of(request: Request) -> str:
@@ -57,7 +57,7 @@ class _Admission(SecurityBase):
             raise Forbidden("This API key has the role reader. Use a key with the role user.")
         if not self._admits_readers and request.method not in ("GET", "HEAD"):
             gateway = await gateway_of(request)
-            await check_may_write(gateway.ports, gateway.limits, caller.subject)
+            await admit_writer(gateway.ports, gateway.limits, caller.subject)
         only_known_parameters(request)
         return caller
 

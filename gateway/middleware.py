@@ -26,6 +26,7 @@ from common.config.settings import Settings
 from common.dialects.imgproxy.info import INFO
 from common.dialects.url_parser import IMGPROXY, THUMBOR
 from common.domain.cloudinary import API_PREFIX
+from common.domain.erasure import WRITER, Writer
 from common.domain.ids import uuid7
 from common.domain.ticket import TICKET_PREFIX
 from common.errors import HeadersTooLarge, ImageNotFound, ImageProcessorError, OriginFailed, Unavailable
@@ -101,7 +102,7 @@ class Cors(CORSMiddleware):
 
 
 class RequestRecord:
-    """Gives each request an id, a log line and metrics. `imgproxy_prefix` isn't logged, so that a signature is found."""
+    """Gives each request an id, a log line, metrics and a Writer. `imgproxy_prefix` isn't logged, so that a signature is found."""
 
     def __init__(self, app: ASGIApp, imgproxy_prefix: str = "") -> None:
         self._app = app
@@ -131,9 +132,11 @@ class RequestRecord:
         started = time.perf_counter()
         with _span(scope, request_id) as traced:
             bound = structlog.contextvars.bind_contextvars(request_id=request_id)
+            writer = WRITER.set(None if scope["method"] in ("GET", "HEAD") else Writer())
             try:
                 await self._app(scope, receive, send_with_id)
             finally:
+                WRITER.reset(writer)
                 path = scope["path"][:2000].replace(self._before_signature, IMGPROXY, 1)
                 _record(scope, _logged_path(path), traced, status, time.perf_counter() - started)
                 structlog.contextvars.reset_contextvars(**bound)

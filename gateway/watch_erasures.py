@@ -5,8 +5,8 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from common.domain.erasure import POLL_SECONDS
-from common.errors import NotMigrated, Unavailable, WrongConfiguration
+from common.domain.erasure import POLL_SECONDS, WRITER
+from common.errors import AccountErasing, NotMigrated, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
@@ -44,9 +44,14 @@ async def read_erasures(ports: Ports) -> None:
     ports.erasing.update(await ports.accounts.erasures(), read_at)
 
 
-async def check_may_write(ports: Ports, limits: WorkLimits, account: str) -> None:
-    """Raises AccountErasing. Only such an account costs a query, so that it can write as soon as its erasure is done."""
+async def admit_writer(ports: Ports, limits: WorkLimits, account: str) -> None:
+    """Names the account for which the request writes, so that the database checks each write.
+
+    Raises AccountErasing. Only such an account costs a query, so that it can write as soon as its erasure is done."""
     if account in ports.erasing:
         async with limits.reads.slot(account):
             await read_erasures(ports)
-        ports.erasing.check(account)
+        if account in ports.erasing:
+            raise AccountErasing("This account is being erased, so it takes no changes. Try again when that is done.")
+    if writer := WRITER.get():
+        writer.account, writer.unchecked_until = account, ports.erasing.unchecked_until(writer.began_at)

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0035, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0036, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -258,6 +258,12 @@ CREATE TABLE purges (
 
 CREATE INDEX purges_age ON purges USING btree (purged_at);
 
+CREATE TABLE recent_erasures (
+    name_digest text NOT NULL,
+    erased_at timestamp with time zone NOT NULL,
+    CONSTRAINT recent_erasures_pkey PRIMARY KEY (name_digest)
+);
+
 CREATE TABLE render_calls (
     id uuid NOT NULL,
     account text NOT NULL,
@@ -311,6 +317,7 @@ CREATE TABLE webhooks (
     enabled boolean NOT NULL,
     disabled_reason text,
     failing_since timestamp with time zone,
+    created_by text,
     CONSTRAINT webhooks_pkey PRIMARY KEY (id)
 );
 

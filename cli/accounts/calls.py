@@ -12,6 +12,7 @@ from cli.messages import RequestFailed, counted, printable
 from cli.running import finishes, run
 from cli.session import EXIT_STOPPED, logged_in
 from common.config.settings import load
+from common.domain.webhook import EVERYBODY
 from common.errors import readable_size
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
@@ -52,6 +53,7 @@ async def erase_and_wait(client: AsyncClient, name: str, *, asks: bool) -> None:
     account = await client.get_account(name)
     images = f"{counted(account['images'], 'image')} ({readable_size(account['stored_bytes'])})"
     typer.echo(f"This deletes all of {printable(name)} for good: {images}, and its tickets, webhooks, API keys and events.")
+    await _print_unattributed_webhooks(client)
     if asks and not await _confirm():
         raise RequestFailed("Nothing was deleted.")
     left = await client.erase_account(name)
@@ -65,6 +67,14 @@ async def erase_and_wait(client: AsyncClient, name: str, *, asks: bool) -> None:
         if error.slug != "not-found":
             raise
     typer.echo(f"{printable(name)} is erased.")
+
+
+async def _print_unattributed_webhooks(client: AsyncClient) -> None:
+    if found := [each async for each in client.webhooks() if each["owner"] == EVERYBODY and not each.get("created_by")]:
+        typer.echo("These webhooks get everybody's events, and stay because their creator is unknown:")
+        for each in found:
+            typer.echo(f"  {each['id']}  {printable(each['url'])}")
+        typer.echo("If one belongs to this account, remove it with DELETE /api/v1/webhooks/ID.")
 
 
 async def _confirm() -> bool:

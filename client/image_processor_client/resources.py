@@ -191,6 +191,7 @@ class Webhook(TypedDict):
     enabled: bool
     disabled_reason: str | None
     created_at: str
+    created_by: str | None
 
 
 class NewWebhook(Webhook):

@@ -19,7 +19,9 @@ class AccountStore(Protocol):
         """Whether the account has an image, ticket, webhook, API key, or an event other than `image.deleted`."""
 
     async def begin_erasure(self, account: str) -> None:
-        """Records the erasure unless it is under way, and removes the account's API keys, in one transaction."""
+        """Records the erasure unless it is under way, and removes the account's API keys, in one transaction.
+
+        The webhooks for everybody that it has created become its own, so they get no more events of others."""
 
     async def erasures(self) -> dict[str, datetime]:
         """Returns the accounts that are being erased, and since when by the store's clock."""
@@ -47,4 +49,12 @@ class AccountStore(Protocol):
         """Makes removed rows unreadable in the files of a database that this program keeps itself. Writers wait meanwhile."""
 
     async def end_erasure(self, account: str, began_at: datetime) -> None:
-        """Forgets the erasure that began at that time."""
+        """Ends the erasure that began at that time. A digest of the name and the time stay, for `check_writer`."""
+
+    async def check_writer(self) -> None:
+        """Raises AccountErasing if the running request has overlapped its account's erasure (see `writer_to_check`).
+
+        Every write to the database does this by itself. Call it for a write to another service."""
+
+    async def forget_erasures(self, keep_for: timedelta) -> None:
+        """Removes the digests of the erasures that ended longer ago."""

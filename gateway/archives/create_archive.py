@@ -51,6 +51,7 @@ class Selections:
 
     async def issue(self, selection: ArchiveSelection) -> tuple[str, datetime]:
         """Returns the secret, and when it expires. Raises RateLimited if the account has used its share, and Unavailable."""
+        await self._ports.accounts.check_writer()
         # These are 43 characters, and the log leaves out a path's segment of that length.
         secret, content = secrets.token_urlsafe(32), _encoded(selection)
         expires_at = datetime.now(UTC) + timedelta(seconds=ARCHIVE_SECONDS)

@@ -29,6 +29,7 @@ from gateway.problems import DOCUMENTED
 from gateway.requests.parameters import PRINTABLE
 from gateway.responses.reading import add_read, json_response
 from gateway.state import Gateway, InGateway
+from gateway.watch_erasures import admit_writer
 
 ARCHIVES = "/api/v1/archives"
 ZIP = "application/zip"
@@ -80,6 +81,7 @@ def archives_router() -> APIRouter:
 
 async def issue_archive(caller: CallerOrReader, gateway: InGateway, request: Request) -> Response:
     """Get an address at which the originals of these images download as one ZIP, for five minutes."""
+    await admit_writer(gateway.ports, gateway.limits, caller.subject)
     async with gateway.limits.new_archives.slot(caller.subject):
         selection = await _selection(gateway, caller, await json_body(request, ArchiveRequest, MAX_BODY_BYTES))
         archive, _, size_bytes = await _planned(gateway, selection)

@@ -4,7 +4,6 @@ The client can write only to the upload's incoming key, and the image gets a cop
 image, or bring a deleted one back.
 """
 
-import time
 from collections.abc import AsyncIterable, AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from datetime import UTC, datetime
@@ -16,6 +15,7 @@ from common.domain.principal import Principal
 from common.domain.ticket import Ticket
 from common.domain.upload_options import stored_options
 from common.errors import (
+    AccountErasing,
     BadRequest,
     BlobNotFound,
     ImageNotFound,
@@ -35,6 +35,7 @@ from gateway.images.get_image import get_image
 from gateway.rate_limit import check_rate
 from gateway.tickets.check_ticket import holders_of, own_account, upload_slot, valid_ticket
 from gateway.uploads.accept_upload import StoredFile, UploadPolicy, accept_upload, receive_file
+from gateway.watch_erasures import admit_writer
 
 # The checks of a JPEG end where its pixels begin. That is within the first of these, unless it has much metadata.
 HEAD_BYTES, LONG_HEAD_BYTES = 96 * 1024, 1024 * 1024
@@ -144,8 +145,8 @@ async def store_announced_file(
     """Stores the file under the ticket's incoming key. `declared_length`: its size as the client has written it, if at all.
 
     Raises InvalidTicket, TicketExpired, RateLimited, and BadRequest if it isn't the announced file."""
-    began_at = time.monotonic()
     ticket = await valid_ticket(ports, limits, secret, is_direct=True)
+    await admit_writer(ports, limits, ticket.owner)
     sender, size_bytes = holders_of(ticket.owner), ticket.max_bytes
     await check_rate(ports, limits, own_account(ticket))
     wrong = BadRequest(f"This isn't the announced file. Send its {size_bytes} bytes as the body, without a form around them.")
@@ -160,8 +161,12 @@ async def store_announced_file(
                 raise wrong from None
             if (file.size_bytes, file.sha256) != (size_bytes, ticket.sha256):
                 raise wrong
-            ports.erasing.check(ticket.owner, began_at)
             if not ticket.is_used_up:
                 async with limits.transfers.slot(sender):
                     await ports.blobs.put(Bucket.RAW, ticket.incoming_key, file.content, "application/octet-stream")
+    try:
+        await ports.accounts.check_writer()
+    except AccountErasing:
+        await _remove_incoming(ports, limits, ticket)
+        raise
     return ticket

@@ -1,6 +1,5 @@
 """Check a picture and store it. Every way in which a picture arrives ends here."""
 
-import math
 from collections.abc import AsyncIterable, Awaitable, Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -68,10 +67,9 @@ async def accept_upload(
     sender: str | None = None,
     on_new: Callable[[], Awaitable[None]] | None = None,
     measure: Measure | None = None,
-    began_at: float = math.inf,
 ) -> Image:
     """Checks the picture against the limits and the options, and stores it. `key`: the Idempotency-Key.
-    `store_upload` explains `ticket_id` and `began_at`. `sender`: whose slots the work takes, if not the owner's.
+    `store_upload` explains `ticket_id`. `sender`: whose slots the work takes, if not the owner's.
     `on_new` is called if the image is stored, and isn't an earlier one that the upload repeats.
     `measure`: for a format that is measured in the sandbox, if the owner doesn't pay for that, or it may lack its opt-in.
 
@@ -82,16 +80,7 @@ async def accept_upload(
     slot = limits.transfers.slot(sender)
     source = file.key if isinstance(file, StoredFile) else file.content
     image = await store_upload(
-        ports,
-        new,
-        source,
-        rules.stale_after,
-        key,
-        rules.max_stored_bytes,
-        slot,
-        ticket_id,
-        is_default=options.is_default,
-        began_at=began_at,
+        ports, new, source, rules.stale_after, key, rules.max_stored_bytes, slot, ticket_id, is_default=options.is_default
     )
     if on_new and image.id == new.id:
         await on_new()

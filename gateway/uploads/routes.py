@@ -1,6 +1,5 @@
 """The upload: one operation at three addresses."""
 
-import time
 from typing import Any
 
 from fastapi import APIRouter, Request, Response
@@ -41,18 +40,15 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
     gateway = await gateway_of(request)  # cheaper than the dependency
     ports, limits, policy, settings = gateway.ports, gateway.limits, gateway.uploads, gateway.settings
     owner, request_id = caller.subject, request.state.request_id
-    began_at = time.monotonic()
 
     async def accept() -> Image:
         if request.scope["route"].path == IMAGES and is_json(request):
             body = await read_json(request, ImportRequest)
             options = body.checked(caller, settings)
             async with downloaded(ports, limits, policy, owner, body.url, body.filename) as file:
-                return await accept_upload(ports, limits, policy, owner, file, options, key, request_id, began_at=began_at)
+                return await accept_upload(ports, limits, policy, owner, file, options, key, request_id)
         async with received_form(request, gateway, owner, form_fields(settings), policy.max_form_bytes) as form:
-            return await accept_upload(
-                ports, limits, policy, owner, form, options_of(form, caller, settings), key, request_id, began_at=began_at
-            )
+            return await accept_upload(ports, limits, policy, owner, form, options_of(form, caller, settings), key, request_id)
 
     return await accepted(request, gateway, caller, accept)
 

@@ -3,7 +3,6 @@
 import asyncio
 import hashlib
 import json
-import math
 from contextlib import AbstractAsyncContextManager, nullcontext
 from datetime import timedelta
 from pathlib import Path
@@ -13,7 +12,7 @@ from common.domain.image import IdempotencyKey, Image
 from common.domain.job import JobState, jobs_of
 from common.domain.processing import DEFAULT
 from common.domain.sentinels import asks_to_replace
-from common.errors import ImageProcessorError, Unavailable
+from common.errors import AccountErasing, ImageProcessorError, Unavailable
 from common.observability.telemetry import REPLAYED, log
 from common.observability.tracing import span
 from common.ports import Ports
@@ -37,14 +36,12 @@ async def store_upload(
     ticket_id: UUID | None = None,
     *,
     is_default: bool = False,
-    began_at: float = math.inf,
 ) -> Image:
     """Stores a new image with its renditions, whose file was checked, and returns it as `uploaded`. Order: object,
     rows, message. `slot` is held while the object is stored. An image without renditions is `completed`, and needs no message.
 
     `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source`: the file,
     or the key of an object to copy, which raises BlobNotFound if it is gone. `is_default`: as in UploadOptions.
-    `began_at`: the monotonic time when the request began. An erasure of the owner since then raises AccountErasing.
 
     If the owner has used the idempotency key for the same upload, this stores nothing and returns that upload's image.
     The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken. For a source's copy, and for
@@ -57,7 +54,7 @@ async def store_upload(
     key = IdempotencyKey(text=idempotency_key, fingerprint=_fingerprint(image, is_default=is_default)) if idempotency_key else None
     await store_original(ports, image, source, slot)
     with span("commit row", image_id=str(image.id)):
-        added = await _add(ports, image, key, max_stored_bytes, ticket_id, began_at)
+        added = await _add(ports, image, key, max_stored_bytes, ticket_id)
     await announce_images(ports, added.displaced)
     accepted = added.image
     if accepted.id != image.id:
@@ -104,10 +101,9 @@ def _fingerprint(image: Image, *, is_default: bool) -> str:
 
 
 async def _add(
-    ports: Ports, image: Image, key: IdempotencyKey | None, max_stored_bytes: int | None, ticket_id: UUID | None, began_at: float
+    ports: Ports, image: Image, key: IdempotencyKey | None, max_stored_bytes: int | None, ticket_id: UUID | None
 ) -> AddedImage:
     try:
-        ports.erasing.check(image.owner, began_at)
         return await ports.images.add(image, FIRST_DISPATCH, key, max_stored_bytes, ticket_id)
     except Unavailable:
         # The database may have committed the row all the same.
@@ -147,6 +143,8 @@ async def resolve_unknown(ports: Ports, image: Image) -> Image | None:
     try:
         if stored := await ports.images.resolve_add(image, LONGEST_STATEMENT):
             return stored
+    except AccountErasing:
+        pass  # the erasure removes the row, if there is one
     except Unavailable as error:
         log.warning("unknown whether the upload was stored", image_id=str(image.id), service=error.service, reason=error.reason)
         return None

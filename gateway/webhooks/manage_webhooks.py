@@ -49,6 +49,7 @@ async def create_webhook(
         types=tuple(types),
         secret=f"whsec_{base64.b64encode(secrets.token_bytes(SECRET_BYTES)).decode()}",
         created_at=datetime.now(UTC),
+        created_by=caller.subject,
     )
     async with limits.changes.slot(caller.subject):
         await ports.webhooks.add_webhook(webhook, MAX_WEBHOOKS)

@@ -55,7 +55,7 @@ class WebhookChanges(BaseModel):
 
 
 class WebhookResource(BaseModel):
-    """`disabled_reason`: why the service has disabled it; null if it has not."""
+    """`disabled_reason`: why the service has disabled it; null if it has not. `created_by`: an account; null if unknown."""
 
     id: UUID
     owner: str
@@ -64,6 +64,7 @@ class WebhookResource(BaseModel):
     enabled: bool
     disabled_reason: str | None
     created_at: datetime
+    created_by: str | None
 
     @classmethod
     def of(cls, webhook: Webhook) -> Self:

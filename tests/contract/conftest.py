@@ -38,6 +38,7 @@ TABLES = [
     "api_keys",
     "variants",
     "erasures",
+    "recent_erasures",
 ]
 
 

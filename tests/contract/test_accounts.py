@@ -1,9 +1,11 @@
 """Listing and erasing accounts, through the gateway and the worker's use case, on both databases."""
 
 import asyncio
+import json
 import re
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from uuid import UUID
 
 import pytest
 from sqlalchemy import select
@@ -16,11 +18,13 @@ from common.domain.source import Source
 from common.domain.variant import VariantId
 from common.ports.blob_store import Bucket
 from common.ports.variant_store import VariantUse
+from common.resources import WEBHOOKS
 from common.usecases.finish_deletion import finish_due_deletions
 from gateway.state import Gateway
 from gateway.uploads.store_upload import store_original
 from gateway.watch_erasures import read_erasures
 from tests.support.builders import image
+from tests.support.databases import recorded
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug, unavailable
 from tests.support.image_stores import HOUR
@@ -32,6 +36,7 @@ pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres
 
 ACCOUNTS = "/api/v1/accounts"
 OF_ALICE = f"{ACCOUNTS}/alice"
+RECEIVER = "https://localhost/events"
 # A new table with such a column needs a row in `fill`, and a place in the erasure.
 OWNER_COLUMN = re.compile(r"owner|account|subject")
 # Its `account` is a hash, and its rows expire within minutes.
@@ -51,6 +56,12 @@ async def begin(world):
     response = await world.http.delete(OF_ALICE, headers=ADMIN)
     assert response.status_code == 202, response.text
     return response.json()
+
+
+async def erase_elsewhere(world, account="alice"):
+    """Erases the account as other processes would, so that this gateway never sees it."""
+    await asyncio.create_task(world.images.begin_erasure(account))
+    await asyncio.create_task(work(world))
 
 
 async def is_erased(world):
@@ -103,6 +114,10 @@ async def test_every_table_with_an_owner_is_erased_and_others_lose_nothing(world
     assert await begin(world) == {"images": 3}
     await work(world)
 
+    await images.forget_erasures(HOUR)
+    remembered = (await all_rows(images))["recent_erasures"]
+    assert (len(remembered), "alice" in str(remembered)) == (2, False)
+    await images.forget_erasures(timedelta(0))
     after = await all_rows(images)
     left = [row for row in after["events"] if row["owner"] == "alice"]
     assert [(row["type"], row["key_digests"]) for row in left] == [("image.deleted", None)] * 3
@@ -142,9 +157,7 @@ async def test_an_upload_that_outlasts_the_erasure_leaves_nothing(world, monkeyp
 
     async def slowly(*arguments):
         await store_original(*arguments)
-        await begin(world)
-        await work(world)
-        await read_erasures(world.ports)
+        await erase_elsewhere(world)
 
     monkeypatch.setattr("gateway.uploads.store_upload.store_original", slowly)
     ways = {
@@ -156,6 +169,93 @@ async def test_an_upload_that_outlasts_the_erasure_leaves_nothing(world, monkeyp
     assert (await ways[way]()).status_code == {"form": 409, "ticket": 410, "direct": 404}[way]
     assert await is_erased(world)
     assert not world.blobs.objects
+
+
+@pytest.mark.parametrize(
+    ("path", "body"), [(WEBHOOKS, {"url": RECEIVER}), ("/api/v1/tickets", {}), (UPLOADS, announcement(PICTURE))]
+)
+async def test_a_body_that_outlasts_the_erasure_stores_nothing(world, images, path, body):
+    async def post_slowly(erased):
+        async def chunks():
+            await erase_elsewhere(world, erased)
+            yield json.dumps(body).encode()
+
+        return await world.http.post(path, headers=ALICE | {"Content-Type": "application/json"}, content=chunks())
+
+    assert slug(await post_slowly("alice")) == (409, "account-erasing")
+    assert not tables_of("alice", await all_rows(images))
+    assert (await post_slowly("bob")).status_code == 201
+
+
+async def test_an_admin_who_is_erased_meanwhile_gets_no_archive(world):
+    image_id = await upload(world, BOB, "stays")
+
+    async def chunks():
+        await erase_elsewhere(world, "root")
+        yield json.dumps({"ids": [image_id]}).encode()
+
+    response = await world.http.post("/api/v1/archives", headers=ADMIN | {"Content-Type": "application/json"}, content=chunks())
+
+    assert slug(response) == (409, "account-erasing")
+
+
+async def test_only_a_slow_request_costs_a_query(world, images, monkeypatch):
+    await read_erasures(world.ports)
+    ran = recorded(images)
+    for seconds, queries in ((3600, 0), (0, 1)):
+        monkeypatch.setattr("common.domain.erasure.UNCHECKED_SECONDS", seconds)
+        await ticket(world)
+        assert sum("recent_erasures" in text for text, _ in ran) == queries
+
+
+async def test_an_announced_file_that_outlasts_the_erasure_is_removed(world, monkeypatch):
+    monkeypatch.setattr(world.blobs, "upload_link", lambda *_: None)
+    direct = (await world.http.post(UPLOADS, headers=ALICE, json=announcement(PICTURE))).json()
+
+    async def chunks():
+        await erase_elsewhere(world)
+        yield PICTURE
+
+    assert slug(await world.http.put(direct["upload"]["url"], content=chunks())) == (409, "account-erasing")
+    assert not world.blobs.objects
+
+
+async def test_an_erasure_that_ends_while_the_token_is_checked_refuses_the_request(world, monkeypatch):
+    await world.images.begin_erasure("alice")
+    verify = world.tokens.verify
+
+    async def slowly(token):
+        await work(world)
+        await read_erasures(world.ports)
+        return await verify(token)
+
+    monkeypatch.setattr(world.tokens, "verify", slowly)
+
+    assert slug(await world.http.post(WEBHOOKS, headers=ALICE, json={"url": RECEIVER})) == (409, "account-erasing")
+
+
+async def test_a_request_that_is_older_than_the_remembered_erasures_stores_nothing(world, images, monkeypatch):
+    monkeypatch.setattr("common.domain.erasure.KEEP_ERASURES_FOR", timedelta(0))
+
+    assert (await world.upload()).status_code == 400
+    assert not tables_of("alice", await all_rows(images))
+
+
+async def test_a_webhook_for_everybody_goes_with_its_creator(world, images):
+    others = [webhook(owner="*", created_by=creator) for creator in (None, "bob")]
+    for each in others:
+        await images.add_webhook(each, 9)
+    made = (await world.http.post(WEBHOOKS, headers=ADMIN, json={"url": RECEIVER, "owner": "*"})).json()
+    await upload(world, BOB, "before", processing="none")
+    assert await images.has_data("root")
+    assert await images.deliveries(UUID(made["id"]), None, 9)
+
+    await images.begin_erasure("root")
+    await upload(world, BOB, "meanwhile", processing="none")
+    assert not await images.deliveries(UUID(made["id"]), None, 9)
+    await work(world)
+
+    assert {each.id for each in await images.webhooks_of(None)} == {each.id for each in others}
 
 
 async def test_an_erasure_waits_for_objects_that_could_not_be_removed(world, monkeypatch):

@@ -15,6 +15,7 @@ from common.ports.blob_store import Bucket
 from common.wiring import open_ports
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
+from tests.support.webhooks import webhook
 
 JPEG = photo_jpeg(64, 48)
 
@@ -50,8 +51,13 @@ def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_
     assert len(on_ports(stack, objects)) == 2
     assert "add --yes" in accounts("erase", account).stderr
 
+    older = webhook(owner="*", enabled=False)
+    on_ports(stack, lambda ports: ports.webhooks.add_webhook(older, 99))
+
     erased = accounts("erase", account, "--yes")
 
+    assert on_ports(stack, lambda ports: ports.webhooks.remove_webhook(older.id))
+    assert f"{older.id}  {older.url}" in erased.stdout
     assert (erased.returncode, "1 image" in erased.stdout, erased.stdout.endswith("is erased.\n")) == (0, True, True), erased
     assert account not in accounts("list").stdout
     assert stack.upload(hers, JPEG).status_code == 401

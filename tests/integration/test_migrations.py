@@ -81,6 +81,7 @@ async def test_up_down_and_up_again(url: str) -> None:
         "purges",
         "fetches",
         "erasures",
+        "recent_erasures",
     }
 
     await on(url, lambda connection: command.downgrade(config_for(connection), "base"))

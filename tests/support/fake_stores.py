@@ -947,6 +947,12 @@ class FakeAccountStore:
     async def erasures(self):
         return {}
 
+    async def check_writer(self):
+        pass
+
+    async def forget_erasures(self, keep_for):
+        pass
+
 
 class FakeStores(AllStores):
     def __init__(self, database: FakeDatabase | None = None) -> None:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
 
+from common.domain.erasure import KEEP_ERASURES_FOR
 from common.domain.image import TRASH_DAYS
 from common.errors import Full, Unavailable
 from common.observability.telemetry import ROWS_WITHOUT_OBJECT, SWEEPS, log
@@ -54,6 +55,7 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy, pause: Callable[[float],
                     pass
             while await ports.paths.forget_paths(FETCHES_KEPT, PURGES_KEPT, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
                 pass
+            await ports.accounts.forget_erasures(KEEP_ERASURES_FOR)
             while await ports.tickets.forget_tickets(KEEP_TICKETS_FOR, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
                 pass
         if await ports.upkeep.claim_chore("sweep", policy.sweep_every):

@@ -3,11 +3,13 @@
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
-from sqlalchemy import ColumnElement, Table, bindparam, delete, exists, func, or_, select
+from sqlalchemy import ColumnElement, Table, bindparam, delete, exists, func, or_, select, tuple_, update
+from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.database import Database
+from common.adapters.sql.erasure_check import name_digest
 from common.adapters.sql.image_rows import mark_many_deleted
-from common.adapters.sql.tables import API_KEYS, DELIVERIES, ERASURES, EVENTS, IMAGES, KEYS, TICKETS, WEBHOOKS
+from common.adapters.sql.tables import API_KEYS, DELIVERIES, ERASURES, EVENTS, IMAGES, KEYS, RECENT_ERASURES, TICKETS, WEBHOOKS
 from common.adapters.sql.tickets import to_ticket
 from common.domain.event import EventType
 from common.domain.job import Job
@@ -15,6 +17,8 @@ from common.domain.ticket import Ticket
 
 _C, _D, _W = IMAGES.c, DELIVERIES.c, WEBHOOKS.c
 _TELLS_OF_DELETION = _D.type.in_([EventType.IMAGE_DELETED, EventType.IMAGE_INVALIDATED])
+# Millions may wait for a dead receiver, too many for one transaction. The rest stop when the webhook goes.
+_MAX_CANCELLED_DELIVERIES = 20_000
 
 
 class SqlAccountStore:
@@ -41,6 +45,9 @@ class SqlAccountStore:
         async with self._db.transaction() as connection:
             await connection.execute(new.on_conflict_do_nothing(index_elements=[ERASURES.c.account]))
             await connection.execute(delete(API_KEYS).where(API_KEYS.c.account == account))
+            await _narrow_webhooks(connection, account)
+            # Also here, because a worker of 1.7.0 may end the erasure.
+            await self._remember(connection, account)
 
     async def erasures(self) -> dict[str, datetime]:
         return {row["account"]: row["began_at"] for row in await self._db.rows(self._erasures, {})}
@@ -57,7 +64,7 @@ class SqlAccountStore:
         return await self._is_true(exists().where(_C.owner == account))
 
     async def has_untried_deletions(self, account: str) -> bool:
-        is_untried = _D.due_at.is_not(None) & (_D.attempts == 0) & _TELLS_OF_DELETION
+        is_untried = _D.due_at.is_not(None) & (_D.attempts == 0) & _TELLS_OF_DELETION & (_D.owner == account)
         return await self._is_true(exists().where(_W.owner == account, _W.enabled, _D.webhook_id == _W.id, is_untried))
 
     async def tickets_of(self, account: str, limit: int) -> Sequence[Ticket]:
@@ -82,10 +89,33 @@ class SqlAccountStore:
         await self._db.rewrite_files()
 
     async def end_erasure(self, account: str, began_at: datetime) -> None:
-        await self._db.execute(delete(ERASURES).where(ERASURES.c.account == account, ERASURES.c.began_at == began_at))
+        ending = delete(ERASURES).where(ERASURES.c.account == account, ERASURES.c.began_at == began_at)
+        async with self._db.transaction() as connection:
+            if (await connection.execute(ending)).rowcount:
+                await self._remember(connection, account)
+
+    async def check_writer(self) -> None:
+        await self._db.check_writer()
+
+    async def forget_erasures(self, keep_for: timedelta) -> None:
+        await self._db.execute(delete(RECENT_ERASURES).where(RECENT_ERASURES.c.erased_at <= self._db.after(-keep_for)))
+
+    async def _remember(self, connection: AsyncConnection, account: str) -> None:
+        now = {"erased_at": self._db.current_time()}
+        new = self._db.insert(RECENT_ERASURES).values(name_digest=name_digest(account), **now)
+        await connection.execute(new.on_conflict_do_update(index_elements=[RECENT_ERASURES.c.name_digest], set_=now))
 
     async def _is_true(self, condition: ColumnElement[bool]) -> bool:
         return bool((await self._db.scan(select(condition))).scalar_one())
+
+
+async def _narrow_webhooks(connection: AsyncConnection, account: str) -> None:
+    """Turns the account's webhooks for everybody into its own, and cancels their deliveries of others' events."""
+    narrowing = update(WEBHOOKS).where(_W.created_by == account, _W.owner != account).values(owner=account)
+    if narrowed := (await connection.scalars(narrowing.returning(_W.id))).all():
+        key = _D.webhook_id, _D.event_id
+        waiting = select(*key).where(_D.webhook_id.in_(narrowed), _D.due_at.is_not(None), _D.owner != account)
+        await connection.execute(delete(DELIVERIES).where(tuple_(*key).in_(waiting.limit(_MAX_CANCELLED_DELIVERIES))))
 
 
 def _is_erasing(account: str) -> ColumnElement[bool]:
@@ -99,7 +129,7 @@ def _records_of(account: str) -> dict[Table, ColumnElement[bool]]:
     return {
         API_KEYS: API_KEYS.c.account == account,
         KEYS: KEYS.c.owner == account,
-        WEBHOOKS: _W.owner == account,
+        WEBHOOKS: (_W.owner == account) | (_W.created_by == account),
         DELIVERIES: (_D.owner == account) & ~(is_for_others & has_only_ids),
         EVENTS: (EVENTS.c.owner == account) & (EVENTS.c.type != EventType.IMAGE_DELETED),
     }

@@ -6,12 +6,15 @@ SQLite has connections for three kinds of work, so that none waits for another: 
 time may grow with the tables; and everything else, including all writes. On PostgreSQL, they share one pool.
 
 A write that isn't `durable` doesn't wait for the disk. A power failure may undo it, whole, until a later durable write commits.
+
+Every write passes `check_writer`, except those on a bare connection from `connected`.
 """
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -21,6 +24,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from common.adapters.sql.conversions import to_job
 from common.adapters.sql.engine import open_engine, translated
+from common.adapters.sql.erasure_check import refuse_erased, select_erased
 from common.adapters.sql.postgres_executor import PostgresExecutor
 from common.adapters.sql.prepared import Parameters, PreparedStatement, Script, Statement
 from common.adapters.sql.sqlite_executor import SqliteExecutor
@@ -50,6 +54,14 @@ class Database:
             else SqliteExecutor(url.removeprefix("sqlite:///"), time_limit_seconds, self._write_lock)
         )
         self._before_close: list[Callable[[], Awaitable[None]]] = []
+        # PostgreSQL's `now` is when the transaction began, but a request's age is taken at the check.
+        began_at = func.statement_timestamp() + bindparam("due_in", type_=Interval()) if self.is_postgres else self.due()
+        self._erased = self.prepared(select_erased(began_at))
+
+    async def check_writer(self, connection: AsyncConnection | None = None) -> None:
+        """Does what `AccountStore.check_writer` says, in the connection's transaction if there is one."""
+        query = partial(self.one_row, self._erased) if connection is None else partial(self._erased.one, connection)
+        await refuse_erased(query, self.due_in)
 
     def before_close(self, flush: Callable[[], Awaitable[None]]) -> None:
         """Registers a last write, which `close` runs first."""
@@ -93,12 +105,15 @@ class Database:
 
     async def rows(self, statement: PreparedStatement, parameters: Parameters, *, durable: bool = True) -> Sequence[Row]:
         """Executes a statement whose time doesn't grow with the tables, as a transaction of its own."""
+        if not statement.statement.is_select:
+            await self.check_writer()
         with translated(self.time_limit_seconds):
             async with asyncio.timeout(self.time_limit_seconds):
                 return await self._calls.rows(statement, parameters, durable=durable)
 
     async def run(self, script: Script[T], *, durable: bool = True) -> T:
         """Executes the script's statements as one transaction, and returns its result. This costs less than `transaction`."""
+        await self.check_writer()
         with translated(self.time_limit_seconds):
             async with asyncio.timeout(self.time_limit_seconds):
                 return await self._calls.run(script, durable=durable)
@@ -124,6 +139,8 @@ class Database:
         self, statement: Executable, parameters: dict[str, Any] | None = None, *, is_scan: bool = False
     ) -> CursorResult[Any]:
         """Executes a statement as a transaction of its own. A SELECT may be repeated, so it must not write."""
+        if not statement.is_select:
+            await self.check_writer()
         if isinstance(self._calls, PostgresExecutor):
             with translated(self.time_limit_seconds):
                 async with asyncio.timeout(self.time_limit_seconds):
@@ -146,6 +163,8 @@ class Database:
                     # Waits for the lock.
                     await connection.exec_driver_sql("BEGIN IMMEDIATE")
                 yield connection
+                # Last, because the transaction may have waited for locks.
+                await self.check_writer(connection)
 
     async def rewrite_files(self) -> None:
         """Leaves no trace of removed rows in SQLite's files. It has no time limit, and writers wait. Raises Unavailable."""

@@ -216,6 +216,7 @@ class WebhookRow(SQLModel, table=True):
     enabled: bool
     disabled_reason: str | None = Field(sa_type=Text)
     failing_since: datetime | None = Field(sa_type=UtcDateTime)
+    created_by: str | None = Field(sa_type=Text)
 
 
 class DeliveryRow(SQLModel, table=True):
@@ -326,6 +327,15 @@ class ErasureRow(SQLModel, table=True):
     began_at: datetime = Field(sa_type=UtcDateTime)
 
 
+class RecentErasureRow(SQLModel, table=True):
+    """When an account's erasure last began or ended: see erasure_check.py."""
+
+    __tablename__ = "recent_erasures"
+
+    name_digest: str = Field(primary_key=True, sa_type=Text)
+    erased_at: datetime = Field(sa_type=UtcDateTime)
+
+
 METADATA = SQLModel.metadata
 IMAGES: Table = METADATA.tables["images"]
 # The order of an upload's rows. A rendition has the lower id if its gateway's clock is behind.
@@ -346,3 +356,4 @@ EVENTS: Table = METADATA.tables["events"]
 WEBHOOKS: Table = METADATA.tables["webhooks"]
 DELIVERIES: Table = METADATA.tables["deliveries"]
 ERASURES: Table = METADATA.tables["erasures"]
+RECENT_ERASURES: Table = METADATA.tables["recent_erasures"]

@@ -30,7 +30,9 @@ class SqlWebhookStore:
                 await connection.execute(select(func.pg_advisory_xact_lock(_LOCK, func.hashtext(webhook.owner))))
             if (await connection.scalar(select(func.count()).where(_W.owner == webhook.owner)) or 0) >= max_webhooks:
                 raise TooManyWebhooks(f"You have {max_webhooks} webhooks, which is the limit. Delete one that you no longer need.")
-            columns = {name: getattr(webhook, name) for name in ("id", "owner", "url", "secret", "created_at", "enabled")}
+            columns = {
+                name: getattr(webhook, name) for name in ("id", "owner", "url", "secret", "created_at", "created_by", "enabled")
+            }
             await connection.execute(insert(WEBHOOKS).values(columns | {"types": json.dumps(webhook.types)}))
 
     async def webhook(self, webhook_id: UUID) -> Webhook | None:
@@ -131,7 +133,7 @@ def _is(webhook_id: UUID, event_id: Any) -> ColumnElement[bool]:
 
 
 def _webhook(row: Row) -> Webhook:
-    names = ("id", "owner", "url", "secret", "created_at", "enabled", "disabled_reason")
+    names = ("id", "owner", "url", "secret", "created_at", "created_by", "enabled", "disabled_reason")
     return Webhook(
         **{name: row[name] for name in names}, types=tuple(each for each in EventType if each in json.loads(row["types"]))
     )
