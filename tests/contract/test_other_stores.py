@@ -89,7 +89,7 @@ GONE = error("404 Not Found", "NoSuchKey")
     ids=["missing", "deleted meanwhile", "damaged", "replaced meanwhile", "cut meanwhile", "not its checksum"],
 )
 async def test_a_copy_by_download_has_the_right_bytes_or_does_not_exist(responses, raised):
-    fake = ChangingHetzner(*responses, *responses[-1:] * 10)  # a retry finds the same change
+    fake = ChangingHetzner(*responses, *responses[1:] * 10)  # a retry finds the same change
     async with store_on(fake) as store:
         with pytest.raises(raised):
             await store.copy(Bucket.RAW, "source", "copy", "image/png")
