@@ -234,3 +234,36 @@ def with_right_checksums(png):
         parts.append(chunk(bytes(png[at + 4 : at + 8]), bytes(png[at + 8 : end])))
         at = end + 4
     return b"".join(parts)
+
+
+jpeg_layouts = pytest.mark.parametrize(
+    "options",
+    [{}, {"subsampling": 0}, {"subsampling": 1, "quality": 90}, {"progressive": True, "restart_marker_rows": 1}],
+    ids=["4:2:0", "4:4:4", "4:2:2", "progressive"],
+)
+
+
+def with_size(jpeg, width, height):
+    """Crops without loss, within the last blocks."""
+    at = decoded(jpeg)[0].height_at
+    return jpeg[:at] + struct.pack(">2H", height, width) + jpeg[at + 4 :]
+
+
+@jpeg_layouts
+@pytest.mark.parametrize("mode", ["RGB", "L"])
+def test_jpeg_of_any_size_is_reused(mode, options):
+    picture = PHOTO.convert(mode)
+    ImageDraw.Draw(picture).text((2, 46), "Across the edges", "red")
+    for side in range(49, 65):
+        assert bare(saved("JPEG", picture.crop((0, 0, side, 113 - side)), **options)), side
+
+
+@jpeg_layouts
+@pytest.mark.parametrize("at", [(20, 55), (58, 20), (58, 55)], ids=["below", "right", "corner"])
+@pytest.mark.parametrize(("ground", "ink"), [(PHOTO, "white"), (Image.new("L", (64, 64), 255), 210)], ids=["photo", "faint"])
+def test_jpeg_with_text_beyond_its_edge_is_not_reused(ground, ink, at, options):
+    picture = Image.new(ground.mode, (64, 64), "black" if ink == "white" else "white")
+    picture.paste(ground.crop((0, 0, 57, 57)))
+    assert bare(with_size(saved("JPEG", picture, **options), 57, 57))
+    ImageDraw.Draw(picture).text(at, "4711", ink)
+    assert bare(with_size(saved("JPEG", picture, **options), 57, 57)) is None

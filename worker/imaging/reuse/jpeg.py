@@ -12,12 +12,12 @@ from worker.imaging.decoding.jpeg import Feed
 from worker.imaging.decoding.jpeg_scans import Scans, ceil_div
 from worker.imaging.decoding.picture import pillows_decoder
 from worker.imaging.reuse.checks import require
+from worker.imaging.reuse.jpeg_edges import END, QUANTIZATION_TABLES, RESTARTS, Piece, check_edges
 
-_START, _END = b"\xff\xd8", b"\xff\xd9"
-_HUFFMAN_TABLES, _QUANTIZATION_TABLES, _APP0, _APP14 = 0xC4, 0xDB, 0xE0, 0xEE
-_COPIED = (*FRAMES, _HUFFMAN_TABLES, _QUANTIZATION_TABLES, RESTART_INTERVAL, SCAN)
+_START = b"\xff\xd8"
+_HUFFMAN_TABLES, _APP0, _APP14 = 0xC4, 0xE0, 0xEE
+_COPIED = (*FRAMES, _HUFFMAN_TABLES, QUANTIZATION_TABLES, RESTART_INTERVAL, SCAN)
 _DROPPED = (*range(0xE0, 0xF0), 0xFE)
-_RESTARTS = range(0xD0, 0xD8)
 # These two say whether the components are YCbCr or RGB. They are written anew, because JFIF's may contain a thumbnail.
 _JFIF = b"\xff\xe0\0\x10JFIF\0\1\1\0\0\1\0\1\0\0"
 _ADOBE_BEFORE_TRANSFORM = b"\xff\xee\0\x0eAdobe\0\x64\0\0\0\0"
@@ -25,17 +25,14 @@ _MAX_SEGMENTS = 2000
 # libjpeg reads this far ahead, so it can't tell whether it needs a stretch's last bytes.
 _READ_AHEAD_BYTES = 8
 
-_Piece = tuple[bytes, bytes]
-"""A segment or a restart marker, and the coded data that follow it."""
-
 
 def bare_jpeg(data: bytes, header: JpegHeader) -> bytes:
-    """Raises NotReusable for CMYK, and for scans that have more data than the picture needs."""
+    """Raises NotReusable for CMYK, and for scans or edge blocks that hold more than the picture needs."""
     require(len(header.samplings) in (1, 3))
     jfif, adobe, pieces = b"", b"", []
     sent: set[tuple[int, int, int]] = set()
     for marker, segment, coded in _pieces(data, header):
-        if marker in _COPIED or marker in _RESTARTS:
+        if marker in _COPIED or marker in RESTARTS:
             pieces.append((segment, coded))
         if marker == SCAN:
             # A scan that is sent again would replace another picture.
@@ -51,7 +48,8 @@ def bare_jpeg(data: bytes, header: JpegHeader) -> bytes:
     require(any(segment[1] == _HUFFMAN_TABLES for segment, _ in pieces))
     pieces.insert(0, (_START + jfif + adobe, b""))
     _check_all_is_needed(pieces, header)
-    return b"".join((*(part for piece in pieces for part in piece), _END))
+    check_edges(pieces, header)
+    return b"".join((*(part for piece in pieces for part in piece), END))
 
 
 def _pieces(data: bytes, header: JpegHeader) -> Iterator[tuple[int, bytes, bytes]]:
@@ -60,7 +58,7 @@ def _pieces(data: bytes, header: JpegHeader) -> Iterator[tuple[int, bytes, bytes
     for end in Scans(data, header).stretches:
         while True:
             marker, start = find_marker(data, at) or (0, 0)
-            is_restart = marker in _RESTARTS
+            is_restart = marker in RESTARTS
             at = start if is_restart else start + int.from_bytes(data[start : start + 2])
             segments += not is_restart
             require((is_restart or marker in _COPIED or marker in _DROPPED) and at <= end and segments <= _MAX_SEGMENTS)
@@ -71,10 +69,10 @@ def _pieces(data: bytes, header: JpegHeader) -> Iterator[tuple[int, bytes, bytes
         at = end
     marker, at = find_marker(data, at) or (0, 0)
     # Some encoders end the last interval with a restart marker, too. Anything behind that is more rows.
-    require(marker not in _RESTARTS or data[at : at + 2] == _END)
+    require(marker not in RESTARTS or data[at : at + 2] == END)
 
 
-def _check_all_is_needed(pieces: list[_Piece], header: JpegHeader) -> None:
+def _check_all_is_needed(pieces: list[Piece], header: JpegHeader) -> None:
     """Raises NotReusable if libjpeg finishes a stretch of coded data before its last byte. The rest may be more rows, or a file.
 
     As `draw_jpeg` explains, a decoder that has finished skips what it gets, and one that hasn't keeps it."""
@@ -92,7 +90,7 @@ def _check_all_is_needed(pieces: list[_Piece], header: JpegHeader) -> None:
         kept = feed.rest
         require(not feed.takes(coded[before:last]) and (kept or feed.rest))
         waiting = [coded[last:]]
-    require(feed.takes(b"".join((*waiting, _END))))
+    require(feed.takes(b"".join((*waiting, END))))
 
 
 def _previous(coded: bytes, at: int) -> int:

@@ -1,0 +1,67 @@
+"""Variants that earlier releases rendered wrongly are made again, and only a current worker's picture gets the new name."""
+
+from dataclasses import replace
+from unittest.mock import patch
+
+import pytest
+
+from common.domain.editions import EDITIONS, Edition
+from common.domain.leeway import Leeway
+from common.errors import Unavailable
+from tests.support.pictures import photo_jpeg
+from tests.support.variants import another_gateway, objects, small_and_large, watched
+
+URL = "/s/shop/a.jpg"
+
+
+async def stored_earlier(world, size, url):
+    world.origin.files["a.jpg"] = photo_jpeg(*size)
+    with patch.dict(EDITIONS, clear=True):
+        assert (await world.http.get(url)).status_code == 200
+        await another_gateway(world)
+    world.calls.clear()
+
+
+@pytest.mark.parametrize(
+    ("size", "query", "renders"),
+    [((64, 40), "", 1), ((65, 48), "?w=999", 1), ((64, 48), "", 0), ((65, 41), "?w=32", 0), ((65, 41), "?q=80", 0)],
+)
+async def test_only_a_variant_that_may_hold_edge_blocks_is_made_again(size, query, renders):
+    async with watched() as world:
+        await stored_earlier(world, size, URL + query)
+
+        for _ in range(2):
+            assert (await world.http.get(URL + query)).status_code == 200
+            await another_gateway(world)
+
+        assert len(world.calls) == renders
+
+
+async def test_outdated_variant_is_no_substitute():
+    async with watched() as world:
+        await stored_earlier(world, (64, 48), f"{URL}?w=32&q=85")
+
+        with patch.object(world.ports.renders, "call", side_effect=Unavailable("workers", "busy")):
+            assert (await world.http.get(f"{URL}?w=32")).status_code == 200
+            with patch.dict(EDITIONS, {1: Edition(lambda upload: upload.content_type == "image/jpeg")}):
+                assert (await world.http.get(f"{URL}?w=32")).status_code == 503
+
+
+@small_and_large
+async def test_picture_of_an_earlier_worker_only_stands_in(picture):
+    async with watched(picture) as world:
+        world.origin.files["a.jpg"], call = photo_jpeg(65, 41), world.ports.renders.call
+
+        async def earlier_worker(request):
+            read = replace(request, large_key=request.stand_in.large_key, leeway=request.stand_in.leeway)
+            return replace(await call(read), edition=0)
+
+        with patch.object(world.ports.renders, "call", earlier_worker):
+            response = await world.http.get(URL)
+        assert (response.content, response.headers["Cache-Control"]) == (picture, "public, max-age=60")
+
+        for _ in range(2):
+            await another_gateway(world)
+            assert (await world.http.get(URL)).headers["Cache-Control"] != "public, max-age=60"
+        assert [each.leeway for each in world.calls] == [Leeway.NONE, Leeway.ORIGINAL]
+        assert world.calls[1].large_key in objects(world)
