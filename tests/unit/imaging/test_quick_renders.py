@@ -60,11 +60,17 @@ def test_crop_has_the_pixels_of_the_whole_picture(orientation, options):
         assert part.tobytes() == whole.crop((x, y, x + width, y + height)).tobytes()
 
 
-@pytest.mark.parametrize("steps", ["grayscale|crop:90x90+5+5|trim", "crop:90x90+5+511", "resize:40", VALIDATION])
-@pytest.mark.parametrize("is_quick", [False, True])
-def test_every_render_finds_damage_at_the_bottom(steps, is_quick, tmp_path):
-    with pytest.raises(PictureRefused, match="damaged"):
-        render(tmp_path, PHOTO[:-2000] + PHOTO[-2:], steps, is_quick=is_quick)
+@pytest.mark.parametrize("end", [b"", b"\xff\xd9"], ids=["cut off", "with its end"])
+@pytest.mark.parametrize("restart_rows", [0, 1])
+def test_only_a_quick_crop_stops_above_damage(end, restart_rows, tmp_path):
+    Image.open(io.BytesIO(PHOTO)).save(file := io.BytesIO(), "JPEG", restart_marker_rows=restart_rows)
+    whole, crop = file.getvalue(), "grayscale|crop:90x90+5+380|trim"
+    damaged = whole[: len(whole) * 9 // 10] + end
+
+    assert render(tmp_path, damaged, crop, is_quick=True)[1] == render(tmp_path, whole, crop, is_quick=True)[1]
+    for steps, is_quick in ((crop, False), (f"{crop}|effort:high", True), ("crop:90x90+5+490", True), (VALIDATION, True)):
+        with pytest.raises(PictureRefused, match="damaged"):
+            render(tmp_path, damaged, steps, is_quick=is_quick)
 
 
 @pytest.mark.parametrize("kind", ["WEBP", "TIFF"])

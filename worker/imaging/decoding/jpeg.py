@@ -33,8 +33,8 @@ _PADDING, _ONE_MORE, _END = b"\xff\0" * 8, b"\xff\0", b"\xff\xd9"
 _OTHER_PADDINGS = (bytes(8), b"\x55" * 8, b"\xaa" * 8)
 # Twice the height of a scan's largest unit.
 _LAST_ROWS = 64
-# A pixel depends on fewer rows below it than this: libjpeg interpolates colours, and smooths a progressive file's coarse blocks.
-_CONTEXT_ROWS = 128
+# libjpeg interpolates colours, so a pixel of a baseline file depends on up to this many rows below it.
+_CONTEXT_ROWS = 2
 # `fill:auto` needs a picture with sides of this many pixels, however small its result is.
 _SEARCHED_SIDE = 320
 # `fill:face` needs this many.
@@ -67,7 +67,7 @@ class _PartialFrame(Frame):
 
 def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
     """Decodes at a reduced size. For quality, that is still twice as large as the result. If `is_quick`, it only covers the result,
-    resizing and converting colours are a little less exact, and the rows below a leading crop are only checked."""
+    resizing and converting colours are a little less exact, and a baseline file's decoding stops below a leading crop."""
     if (resize := processing.leading_resize) and resize.needs_faces:
         return iter([_around_face(data, header, processing, resize, is_quick=is_quick)])
     profile = profile_for(data, header, processing)
@@ -110,13 +110,11 @@ def _around_crop(data: bytes, header: JpegHeader, crop: Crop, modes: tuple[str, 
     (left, right), (top, bottom) = (
         sorted(round(at * side) for at in ends) for side, *ends in zip(header.size, *corners, strict=True)
     )
-    rows = bottom + _CONTEXT_ROWS
-    if 2 * rows <= header.size[1] and not header.is_progressive:
-        # Otherwise a damaged file would have a crop until another size finds the damage. This is cheaper than decoding the rest.
-        check_whole_jpeg(data, header)
-    else:
-        rows = header.size[1]
-    image = blank(mode, (header.size[0], rows))
+    if (rows := bottom + _CONTEXT_ROWS) < header.size[1] and not header.is_progressive:
+        # libjpeg decodes as many rows as the header announces, and skips the rest of each scan.
+        data = b"".join((data[: header.height_at], rows.to_bytes(2), memoryview(data)[header.height_at + 2 :]))
+        header = replace(header, size=(header.size[0], rows))
+    image = blank(mode, header.size)
     draw_jpeg(data, header, image, raw_mode, 1)
     image = image.crop((left, top, right, bottom))
     return _PartialFrame(image=turned_upright(to_target(image, profile, is_quick=True), header.orientation), left=x, top=y)
@@ -178,8 +176,7 @@ def check_whole_jpeg(jpeg: bytes, header: JpegHeader) -> None:
 
 
 def draw_jpeg(jpeg: bytes, header: JpegHeader, image: Image.Image, raw_mode: str, reduction: int) -> None:
-    """Decodes a JPEG into `image`, at 1/`reduction` of its size. Raises Damaged if coded data end early. If `image` has
-    fewer rows than that, the others aren't decoded, and only their markers are checked.
+    """Decodes a JPEG into `image`, at 1/`reduction` of its size. Raises Damaged if coded data end early.
 
     If data are missing, libjpeg makes up the rest, with a warning that Pillow doesn't pass on. So this feeds it one stretch of data
     at a time, with a few meaningless bytes in place of the marker at the end. After a whole stretch, libjpeg skips them and waits
@@ -207,16 +204,7 @@ def _check_last_bytes(jpeg: bytes, scans: Scans) -> None:
 
 
 def _draw(jpeg: bytes, scans: Scans, image: Image.Image, raw_mode: str, reduction: int, padding: bytes) -> None:
-    feed, view, position, header = (
-        Feed(pillows_decoder("jpeg", image, raw_mode, "", reduction, 0)),
-        memoryview(jpeg),
-        0,
-        scans.header,
-    )
-    if image.height < ceil_div(header.size[1], reduction):
-        # libjpeg decodes as many rows as the header announces, and skips the rest of each scan.
-        position, height = header.scans_at, (image.height * reduction).to_bytes(2, "big")
-        feed.takes(jpeg[: header.height_at] + height + jpeg[header.height_at + 2 : position])
+    feed, view, position = Feed(pillows_decoder("jpeg", image, raw_mode, "", reduction, 0)), memoryview(jpeg), 0
     for end in scans.stretches:
         if feed.takes(view[position:end]) or feed.takes(padding):
             return
