@@ -45,7 +45,7 @@ class Renderer(Protocol):
         `marks`: the file of each of the processing's marks. `shared`: what `share` returned for this source.
         `cpu_seconds`: a time limit for this render, if it is to be shorter than the usual one.
         `is_quick`: a visitor waits, so a JPEG, WebP or TIFF shrinks less exactly, and AVIF is encoded faster.
-        `effort:high` turns all that off.
+        Decoding may stop below a JPEG's leading crop, so that doesn't prove the file readable. `effort:high` turns all that off.
         `leeway`: how a still result may depart from the processing, also in its format.
 
         Raises PictureRefused if the picture is at fault, and RenderInterrupted if the renderer crashed or hung. Other renders go

@@ -88,7 +88,7 @@ class SourceStorage:
     def lend_placeholder(self, upload: Upload, steps: Processing, rendered: Rendered) -> None:
         """Offers a new picture's placeholder to its image. That counts as proof that the whole file is readable."""
         if upload.content_type == Format.JPEG and isinstance(steps.leading_step, Crop):
-            return  # a worker of release 1.0 stops decoding below the crop
+            return  # decoding may have stopped below the crop
         is_whole = shows_whole_picture(upload, steps, rendered)
         if rendered.color and (is_whole or upload.id not in self._placeholders) and len(self._placeholders) < MAX_WAITING:
             self._placeholders[upload.id] = is_whole, rendered
