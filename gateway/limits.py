@@ -161,6 +161,8 @@ class GatewayLimits:
         self.fetches = Limit("fetches from origins", MAX_FETCHES, LONG_QUEUE)
         # An unsigned request passes this first, so it leaves some of its source's slots to signed ones.
         self.unsigned_fetches = Limit("fetches for unsigned URLs", MAX_FETCHES * 3 // 4, LONG_QUEUE)
+        # Each source is an account. A frame's cost is known only afterwards, so few may run before they have paid.
+        self.unsigned_videos = Limit("videos' frames for unsigned URLs", LONG_QUEUE, LONG_QUEUE, size_each=2, queue_each=1000)
         # Each source is an account. Nothing waits, because a download may take hours.
         self.files = Limit("downloads of files", MAX_FILES, 0)
         self.files_of_client = Limit("downloads of files", LONG_QUEUE, 0, size_each=FILES_OF_A_CLIENT)

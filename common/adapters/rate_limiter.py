@@ -2,9 +2,11 @@
 
 import asyncio
 import time
+from typing import cast
 
 from limits import RateLimitItemPerSecond
 from limits.aio.storage import MemoryStorage, Storage
+from limits.aio.storage.base import SlidingWindowCounterSupport
 from limits.aio.strategies import SlidingWindowCounterRateLimiter
 
 from common.errors import RateLimited
@@ -24,6 +26,15 @@ class WindowRateLimiter:
     async def check(self, caller: str, cost: int = 1) -> None:
         if not await self._strategy.test(self._rate, caller, cost=cost):
             raise await self._refusal(caller)
+
+    async def charge(self, caller: str, cost: int) -> None:
+        rate, storage, part = self._rate, cast(SlidingWindowCounterSupport, self._strategy.storage), cost
+        # The library counts all of an amount or nothing, so ever smaller parts fill what room is left.
+        while (part := min(part, cost)) > 0:
+            if await storage.acquire_sliding_window_entry(rate.key_for(caller), 2 * rate.amount, rate.get_expiry(), part):
+                cost -= part
+            else:
+                part //= 2
 
     async def _refusal(self, caller: str) -> RateLimited:
         window = await self._strategy.get_window_stats(self._rate, caller)

@@ -1,7 +1,7 @@
 """A rendition is a picture that is made from an image. It has a status, and ends with a result or a failure."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 from uuid import UUID
@@ -49,12 +49,13 @@ class AskedBy(StrEnum):
 class Measured:
     """The size of a file's picture in pixels, turned as it is shown. For a PDF, that is one page at 96 dpi.
 
-    `pages`: how many a PDF has. `duration`: a video's, in seconds."""
+    `pages`: how many a PDF has. `duration`: a video's, in seconds. `cpu_seconds`: what it cost, in a worker's reply."""
 
     width: int
     height: int
     pages: int | None
     duration: float | None = None
+    cpu_seconds: float | None = field(default=None, compare=False)
 
 
 class FailureCode(StrEnum):
@@ -71,11 +72,14 @@ class FailureCode(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failure:
-    """Why a picture couldn't be made. `mark_id`: the watermark whose file is to blame, if any. No row stores it."""
+    """Why a picture couldn't be made. `mark_id`: the watermark whose file is to blame, if any.
+
+    `cpu_seconds`: what it cost, in a worker's reply. No row stores these two."""
 
     code: FailureCode
     detail: str
     mark_id: UUID | None = None
+    cpu_seconds: float | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -76,6 +76,8 @@ class WorkLimits(Protocol):
     @property
     def unsigned_fetches(self) -> Slots: ...
     @property
+    def unsigned_videos(self) -> Slots: ...
+    @property
     def files(self) -> Slots: ...
     @property
     def files_of_client(self) -> Slots: ...
@@ -103,6 +105,9 @@ class RateLimiter(Protocol):
 
     async def check(self, caller: str, cost: int = 1) -> None:
         """Checks that the caller may make a request, without counting it. Raises RateLimited."""
+
+    async def charge(self, caller: str, cost: int) -> None:
+        """Counts work that is already done, also beyond the limit. That debt is at most one more limit, and delays the caller."""
 
 
 class Client(Protocol):

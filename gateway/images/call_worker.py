@@ -1,11 +1,11 @@
 """Have a worker render, read or measure a file while a client waits. This is the gateway's side of `RenderCalls`."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 from uuid import UUID
 
 from common.domain.editions import STAND_IN_PREFIX, stand_in_leeway
@@ -13,12 +13,21 @@ from common.domain.image import Upload
 from common.domain.job import VALIDATION, Account
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing, parse
-from common.domain.rendition import Failure
+from common.domain.rendition import Failure, FailureCode
 from common.domain.variant import VariantId
 from common.errors import FileLost, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.ports.render_calls import MeasureReply, MeasureRequest, RenderedPicture, RenderReply, RenderRequest, StandIn
+from common.ports.render_calls import (
+    MEASURE_SECONDS,
+    AnyReply,
+    MeasureReply,
+    MeasureRequest,
+    RenderedPicture,
+    RenderReply,
+    RenderRequest,
+    StandIn,
+)
 from common.ports.renderer import FACE_MODELS
 from common.ports.work_limits import WorkLimits
 from common.usecases.fetch_file import mark_is_gone
@@ -27,6 +36,16 @@ from gateway.images.check_watermarks import check_marks, sizes_of
 from gateway.images.copy_files import keep_original, located_original
 
 _VALIDATION = parse(VALIDATION)
+
+
+class Bill(Protocol):
+    """Pays for one call from a budget."""
+
+    async def admit(self, size_bytes: int) -> None:
+        """Pays the estimate for a picture of about this size. Raises RateLimited."""
+
+    async def charge(self, cpu_seconds: float) -> None:
+        """Pays the rest of what the call has cost. Raises nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +62,7 @@ class WorkerCall:
     cpu_seconds: float | None = None
     leeway: Leeway = Leeway.NONE
     edition: int = 0
+    bill: Bill | None = None
 
 
 class Render(NamedTuple):
@@ -67,13 +87,12 @@ async def render_on_worker(
     content: bytes | Path | None = None,
     key_prefix: str = "",
     operators_marks: Collection[UUID] = (),
-    admit: Callable[[int], Awaitable[None]] | None = None,
 ) -> Render:
     """Checks the processing and its watermarks against the policy, and has a worker render it.
 
     `content`: the image's file, if the caller has it. `key_prefix` keeps a large picture from being found as a variant.
-    `operators_marks`: as for `check_marks`. `admit` gets the picture's estimated bytes after the checks, and may refuse it.
-    Raises InvalidProcessing, Unavailable, and what `located_original` does."""
+    `operators_marks`: as for `check_marks`. The call's bill is paid after the checks.
+    Raises InvalidProcessing, RateLimited, Unavailable, and what `located_original` does."""
     marks: list[Upload] = []
     if steps.marks:
         async with limits.reads.slot(call.sender):
@@ -82,8 +101,8 @@ async def render_on_worker(
         size_bytes = expected_bytes_of(image, steps, policy, sizes_of(marks))
         if ports.check_free_space:
             ports.check_free_space()  # the rest of the disk is for the results of accepted uploads
-        if admit:
-            await admit(size_bytes)
+        if call.bill:
+            await call.bill.admit(size_bytes)
     unpinned = await _store_marks(ports, limits, call.sender, marks)
     if isinstance(unpinned, Failure):
         return Render(unpinned, steps, "")
@@ -104,6 +123,7 @@ async def render_on_worker(
                 stand_in=stand_in,
             )
             reply = await ports.renders.call(request)
+            await _charge(call, reply, call.cpu_seconds or (policy.render_seconds if policy else 0))
             used = stand_in if stand_in and isinstance(reply, RenderedPicture) and reply.edition < call.edition else request
             return Render(reply, made, used.large_key, unpinned)
 
@@ -130,7 +150,20 @@ async def measure_on_worker(
     """Has a worker measure a PDF's page. Raises Unavailable, and what `located_original` does."""
     located = located_original(ports, pdf) if isinstance(pdf, Upload) else nullcontext(pdf)
     async with _in_slot(limits, call), located as original:
-        return await ports.renders.call(MeasureRequest(account=call.account, original=original, page=page))
+        reply = await ports.renders.call(MeasureRequest(account=call.account, original=original, page=page))
+    await _charge(call, reply, MEASURE_SECONDS)
+    return reply
+
+
+async def _charge(call: WorkerCall, reply: AnyReply, limit_seconds: float) -> None:
+    """Pays what a reply has cost. Workers up to release 1.9 only say how long a picture took, or that it met the time limit."""
+    seconds = reply.cpu_seconds
+    if seconds is None and isinstance(reply, RenderedPicture):
+        seconds = reply.seconds
+    elif seconds is None and isinstance(reply, Failure) and reply.code is FailureCode.TIME_LIMIT:
+        seconds = limit_seconds
+    if call.bill and seconds:
+        await call.bill.charge(seconds)
 
 
 def _stand_in(call: WorkerCall, image: Upload, name: str) -> StandIn | None:

@@ -1,18 +1,16 @@
 """Finds out what a few URLs need to know of a file, and its row doesn't say: its orientation, its kind, or a page's size."""
 
 from collections.abc import Hashable
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
 from common.domain.image import RawObject, Upload
 from common.domain.processing import Processing
 from common.domain.rendition import Failure, FailureCode, Measured
-from common.errors import BlobNotFound, FileLost, RateLimited, RenderInterrupted
+from common.errors import BlobNotFound, FileLost, RenderInterrupted
 from common.formats import Format
 from common.formats.check_upload import inspect
 from common.ports import Ports
-from common.ports.render_calls import MEASURE_SECONDS
 from common.ports.work_limits import WorkLimits
 from common.runtime.coalescer import Coalescer
 from common.usecases.fetch_file import fetch_file, temporary_paths
@@ -24,7 +22,7 @@ from gateway.images.fetch_content import processing_failed
 from gateway.links.auto_format import is_photo
 from gateway.sources.recent_failures import render_failure
 from gateway.sources.records import Records
-from gateway.sources.unsigned_budget import Visitor, fetch_account, spend_on_variant
+from gateway.sources.unsigned_budget import Visitor, VisitorBill, fetch_account
 
 # In HEIC and AVIF, a rotation is part of the picture, and imgproxy always applies it.
 _TURNED_BY_EXIF = (Format.JPEG, Format.PNG, Format.WEBP, Format.TIFF)
@@ -54,7 +52,7 @@ class FileFacts:
         Processing(page=page).check_page(Format.PDF, upload.pages)
         reply = self._records.image(upload.id).pages.get(page) or self.failure_of(upload, page)
         if reply is None:
-            await spend_on_variant(self._ports, visitor, 0)
+            await VisitorBill(self._ports, visitor).admit()
             async with self._limits.waits.slot(visitor.account):
                 reply = await self._measurements.run((upload, page, visitor))
         if isinstance(reply, Failure):
@@ -95,7 +93,8 @@ class FileFacts:
 
     async def _measure(self, key: tuple[Upload, int, Visitor]) -> Measured | Failure:
         upload, page, visitor = key
-        call = WorkerCall(visitor.account, visitor.workers_account(upload.owner), LONGEST_WAIT_SECONDS)
+        bill = VisitorBill(self._ports, visitor, paid=1)
+        call = WorkerCall(visitor.account, visitor.workers_account(upload.owner), LONGEST_WAIT_SECONDS, bill=bill)
         reply = await measure_on_worker(self._ports, self._limits, call, upload, page)
         if isinstance(reply, Measured):
             with self._records.changing_image(upload.id) as record:
@@ -104,7 +103,4 @@ class FileFacts:
         if reply.code is FailureCode.SOURCE_MISSING:
             raise FileLost
         self.remember_failure(upload, page, visitor, reply)
-        if reply.code is FailureCode.TIME_LIMIT:
-            with suppress(RateLimited):
-                await spend_on_variant(self._ports, visitor, MEASURE_SECONDS)
         return reply

@@ -18,7 +18,7 @@ from common.ports.path_store import PathState
 from common.ports.work_limits import Client, WorkLimits
 from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS, WaitingClient, waiting_client
-from gateway.images.copy_files import discard_copy, is_stored
+from gateway.images.copy_files import is_stored
 from gateway.sources.fetch_copy import REFUSALS, CopyFetcher, Fetch, Overtaken, is_shown, keeps_changing
 from gateway.sources.recent_failures import FAILURE_SECONDS, PathFailure, path_failure, unraised
 from gateway.sources.records import PathImage, Records, with_version
@@ -95,7 +95,7 @@ class PathImages:
         raise keeps_changing()
 
     async def restore_file(self, client: Client, path: SourcePath, upload: Upload) -> bool:
-        """Asks the origin for a file that the store has lost, or that has changed in its folder. Raises what `find` does.
+        """Asks the origin for a file that is lost or damaged, or that has changed in its folder. Raises what `find` does.
 
         Returns False if the new bytes can't be used, but the store has the copy's own."""
         shared = _Shared(path, "", (state := await self._read_state(path, VISITORS)).purged_at, state, restores_file=True)
@@ -114,13 +114,11 @@ class PathImages:
             return False
         return True
 
-    async def drop_corrupt(self, path: SourcePath, upload: Upload, error: UnsupportedMedia) -> None:
-        """Discards a copy that a worker couldn't decode, so that its file is fetched again. Leaves an upload alone."""
-        if upload.copy:
-            with self._records.changing_path(path) as record:
-                record.failure = path_failure(path.source, error, is_brief=False)
-            await discard_copy(self._ports, upload.id)
-            self._records.set_image(path, None)
+    def note_damage(self, path: SourcePath) -> bool:
+        """Returns whether to ask the origin again for a damaged copy. The first damage starts a pause, as each such fetch does."""
+        with self._records.changing_path(path) as record:
+            record.refetched_until = record.refetched_until or time.monotonic() + FAILURE_SECONDS
+        return time.monotonic() >= record.refetched_until
 
     def _cached(self, path: SourcePath, version: str) -> Upload | None:
         upload = self._records.path(path).fresh_image

@@ -6,8 +6,9 @@ Concurrent requests share each step. A render runs to its end even if its client
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Collection
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 from uuid import UUID
 
 from common.domain.cloudinary import is_free
@@ -18,7 +19,7 @@ from common.domain.leeway import Leeway
 from common.domain.processing import Processing
 from common.domain.rendition import Failure, FailureCode
 from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant, VariantId
-from common.errors import BlobNotFound, InvalidProcessing, OriginFailed, RateLimited, Unavailable
+from common.errors import BlobNotFound, InvalidProcessing, OriginFailed, RateLimited, RenderFailed, Unavailable
 from common.formats import Format
 from common.observability.telemetry import SOURCE_HANDOVERS, SOURCE_RENDER_SECONDS, log, stage
 from common.ports import Ports
@@ -34,7 +35,7 @@ from gateway.images.call_worker import Render, WorkerCall, render_on_worker
 from gateway.images.legacy_variants import as_variant
 from gateway.sources.eviction import SourceStorage
 from gateway.sources.file_facts import FileFacts
-from gateway.sources.unsigned_budget import Visitor, is_half_spent, spend_on_overrun, spend_on_variant
+from gateway.sources.unsigned_budget import Visitor, VisitorBill, is_half_spent
 
 CACHE_BYTES, OVERHEAD_BYTES = 32 * 1024 * 1024, 4096
 # While this many pictures wait to be stored, further ones aren't stored.
@@ -78,14 +79,6 @@ class VariantRequest:
         return f"{STAND_IN_PREFIX if self.is_stand_in else ''}edition {self.edition} of {kind}" if self.edition else kind
 
 
-class VariantFailed(Exception):
-    """A render that failed."""
-
-    def __init__(self, failure: Failure) -> None:
-        super().__init__(failure.detail)
-        self.failure = failure
-
-
 class Variants:
     """Finds variants, makes the missing ones, and caches them in memory."""
 
@@ -118,7 +111,7 @@ class Variants:
 
         `substitute` may find a picture that will do for now. The second half of the budget is kept for requests that have none.
 
-        Raises VariantFailed, InvalidProcessing, RateLimited, what `located_original` does, and Unavailable on a timeout."""
+        Raises RenderFailed, InvalidProcessing, RateLimited, what `located_original` does, and Unavailable on a timeout."""
         if (variant := self._memory.get(request.id)) and variant.body:
             return variant
         async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
@@ -192,13 +185,13 @@ class Variants:
         if variant := self._memory.get(request.id) or self._memory.get(stand_in.id):  # another render has just ended
             return variant, 0
         if failure := self._facts.failure_of(request.upload, request):
-            raise VariantFailed(failure)
+            raise RenderFailed(failure.code, failure.detail, failure.mark_id)
         reply, steps, key, _ = await self._call(request)
         if isinstance(reply, Failure):
             # The caller fetches a lost file again.
             if reply.code is not FailureCode.SOURCE_MISSING or not (request.upload.copy or request.steps.marks):
                 self._facts.remember_failure(request.upload, replace(request, content=None), request.visitor, reply)
-            raise VariantFailed(reply)
+            raise RenderFailed(reply.code, reply.detail, reply.mark_id)
         SOURCE_HANDOVERS.labels("taken" if reply.content else "missed").inc()
         SOURCE_RENDER_SECONDS.labels(request.visitor.source.name).inc(reply.seconds)
         served = stand_in if reply.edition < request.edition else request
@@ -221,37 +214,19 @@ class Variants:
         kind, source, account = Format(upload.content_type), visitor.source, visitor.workers_account(upload.owner)
         seconds = render_seconds(steps, kind, (upload.width, upload.height), max(1, upload.frames))
         cpu_seconds = DRAWING_SECONDS + DRAWING_FACTOR * seconds if kind.is_drawn and not visitor.is_signed else None
-
-        pays = not (source.cloud and is_free(source.cloud, (upload.key or "").removeprefix(source.key_prefix), upload, steps))
-
-        async def pay(size_bytes: int) -> None:
-            if pays:
-                await spend_on_variant(ports, visitor, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND, size_bytes)
-
-        made = await render_on_worker(
-            ports,
-            self._limits,
-            WorkerCall(
-                visitor.account, account, is_quick=True, cpu_seconds=cpu_seconds, leeway=request.leeway, edition=request.edition
-            ),
-            upload,
-            steps,
-            self._policy,
-            content=request.content,
-            key_prefix=request.key_prefix,
-            operators_marks=request.operators_marks,
-            admit=pay,
+        call = WorkerCall(
+            visitor.account, account, is_quick=True, cpu_seconds=cpu_seconds, leeway=request.leeway, edition=request.edition
         )
+        if not (source.cloud and is_free(source.cloud, (upload.key or "").removeprefix(source.key_prefix), upload, steps)):
+            call = replace(call, bill=VisitorBill(ports, visitor, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND))
+        render = partial(render_on_worker, ports, self._limits, call, upload, steps, self._policy)
+        async with self._limits.unsigned_videos.slot(source.name) if kind.is_video and not visitor.is_signed else nullcontext():
+            made = await render(content=request.content, key_prefix=request.key_prefix, operators_marks=request.operators_marks)
         if isinstance(made.reply, RenderedPicture):
-            if pays:
-                await spend_on_overrun(ports, visitor, seconds, made.reply.seconds)
             # Pins the watermarks, so that a 404 at the origin doesn't delete them. A new id would outdate every variant.
             for mark_id in made.unpinned_marks:
                 async with self._limits.changes.slot(visitor.account):
                     await ports.keys.mark_linked(mark_id)
-        elif made.reply.code is FailureCode.TIME_LIMIT:
-            with suppress(RateLimited):
-                await spend_on_variant(ports, visitor, cpu_seconds or self._policy.render_seconds)
         return made
 
     async def _store(self, request: VariantRequest, variant: Variant) -> None:

@@ -3,18 +3,16 @@
 An origin may hold documents that nobody meant to show, so a source shows none without the field for its format.
 """
 
-from contextlib import suppress
 from pathlib import Path
 
 from common.domain.image import Upload
 from common.domain.source import NO_PICTURE, Source
-from common.errors import ImageNotFound, RateLimited, TooLarge, UnsupportedMedia
+from common.errors import ImageNotFound, TooLarge, UnsupportedMedia
 from common.formats import MEASURED, Format
 from common.ports import Ports
-from common.ports.render_calls import MEASURE_SECONDS
 from common.ports.renderer import Measured
 from common.ports.work_limits import WorkLimits
-from gateway.sources.unsigned_budget import Visitor, spend_on_variant
+from gateway.sources.unsigned_budget import UNIT_SECONDS, Visitor, VisitorBill
 from gateway.uploads.measure_file import measure_file
 
 
@@ -38,10 +36,9 @@ async def measure_for_source(ports: Ports, limits: WorkLimits, source: Source, c
     if not kind.is_taken(source.opt_ins):
         raise UnsupportedMedia(refusal_for(kind))
     visitor = Visitor(source, is_signed=not source.public)
+    account, bill = visitor.workers_account(source.owner), VisitorBill(ports, visitor, paid=1)
     try:
-        return await measure_file(ports, limits, content, kind, visitor.account, visitor.workers_account(source.owner))
-    except (UnsupportedMedia, TooLarge) as error:
-        # The budget was checked before the fetch.
-        with suppress(RateLimited):
-            await spend_on_variant(ports, visitor, MEASURE_SECONDS if isinstance(error, TooLarge) else 0)
+        return await measure_file(ports, limits, content, kind, visitor.account, account, bill=bill)
+    except (UnsupportedMedia, TooLarge):
+        await VisitorBill(ports, visitor).charge(UNIT_SECONDS)  # the fetch pays the first unit only if it succeeds
         raise

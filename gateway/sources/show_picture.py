@@ -17,7 +17,7 @@ from common.domain.link import seconds_left
 from common.domain.rendition import FailureCode
 from common.domain.source import NO_PICTURE, SourcePath
 from common.domain.variant import Variant
-from common.errors import FileLost, ImageNotFound, ImageProcessorError, Unavailable, UnsupportedMedia
+from common.errors import FileLost, ImageNotFound, ImageProcessorError, RenderFailed, Unavailable, UnsupportedMedia
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.work_limits import Client, WorkLimits
@@ -29,7 +29,7 @@ from gateway.sources.earlier_variants import earlier_variant
 from gateway.sources.fetch_copy import keeps_changing
 from gateway.sources.file_facts import FileFacts
 from gateway.sources.find_image import PAUSE_SECONDS, PathImages
-from gateway.sources.find_variant import FLUSH_SECONDS, VariantFailed, VariantRequest, Variants
+from gateway.sources.find_variant import FLUSH_SECONDS, VariantRequest, Variants
 from gateway.sources.find_watermark import Watermarks, for_a_watermark
 from gateway.sources.opt_in_formats import check_shown
 from gateway.sources.recent_failures import MISSING_SECONDS
@@ -115,8 +115,8 @@ class SourcePictures:
             # 3. The variant: from memory, from the store, or paid for and rendered by a worker. It is stored behind the response.
             substitute = None if is_first else partial(earlier_variant, variants, client, request, choose)
             variant = await variants.find_best(client, choices, substitute)
-        except (FileLost, VariantFailed) as error:
-            raise await self._error_for(error, attempt, file, mark_files) from None
+        except (FileLost, RenderFailed) as error:
+            raise self._error_for(error, attempt, file, mark_files) from None
 
         # 4. What the response says, and how long caches may keep it.
         return self._shown(attempt, visitor, file, variant, mark_ids)
@@ -161,11 +161,9 @@ class SourcePictures:
         if len(attempt.refetched) > MAX_REFETCHES:
             raise keeps_changing()
 
-    async def _error_for(
-        self, error: FileLost | VariantFailed, attempt: Attempt, file: PathImage, marks: list[PathImage]
-    ) -> Exception:
+    def _error_for(self, error: FileLost | RenderFailed, attempt: Attempt, file: PathImage, marks: list[PathImage]) -> Exception:
         """Returns FileNeeded if the origin may mend the file that a failure concerns, and else the visitor's error."""
-        failure = error.failure if isinstance(error, VariantFailed) else None
+        failure = error.failure if isinstance(error, RenderFailed) else None
         cause_id = failure.mark_id if failure and failure.mark_id else file.upload.id
         cause = next((each for each in (file, *marks) if each.upload.id == cause_id), None)  # a watermark by id has no path
         if cause and (failure is None or failure.code is FailureCode.SOURCE_MISSING):
@@ -177,11 +175,10 @@ class SourcePictures:
             return ImageNotFound(NO_PICTURE)
         if failure.code is not FailureCode.CORRUPT_IMAGE:
             return processing_failed(failure.code, failure.detail)
-        damaged = UnsupportedMedia(failure.detail)
-        # A still picture needs only the first frame, so it would come back with every fetch of a dropped animation.
-        if cause and cause.upload.frames <= 1:
-            await self._images.drop_corrupt(cause.path, cause.upload, damaged)
-        return damaged
+        # The copy and its other variants stay, unless the origin has other bytes by now.
+        if cause and cause.upload.copy and cause_id not in attempt.refetched and self._images.note_damage(cause.path):
+            return FileNeeded(cause, is_watermark=cause is not file)
+        return UnsupportedMedia(failure.detail)
 
 
 def _content_of(upload: Upload, variant: Variant) -> Content:

@@ -4,6 +4,7 @@ A source has two budgets of `new_per_minute`: one for what is stored, and one fo
 paths can't use up the first. One client's address gets half of each.
 """
 
+import math
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
@@ -15,7 +16,7 @@ from common.errors import RateLimited, Unavailable
 from common.observability.telemetry import RATE_UNKNOWN, log
 from common.ports import Ports
 
-# A variant counts as one more for each of these amounts in its estimate.
+# A unit of the budget stands for up to this much CPU time, and for this many bytes.
 UNIT_SECONDS, UNIT_BYTES = 0.5, 4 * 1024 * 1024
 _STORED, _PATHS = "source", "paths of"
 
@@ -60,18 +61,28 @@ async def spend_on_path(ports: Ports, visitor: Visitor, units: int) -> None:
     await _spend(ports, visitor, _PATHS, units)
 
 
-async def spend_on_variant(ports: Ports, visitor: Visitor, seconds: float, size_bytes: int = 0) -> None:
-    """Counts a new variant, and a costly or large one as several. Raises RateLimited."""
-    units = 1 + int(max(seconds / UNIT_SECONDS, size_bytes / UNIT_BYTES))
-    # Any variant must fit into an address's half, even after its fetch.
-    await _spend(ports, visitor, _STORED, min(units, max(1, visitor.source.new_per_minute // 4)))
+@dataclass(slots=True)
+class VisitorBill:
+    """The `Bill` of a visitor's call to a worker. `seconds`: its estimate. `paid`: the units that were paid in advance."""
 
+    ports: Ports
+    visitor: Visitor
+    seconds: float = 0
+    paid: int = 0
 
-async def spend_on_overrun(ports: Ports, visitor: Visitor, estimated_seconds: float, seconds: float) -> None:
-    """Counts what a render took beyond its estimate, as far as the budget reaches. A graphic can take many times a photo's time."""
-    with suppress(RateLimited):
-        for _ in range(int(seconds / UNIT_SECONDS) - int(estimated_seconds / UNIT_SECONDS)):
-            await _spend(ports, visitor, _STORED, 1)
+    async def admit(self, size_bytes: int = 0) -> None:
+        units = 1 + int(max(self.seconds / UNIT_SECONDS, size_bytes / UNIT_BYTES))
+        # Any variant must fit into an address's half, even after its fetch.
+        self.paid = min(units, max(1, self.visitor.source.new_per_minute // 4))
+        await _spend(self.ports, self.visitor, _STORED, self.paid)
+
+    async def charge(self, cpu_seconds: float) -> None:
+        units, name = math.ceil(cpu_seconds / UNIT_SECONDS) - self.paid, self.visitor.source.name
+        if units > 0 and not self.visitor.is_signed:
+            with suppress(Unavailable):
+                await self.ports.budgets[name].charge(f"{_STORED} {name}", units)
+                if address := self.visitor.address:
+                    await self.ports.budgets[name].charge(f"{_STORED} {name} for {address}", 2 * units)
 
 
 async def is_half_spent(ports: Ports, visitor: Visitor) -> bool:

@@ -12,21 +12,28 @@ from common.formats.unsupported import missing_extra
 from common.ports import Ports
 from common.ports.renderer import Measured
 from common.ports.work_limits import WorkLimits
-from gateway.images.call_worker import WorkerCall, measure_on_worker
+from gateway.images.call_worker import Bill, WorkerCall, measure_on_worker
 
 Measure = Callable[[UUID, Format], Awaitable[Measured]]
 """Measures the file that will become the image with this id, or refuses it. Tickets and sources have their own rules for that."""
 
 
 async def measure_file(
-    ports: Ports, limits: WorkLimits, content: bytes | Path, kind: Format, sender: str, account: Account, page: int = 1
+    ports: Ports,
+    limits: WorkLimits,
+    content: bytes | Path,
+    kind: Format,
+    sender: str,
+    account: Account,
+    page: int = 1,
+    bill: Bill | None = None,
 ) -> Measured:
     """Returns the size of the file's picture, or of a PDF's page.
 
     It takes a gateway slot of `sender`, and the workers charge `account`.
     Raises UnsupportedMedia if it is damaged, needs a password or an extra that the worker lacks. Raises TooLarge,
     and Unavailable if no worker replies in time."""
-    reply = await measure_on_worker(ports, limits, WorkerCall(sender, account), content, page)
+    reply = await measure_on_worker(ports, limits, WorkerCall(sender, account, bill=bill), content, page)
     # Workers of releases up to 1.5 read every file as a PDF.
     if kind.needs_extra and (reply.detail.startswith("The PDF") if isinstance(reply, Failure) else reply.pages):
         raise UnsupportedMedia(missing_extra(kind))

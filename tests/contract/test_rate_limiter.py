@@ -140,6 +140,16 @@ async def test_a_window_that_passed_counts_for_what_is_left_of_it(
     assert await admitted(limiter, caller, 20) == room
 
 
+@pytest.mark.parametrize(("cost", "windows_later", "room"), [(4, 0, 6), (15, 1.3, 0), (999, 1.42, 0), (999, 1.72, 5)])
+async def test_debt_is_carried_over_up_to_one_limit(client, caller, redis_url, cost, windows_later, room):
+    limiter = RedisRateLimiter(client, 10, 1000)
+    await limiter.charge(caller, cost)
+
+    await age(redis_url, caller, 1000 * windows_later)
+
+    assert await admitted(limiter, caller, 20) == room
+
+
 async def test_windows_pass_by_themselves(client: RedisClient, caller: str) -> None:
     limiter = RedisRateLimiter(client, 3, 1)
     assert await admitted(limiter, caller, 5) == 3

@@ -87,7 +87,7 @@ class Worker:
         if request.processing == "outage":
             raise Unavailable("object store", "it is stopped")
         if request.processing == "corrupt":
-            return Failure(code=FailureCode.CORRUPT_IMAGE, detail="No\npicture.")
+            return Failure(code=FailureCode.CORRUPT_IMAGE, detail="No\npicture.", cpu_seconds=2.5)
         rendered = Rendered(content_type="image/png", size_bytes=len(content), sha256="0" * 64, width=1, height=2)
         return RenderedPicture(rendered=rendered, made_at=MADE_AT, content=content, **self.timings)
 
@@ -153,6 +153,12 @@ async def stack(request, valkey, migrated, tmp_path):
             admin=admin,
             postgres=postgres,
         )
+
+
+@everywhere
+async def test_a_reply_says_what_it_cost(stack):
+    stack.start_worker().timings = {"cpu_seconds": 1.5}
+    assert [(await stack.gateway.call(request_for(name))).cpu_seconds for name in ("a", "corrupt")] == [1.5, 2.5]
 
 
 @everywhere

@@ -122,7 +122,7 @@ class RenderProcess:
 
     def __init__(self, server: ForkServer, owner: str) -> None:
         self.owner = owner
-        self.renders = 0
+        self.renders = self.pid = 0
         self.is_sandboxed = True
         self.memory: PrivateMemory | None = None
         self._server = server
@@ -180,7 +180,8 @@ class RenderProcess:
             return False
         self._server.close_passed(self._number)
         if line.startswith(STARTED):
-            self.memory = PrivateMemory(int(line.removeprefix(STARTED)))
+            self.pid = int(line.removeprefix(STARTED))
+            self.memory = PrivateMemory(self.pid)
         return self.memory is not None
 
     async def _line(self, seconds: float) -> bytes:

@@ -32,6 +32,7 @@ from common.formats import SNIFFED_BYTES, Format, Size, sniff
 from common.observability.telemetry import CHILDREN_LOST, CHILDREN_USED, POOL_RESTARTS, log
 from common.ports.renderer import FACE_MODELS, INSTALL_MODELS, ResultBuffer
 from common.runtime.cgroups import usable_bytes
+from common.runtime.cpu_meter import metered
 from common.runtime.face_models import are_installed
 from worker.pool.files import Files
 from worker.pool.idle_processes import IdleProcesses, default_idle_bytes
@@ -210,7 +211,8 @@ class RenderPool:
             raise _ProcessLost
         self.is_sandboxed &= process.is_sandboxed
         try:
-            response = await process.response(self._settings.render_seconds * HANG_FACTOR)
+            with metered(process.pid, cpu_seconds):
+                response = await process.response(self._settings.render_seconds * HANG_FACTOR)
         except EOFError:
             files.empty_target()
             raise _ProcessLost from None

@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import lru_cache
 from pathlib import Path
@@ -16,6 +17,7 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.render_calls import MEASURE_SECONDS, AnyReply, AnyRequest, CallPace, MeasureRequest, RenderedPicture
 from common.ports.renderer import Measured, Renderer, ResultBuffer
+from common.runtime.cpu_meter import cpu_meter
 from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, full_disk_is_an_outage, temporary_paths
 from worker.renders.render_slots import RenderSlots
 
@@ -33,9 +35,14 @@ class RequestRenderer:
         self._pace = CallPace()
 
     async def render(self, request: AnyRequest) -> AnyReply:
-        """Returns the picture, the file's measurements, or the reason for a failure.
+        """Returns the picture, the file's measurements, or the reason for a failure, each with what it cost.
 
         Raises Unavailable if the failure isn't the picture's fault."""
+        with cpu_meter() as spent:
+            reply = await self._reply(request)
+        return replace(reply, cpu_seconds=sum(spent)) if spent else reply
+
+    async def _reply(self, request: AnyRequest) -> AnyReply:
         try:
             async with self._started.slot(request.account):
                 with IN_PROGRESS.track_inprogress(), full_disk_is_an_outage(), temporary_paths() as new_path:

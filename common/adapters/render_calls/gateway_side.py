@@ -277,6 +277,11 @@ def _reply_in(data: bytes) -> AnyReply | Outage:
         return reply
     if isinstance(reply, PictureMessage) and len(content) in (0, reply.rendered.size_bytes):
         return RenderedPicture(
-            rendered=reply.rendered, made_at=reply.made_at, edition=reply.edition, content=content or None, seconds=reply.seconds
+            rendered=reply.rendered,
+            made_at=reply.made_at,
+            edition=reply.edition,
+            content=content or None,
+            seconds=reply.seconds,
+            cpu_seconds=reply.cpu_seconds,
         )
     return Outage(service="workers", reason="a render call has an unreadable reply")

@@ -112,6 +112,7 @@ class PictureMessage:
     made_at: datetime
     edition: int = 0
     seconds: float = 0
+    cpu_seconds: float | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -119,7 +119,11 @@ async def _render_and_reply(queue: CallQueue, blobs: BlobStore, handle: RenderHa
                 reply = result
             else:
                 reply = PictureMessage(
-                    rendered=result.rendered, made_at=result.made_at, edition=LATEST_EDITION, seconds=result.seconds
+                    rendered=result.rendered,
+                    made_at=result.made_at,
+                    edition=LATEST_EDITION,
+                    seconds=result.seconds,
+                    cpu_seconds=result.cpu_seconds,
                 )
                 if (content := result.content) and isinstance(request, RenderRequest):
                     if queue.carries_files and len(content) <= MAX_FILE_BYTES and await _has_replied(queue, taken, reply, content):

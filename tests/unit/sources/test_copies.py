@@ -8,8 +8,9 @@ from unittest.mock import patch
 
 import pytest
 
-from common.errors import OriginRefused, RateLimited
-from gateway.sources import recent_failures
+from common.domain.rendition import FailureCode
+from common.errors import OriginRefused, PictureRefused, RateLimited
+from gateway.sources import find_image, recent_failures
 from tests.support.gateway import ALICE, slug
 from tests.support.polling import eventually
 from tests.support.sources import CAT, DAMAGED, LABELS, NEW, OLD, images, label, labels, made, shop, shown, status
@@ -17,7 +18,8 @@ from tests.support.sources import CAT, DAMAGED, LABELS, NEW, OLD, images, label,
 
 @contextmanager
 def later(seconds):
-    with patch.object(recent_failures, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + seconds)):
+    clock = SimpleNamespace(monotonic=lambda: time.monotonic() + seconds, time=time.time)
+    with patch.object(recent_failures, "time", clock), patch.object(find_image, "time", clock):
         yield
 
 
@@ -69,7 +71,7 @@ async def test_a_corrupt_copy_is_fetched_again(is_labelled):
         world.origin.files["cat.jpg"] = DAMAGED
         if is_labelled:
             # The file is fetched, but this size is refused before a worker reads it.
-            with patch("gateway.sources.find_variant.spend_on_variant", side_effect=RateLimited(2, 60, 30)):
+            with patch("gateway.sources.unsigned_budget.VisitorBill.admit", side_effect=RateLimited(2, 60, 30)):
                 assert await status(world) == 429
             await label(world)
         assert [await status(world), await status(world)] == [415, 415]
@@ -79,6 +81,20 @@ async def test_a_corrupt_copy_is_fetched_again(is_labelled):
         with later(10):
             assert await shown(world) == made(OLD, "resize:32|quality:80")
         assert [image["tags"] for image in await images(world)] == [["cat"] if is_labelled else []]
+
+
+@pytest.mark.parametrize("blamed", ["cat.jpg", "logo.jpg"])
+async def test_damage_takes_no_other_variant_away_and_only_its_file_is_fetched_again(blamed):
+    async with shop(defaults="mark=logo.jpg") as world:
+        world.origin.files["logo.jpg"] = NEW
+        stored, logo = await shown(world), await world.images.by_key("alice", "shop/logo.jpg")
+        # A file's own text may name the watermark.
+        damage = PictureRefused(FailureCode.CORRUPT_IMAGE, f"`{logo.id}` isn't closed.", logo.id if blamed == "logo.jpg" else None)
+        with patch.object(world.renderer, "render", side_effect=damage):
+            for seconds, fetched in (0, []), (100, [blamed]):
+                with later(seconds):
+                    assert [await status(world, f"{CAT}?w={width}") for width in (20, 20, 21)] == [415] * 3
+                    assert (await shown(world), world.origin.opened[2:]) == (stored, fetched)
 
 
 @pytest.mark.parametrize(("content", "expected"), [(None, 404), ("fails", 502), (b"text", 415), (DAMAGED, 415)], ids=range(4))

@@ -10,13 +10,11 @@ from PIL import Image
 
 from common.adapters.origins.folder import FolderOrigin
 from common.adapters.rate_limiter import WindowRateLimiter
-from common.domain.rendition import FailureCode
-from common.errors import PictureRefused
 from common.ports.blob_store import Bucket
 from gateway.sources.fetch_copy import IN_PLACE_BYTES
 from gateway.state import Gateway
 from tests.support.disturbed import Down, Failing
-from tests.support.sources import CAT, LABELS, OLD, flush, images, label, labels, made, shop, shown, signed, status
+from tests.support.sources import CAT, LABELS, OLD, flush, images, label, labels, made, shop, shown, status
 
 
 def jobs(world):
@@ -78,19 +76,6 @@ async def test_watermark_that_has_lost_its_file_is_fetched_again_and_never_cause
 
         assert await status(world, f"{CAT}?w=16") == expected
         assert world.origin.opened == ["cat.jpg", "logo.jpg", "logo.jpg"]
-
-
-@pytest.mark.parametrize(("blamed", "left"), [("shop/logo.jpg", 200), ("", 415)])
-async def test_only_the_file_that_is_corrupt_is_dropped(blamed, left):
-    async with shop() as world:
-        world.origin.files["logo.jpg"] = OLD
-        await shown(world, signed(f"{CAT}?mark=logo.jpg"))
-        logo = await world.images.by_key("alice", blamed) if blamed else None
-        # A file's own text may name the watermark.
-        detail = f"The element `{(await world.images.by_key('alice', 'shop/logo.jpg')).id}` isn't closed."
-        world.renderer._errors.append(PictureRefused(FailureCode.CORRUPT_IMAGE, detail, logo and logo.id))
-
-        assert [await status(world, signed(f"{CAT}?w=9&mark=logo.jpg")), await status(world)] == [415, left]
 
 
 async def test_store_that_loses_every_file_is_unavailable_and_the_origin_is_spared():

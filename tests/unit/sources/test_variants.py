@@ -347,7 +347,7 @@ async def test_unsigned_drawing_gets_little_time_and_pays_for_a_timeout():
         world.origin.files["a.svg"] = SVG
         await shown(world)
         await shown(world, signed("/s/shop/a.svg?w=10&fm=png"))
-        world.ports.budgets["shop"] = WindowRateLimiter(6, 10**9)
+        world.ports.budgets["shop"] = WindowRateLimiter(5, 10**9)
         refuse(world, FailureCode.TIME_LIMIT)
 
         assert [await status(world, f"/s/shop/a.svg?w={width}&fm=png") for width in (11, 12)] == [409, 429]
