@@ -45,11 +45,13 @@ REFUSALS = InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 
 @cache
 def original(orientation, *, other_secret=False, inverted=False):
-    """Returns a PNG with a border to trim. Both secrets have the same mean in each block that pixelation leaves."""
+    """Returns a PNG with a border to trim. It is dark, so every part differs from its inverse, also when blurred.
+
+    Both secrets have the same mean in each block that pixelation leaves."""
     picture = Image.new("L", SIZE, 0)
     picture.paste(16, (4, 4, 116, 76))
     for x in range(SECRET.x, SECRET.x + SECRET.width, 4):
-        picture.paste(250, (x + 2 * other_secret, SECRET.y, x + 2 * other_secret + 2, SECRET.y + SECRET.height))
+        picture.paste(80, (x + 2 * other_secret, SECRET.y, x + 2 * other_secret + 2, SECRET.y + SECRET.height))
     picture = ImageOps.invert(picture) if inverted else picture
     exif, file = Image.Exif(), io.BytesIO()
     exif[0x0112] = orientation
