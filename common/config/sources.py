@@ -15,14 +15,12 @@ from common.config.cloudinary import credentials
 from common.config.setting_files import warn_once
 from common.config.source_fields import HostName, SourceFields, TrialSource, read_sources
 from common.config.value_parsing import SecretList
-from common.dialects.imgix.query import Query
-from common.dialects.imgix.redaction import read_redaction
-from common.dialects.imgix.watermark import read_marks
 from common.dialects.imgproxy import Config as ImgproxyConfig
+from common.dialects.protections import protections_of
 from common.dialects.thumbor import Config as ThumborConfig
 from common.domain.cloudinary import Cloud
 from common.domain.source import Source
-from common.domain.source_addresses import locate, private_paths
+from common.domain.source_addresses import locate, private_paths, protected_twin
 from common.errors import ImageNotFound, WrongConfiguration
 
 _HEX_LIST = re.compile(r"(?:[0-9A-Fa-f]{2})+(?:,(?:[0-9A-Fa-f]{2})+)*")
@@ -186,7 +184,11 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         sources = [self._source(name) for name in self.sources]
         real = [_without_links(each) for each in sources]
         return {
-            each.name: replace(each, private_paths=tuple({*private_paths(each, sources), *private_paths(same, real)}))
+            each.name: replace(
+                each,
+                private_paths=tuple({*private_paths(each, sources), *private_paths(same, real)}),
+                protected_twin=protected_twin(same, real),
+            )
             for each, same in zip(sources, real, strict=True)
         }
 
@@ -238,8 +240,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
             missing=frozenset(given.missing),
             max_bytes=given.max_bytes,
             unsigned=frozenset(given.unsigned),
-            has_default_mark=bool(read_marks(Query(given.defaults or ""))),
-            redaction=read_redaction(Query(given.defaults)),
+            is_protected=bool(protections_of(given.defaults)),
             defaults=given.defaults,
             imgix_token=given.imgix_token.get_secret_value() if given.imgix_token else None,
             cloud=self._cloud(name),

@@ -72,6 +72,7 @@ class UrlOptions:
     `may_send_svg`: an SVG that is only scaled is sent as a cleaned file.
     `description`: the URL asks for this JSON in place of the picture.
     `fallback`: a picture that is shown if there is none at the URL's path. It is a path in the same source, or imgproxy's address.
+    `has_default_steps`: the processing ends with the `steps` of the source's `defaults`.
     `has_extras`: the URL has options that earlier releases ignored, and that may not fit its picture.
     `ignored`: options that the other service acts on and this one doesn't, for `check-urls`.
     `slips`: the names of parameters that do nothing at either service, although they look as if they did."""
@@ -94,6 +95,7 @@ class UrlOptions:
     is_file: bool = False
     may_send_svg: bool = False
     description: Description | None = None
+    has_default_steps: bool = False
     has_extras: bool = False
     fallback: str | None = None
     ignored: tuple[str, ...] = ()

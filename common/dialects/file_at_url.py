@@ -9,9 +9,9 @@ from urllib.parse import urlsplit
 from common.dialects import cloudinary, imgproxy, thumbor
 from common.dialects.imgix.url import proxied_address
 from common.dialects.imgproxy.info import INFO
-from common.dialects.url_parser import CLOUDINARY, IMGPROXY, PREFIXES, THUMBOR, UrlParser
+from common.dialects.url_parser import CLOUDINARY, IMGPROXY, PREFIXES, THUMBOR, UNSIGNED, UrlParser
 from common.domain.source import NO_PICTURE, PREFIX, SourcePath, path_in
-from common.domain.source_addresses import locate
+from common.domain.source_addresses import as_protected, locate
 from common.errors import ImageNotFound, InvalidParameter
 
 
@@ -39,10 +39,13 @@ def file_at(parser: UrlParser, url: str, base_url: str) -> SourcePath:
         signature, _, rest = within.removeprefix(INFO).partition("/")
         options = read(f"/{rest}", parser.imgproxy, may_decrypt=imgproxy.is_signed(parser.imgproxy, signature, f"/{rest}"))
     elif path.startswith(THUMBOR):
-        options = thumbor.parse(path.removeprefix(THUMBOR).partition("/")[2], parser.thumbor)
+        signature, _, rest = path.removeprefix(THUMBOR).partition("/")
+        options = thumbor.parse(rest, parser.thumbor)
     else:
         raise ImageNotFound(NO_PICTURE)
-    return locate(sources.values(), options.address, is_signed=True)
+    found = locate(sources.values(), options.address, is_signed=True)
+    is_unsigned = signature in UNSIGNED or (path.startswith(IMGPROXY) and not parser.imgproxy.keys)
+    return as_protected(found, sources) if is_unsigned and not options.is_file else found
 
 
 def _gateway_path(parser: UrlParser, url: str, base_url: str) -> str:

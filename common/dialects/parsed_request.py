@@ -2,20 +2,22 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import zip_longest
 
 from common.dialects import Original, UrlOptions
-from common.dialects.hidden_faces import with_faces_hidden
 from common.dialects.lighter_output import lighter_canonical
+from common.dialects.protections import protections_of
 from common.dialects.stored_orientation import as_stored, turned_back
 from common.dialects.svg_output import CLEANED, drawn, only_scales
 from common.dialects.unsigned_sizes import bounded, within_sizes
 from common.dialects.watermarks import with_marks
 from common.domain.image import Upload
 from common.domain.leeway import Leeway
-from common.domain.processing import Processing
+from common.domain.processing import Processing, parse
 from common.domain.source import Source, SourcePath
-from common.domain.steps import Redact
+from common.domain.steps import Redact, Watermark
+from common.domain.visible_watermark import with_visible_mark
 from common.errors import InvalidParameter
 from common.formats import Format
 
@@ -61,32 +63,44 @@ class ParsedRequest:
     def processing(self, original: Original, mark_images: tuple[Upload, ...] = ()) -> Processing:
         """Returns the canonical form of what is made of this picture. `mark_images`: those at `mark_paths`.
 
-        Raises InvalidProcessing and InvalidParameter."""
-        upright, original, rights = original, as_stored(original), self.options.rights
-        steps = self.options.processing(original)
-        steps.check_page(original.kind, None)
-        if steps.format is Format.SVG and original.kind is not Format.SVG:
+        Raises InvalidProcessing, InvalidParameter and SignatureNeeded."""
+        options, source, stored = self.options, self.source, as_stored(original)
+        asked = options.processing(stored)
+        asked.check_page(original.kind, None)
+        if asked.format is Format.SVG and original.kind is not Format.SVG:
             raise InvalidParameter("format", "can be svg only if the original is an SVG; choose another, such as png")
         if original.kind.is_drawn:
-            steps = drawn(steps)
-            if (
-                original.kind is Format.SVG
-                and self.options.may_send_svg
-                and not (self.options.marks or self._redaction_in(self.source))
-                and only_scales(steps, original)
-            ):
+            asked = drawn(asked)
+            may_send_file = options.may_send_svg and not (options.marks or self._faces_in(source))
+            if original.kind is Format.SVG and may_send_file and only_scales(asked, stored):
                 return CLEANED
-        if not (self.is_signed or rights.is_preset):
-            widths, allowed = self.source.widths, self.source.unsigned
-            steps = within_sizes(steps, original, widths) if rights.any_step else bounded(steps, original, widths, allowed)
-        marks = [*zip_longest(self.options.marks, mark_images)]
-        is_trusted = self.is_signed or (rights.is_preset and not self.source.defaults)
-        steps = with_marks(steps, marks, original.size, is_trusted=is_trusted)
+        if not (self.is_signed or options.rights.is_preset):
+            bound = within_sizes if options.rights.any_step else partial(bounded, allowed=source.unsigned)
+            asked = bound(asked, stored, source.widths)
+        made = self._protected(turned_back(asked, original.orientation), original, mark_images)
+        if made != asked:  # workers parse the text, with a format that may be picked later
+            parse(replace(made, format=Format.AVIF).canonical)
+        return lighter_canonical(made, original, options)
+
+    def _protected(self, asked: Processing, original: Original, mark_images: tuple[Upload, ...]) -> Processing:
+        """Adds the source's protections and the URL's watermarks."""
+        options, source, steps = self.options, self.source, [*asked.steps]
+        if not self.is_signed:
+            protections = protections_of(source.defaults)
+            steps = protections.hide(asked, original, source.widths, has_them=options.has_default_steps)
+            steps = steps if options.description else protections.mark(steps, original.size)
+        marks = [*zip_longest(options.marks, mark_images)]
+        if self.is_signed or (options.rights.is_preset and not source.defaults):
+            steps = with_marks(steps, marks, as_stored(original).size)
+        else:  # neither the URL's dpr nor its canvas may move a watermark off the picture
+            for mark, image in marks:
+                steps = with_visible_mark(steps, mark.step(image), image and (image.width, image.height), original.size)
         # A watermark that is named by its id counts as one of the picture's source.
         sources = {image.id: path.source for image, path in zip(mark_images, self.mark_paths, strict=False)}
-        hidden_marks = [each for each in steps.marks if self._redaction_in(sources.get(each, self.source))]
-        steps = with_faces_hidden(turned_back(steps, upright.orientation), self._redaction_in(self.source), hidden_marks)
-        return lighter_canonical(steps, upright, self.options)
+        for at, step in enumerate(steps):
+            if isinstance(step, Watermark) and self._faces_in(sources.get(step.image_id, source)):
+                steps[at] = replace(step, hides_faces=True)
+        return replace(asked, steps=(*steps, *filter(None, [self._faces_in(source)]))).with_faces_first()
 
-    def _redaction_in(self, source: Source) -> Redact | None:
-        return None if self.shows_faces and source is self.source else source.redaction
+    def _faces_in(self, source: Source) -> Redact | None:
+        return None if self.shows_faces and source is self.source else protections_of(source.defaults).faces

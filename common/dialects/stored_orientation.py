@@ -3,9 +3,8 @@
 from dataclasses import replace
 
 from common.dialects import Original
-from common.domain.processing import Processing, parse
+from common.domain.processing import Processing
 from common.domain.steps import Mirror, Rotate
-from common.formats import Format
 from common.formats.header import upright
 
 # From upright to stored: whether to mirror, and then the degrees clockwise. Source: EXIF 2.32, 4.6.4 (orientation).
@@ -25,12 +24,9 @@ def as_stored(original: Original) -> Original:
 
 
 def turned_back(processing: Processing, orientation: int) -> Processing:
-    """Puts the steps that undo the orientation first. Raises InvalidProcessing if that makes the processing too long."""
+    """Puts the steps that undo the orientation first."""
     if orientation == 1:
         return processing
     is_mirrored, degrees = _WAY_BACK[orientation]
     turns = *[Mirror()] * is_mirrored, *[Rotate(degrees=degrees)] * bool(degrees)
-    turned = replace(processing, steps=(*turns, *processing.steps))
-    # Workers parse the text, with a format that may be picked later.
-    parse(replace(turned, format=Format.AVIF).canonical)
-    return turned
+    return replace(processing, steps=(*turns, *processing.steps))

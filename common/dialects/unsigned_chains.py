@@ -8,7 +8,7 @@ from common.errors import SignatureNeeded
 MAX_RESIZES = 3
 
 
-def checked_chain(processing: Processing, *, has_mark: bool) -> Processing:
+def checked_chain(processing: Processing, *, has_mark: bool = False) -> Processing:
     """Returns the processing. Raises SignatureNeeded if it would get around the bounds."""
     steps = processing.steps
     if sum(isinstance(step, Resize) for step in steps) > MAX_RESIZES:

@@ -8,20 +8,20 @@ from urllib.parse import unquote
 
 from common.dialects import UrlOptions, cloudinary, imgix, imgproxy, thumbor
 from common.dialects.imgix.escaped import MAY_NOT_FIT, read_escaped, unescaped
-from common.dialects.imgix.query import MAX_PARAMETERS, Query
+from common.dialects.imgix.query import MAX_PARAMETERS
 from common.dialects.imgix.redaction import turns_off
 from common.dialects.imgix.url import WRONG_SIGNATURE, Signing, proxied_address, read_signing
-from common.dialects.imgix.watermark import read_marks
 from common.dialects.imgproxy.info import INFO
 from common.dialects.imgproxy.option_names import EXTRAS
 from common.dialects.other_files import read_file_options
 from common.dialects.parsed_request import ParsedRequest
+from common.dialects.protections import protections_of
 from common.dialects.unsigned_steps import check_unsigned
 from common.dialects.watermarks import locate_mark
 from common.domain.cloudinary import PREFIX as CLOUD_PREFIX
 from common.domain.processing import Processing
 from common.domain.source import NO_PICTURE, PREFIX, Source, SourcePath, path_in
-from common.domain.source_addresses import locate, query_of
+from common.domain.source_addresses import as_protected, locate, query_of
 from common.domain.step_arguments import printable
 from common.errors import HOW_TO_SIGN, ImageNotFound, InvalidLink, InvalidParameter
 
@@ -111,6 +111,7 @@ class UrlParser:
         # The fallback gets the rules of its own source.
         try:
             other = locate(self.sources.values(), address, is_signed=request.is_signed)
+            other = other if request.is_signed else as_protected(other, self.sources)
             request = replace(request, fallback=self._admitted(replace(request, source_path=other, version="")))
         except (ImageNotFound, InvalidLink, InvalidParameter):
             request = replace(request, options=replace(request.options, ignored=(*request.options.ignored, "fallback_image_url")))
@@ -118,20 +119,19 @@ class UrlParser:
 
     def _admitted(self, request: ParsedRequest) -> ParsedRequest:
         """Checks a request against its source's rules, and returns it with what the source adds."""
+        options, source = request.options, request.source
         if not request.is_signed:
-            _check_public(request.source)
-        if request.options.is_file:
-            return request
-        if not request.is_signed:
-            check_unsigned(request.options, request.source.unsigned, presets_only=self.presets_only)
-            if self.presets_only:
-                # The file would give a visitor every size.
-                request = replace(request, options=replace(request.options, may_send_svg=False))
-        if request.options.description:
-            # It draws no watermark, has one format, and isn't a file to save.
-            plain = replace(request.options, auto_formats=frozenset(), filename=None, is_attachment=False)
-            return replace(request, options=plain)
-        return self._with_mark_paths(request)
+            _check_public(source)
+        if not (request.is_signed or options.is_file):
+            check_unsigned(options, source.unsigned, presets_only=self.presets_only)
+            protections = protections_of(source.defaults)
+            if protections or self.presets_only:  # an SVG's file has no protections, and would give a visitor every size
+                marks = () if options.description else protections.marks
+                options = replace(options, may_send_svg=False, marks=(*options.marks, *marks))
+        if options.description:  # it draws no watermark, has one format, and isn't a file to save
+            return replace(request, options=replace(options, auto_formats=frozenset(), filename=None, is_attachment=False))
+        paths = tuple(locate_mark(mark, source, self.sources.values()) for mark in options.marks)
+        return replace(request, options=options, mark_paths=paths)
 
     def cloud_source(self, url: cloudinary.Url) -> Source:
         """Returns the source that has the URL's cloud. Raises ImageNotFound."""
@@ -144,18 +144,10 @@ class UrlParser:
         source = self.cloud_source(url)
         if not url.is_fetch:
             return _in_cloud(source, url.target)
-        found = locate(self.sources.values(), url.target)
+        found = as_protected(locate(self.sources.values(), url.target), self.sources)
         if not found.source.public or found.source.owner != source.owner:
             raise ImageNotFound("image/fetch only reaches an address under a public source that has the same `owner`.")
         return found
-
-    def _with_mark_paths(self, request: ParsedRequest) -> ParsedRequest:
-        """An unsigned URL gets the mark of the source's `defaults` in every dialect."""
-        options, source = request.options, request.source
-        if source.defaults and not request.is_signed:
-            options = replace(options, marks=(*options.marks, *read_marks(Query(source.defaults))))
-        paths = tuple(locate_mark(mark, source, self.sources.values()) for mark in options.marks)
-        return replace(request, options=options, mark_paths=paths) if paths else request
 
     def read_parameters(self, source: Source, query: str, *, is_signed: bool) -> UrlOptions:
         """Reads a query. The source's `defaults` need no signature, so an unsigned URL is checked without them."""
@@ -167,7 +159,7 @@ class UrlParser:
             return own
         check_unsigned(own, source.unsigned, presets_only=self.presets_only)
         whole = imgix.parse(query, self.presets, defaults=defaults, unsigned=source.unsigned)
-        return replace(whole, marks=(), rights=own.rights._replace(is_preset=whole.rights.is_preset, any_step=True))
+        return replace(whole, rights=own.rights._replace(is_preset=whole.rights.is_preset, any_step=True))
 
     def _by_parameters(self, path: str, query: str) -> ParsedRequest:
         name, _, within = path.removeprefix(PREFIX).partition("/")
@@ -187,7 +179,7 @@ class UrlParser:
         options = read_file_options(source_path, signing.query) or read(
             self, source_path.source, signing.query, is_signed=is_signed
         )
-        redaction = source_path.source.redaction
+        redaction = protections_of(source_path.source.defaults).faces
         shows_faces = is_signed and redaction is not None and turns_off(signing.query, redaction)
         return ParsedRequest(source_path, options, is_signed, "&".join(filter(None, versions)), shows_faces=shows_faces)
 
@@ -249,6 +241,8 @@ class UrlParser:
         else:
             raise ImageNotFound(NO_PICTURE)
         source_path = locate(self.sources.values(), options.address, is_signed=has_signature)
+        if not (has_signature or options.is_file):
+            source_path = as_protected(source_path, self.sources)
         if path.startswith(IMGPROXY) and not has_signature and source_path.source.unsigned:
             # Only the address tells which source decides about the options.
             options = read(f"/{rest}", self.imgproxy, unsigned=source_path.source.unsigned)

@@ -6,13 +6,12 @@ from decimal import Decimal
 from uuid import NAMESPACE_URL, uuid5
 
 from common.domain.image import Upload
-from common.domain.processing import Processing, parse
 from common.domain.source import Source, SourcePath, path_in
 from common.domain.source_addresses import locate
-from common.domain.steps import Crop, Margin, Pad, Step, Watermark
+from common.domain.steps import Step, Watermark
 from common.domain.steps.placement import MAX_MARK_SIDE, Extent, Place, Placement
 from common.errors import ImageNotFound, InvalidParameter
-from common.formats import Format, Size
+from common.formats import Size
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,6 +36,11 @@ class Mark:
         mark_id = uuid5(NAMESPACE_URL, self.address)
         return Watermark(image_id=mark_id, placement=self.placement, opacity=Decimal(f"{self.opacity:.3f}"))
 
+    def step(self, image: Upload | None, dpr: float = 1) -> Watermark:
+        """Returns the step that draws this image. Without one, the step can be checked but not rendered."""
+        step = self.provisional_step
+        return replace(step, image_id=image.id, placement=_scaled(self, (image.width, image.height), dpr)) if image else step
+
 
 def locate_mark(mark: Mark, source: Source, sources: Collection[Source]) -> SourcePath:
     """Returns the file of a mark for a picture of `source`. Raises InvalidParameter.
@@ -55,34 +59,13 @@ def locate_mark(mark: Mark, source: Source, sources: Collection[Source]) -> Sour
     return found
 
 
-def with_marks(
-    processing: Processing, marks: Sequence[tuple[Mark, Upload | None]], original: Size, *, is_trusted: bool
-) -> Processing:
-    """Returns the processing with a step for each mark and its image. Raises InvalidProcessing if that makes it too long.
-
-    A mark without an image gets its provisional step, which can be checked but not rendered.
-    Unless the request `is_trusted`, neither its dpr nor its canvas can move a mark off the picture."""
-    steps = [*processing.steps]
+def with_marks(given: Sequence[Step], marks: Sequence[tuple[Mark, Upload | None]], original: Size) -> list[Step]:
+    """Returns the steps with one for each mark and its image, in the place of its provisional step or else last."""
+    steps = [*given]
     for mark, image in marks:
-        step = mark.provisional_step
-        if image:
-            placement = _scaled(mark, (image.width, image.height), mark.dpr(original) if is_trusted else 1)
-            step = replace(step, image_id=image.id, placement=placement)
-        if mark.provisional_step in steps:
-            steps[steps.index(mark.provisional_step)] = step
-        else:
-            steps.insert(len(steps) if is_trusted else _before_canvas(steps), step)
-    marked = replace(processing, steps=tuple(steps))
-    if marks:
-        # Workers parse the text, with a format that may be picked later.
-        parse(replace(marked, format=Format.AVIF).canonical)
-    return marked
-
-
-def _before_canvas(steps: list[Step]) -> int:
-    """Returns the index of the first canvas that no crop follows, or the end."""
-    last_crop = max((at for at, step in enumerate(steps) if isinstance(step, Crop)), default=-1)
-    return next((at for at, step in enumerate(steps) if at > last_crop and isinstance(step, Pad | Margin)), len(steps))
+        at = steps.index(mark.provisional_step) if mark.provisional_step in steps else len(steps)
+        steps[at : at + 1] = [mark.step(image, mark.dpr(original))]
+    return steps
 
 
 def _scaled(mark: Mark, size: Size, dpr: float) -> Placement:

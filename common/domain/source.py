@@ -13,7 +13,6 @@ from common.domain.cloudinary import Cloud
 from common.domain.file_types import extension_of
 from common.domain.image import Upload
 from common.domain.labels import LONGEST_KEY
-from common.domain.steps import Redact
 from common.errors import ImageNotFound
 from common.formats import MEASURED_EXTENSIONS, opt_ins_of
 
@@ -36,7 +35,7 @@ class Source:
     `aliases`: other beginnings of addresses that mean the origin; an empty one stands for bare paths.
     `missing`: the kinds of OriginRefused that mean that a file is gone.
     `private_paths`: the beginnings of paths that belong to private sources, as `loosely` writes them.
-    `redaction`: the step by which its `defaults` hide faces.
+    `is_protected`: its `defaults` have protections. If not, `protected_twin` names a source with the same origin that has some.
     `cloud`: set if the source speaks Cloudinary's API and URLs.
     `is_trial`: it comes from `standalone --source`."""
 
@@ -57,8 +56,8 @@ class Source:
     max_bytes: int = 10 << 30
     unsigned: frozenset[str] = frozenset()
     defaults: str = ""
-    has_default_mark: bool = False
-    redaction: Redact | None = None
+    is_protected: bool = False
+    protected_twin: str | None = None
     imgix_token: str | None = field(default=None, repr=False)
     aliases: tuple[str, ...] = ()
     missing: frozenset[str] = frozenset()

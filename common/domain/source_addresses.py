@@ -1,11 +1,11 @@
 """Finds the source and the path that a picture's address means. An address is a percent-encoded URL, or a bare path."""
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from string import punctuation
 from urllib.parse import quote, unquote
 
-from common.domain.source import Source, SourcePath, loosely, path_in
+from common.domain.source import NO_PICTURE, Source, SourcePath, loosely, path_in
 from common.errors import AddressUnknown, ImageNotFound, InvalidLink
 from common.formats import EXTENSIONS
 
@@ -48,14 +48,33 @@ def is_chosen_by_query(address: str) -> bool:
 def private_paths(source: Source, sources: Collection[Source]) -> tuple[str, ...]:
     """Returns where private sources lie within a public source's origin or key prefix, for `Source.private_paths`.
 
-    A source whose `defaults` have a watermark or hide faces counts as private, because the outer one wouldn't do that."""
+    A source with protections counts as private, because the outer one wouldn't apply them."""
     nested = []
-    for other in [each for each in sources if source.public and (each.has_default_mark or each.redaction or not each.public)]:
+    for other in [each for each in sources if source.public and (each.is_protected or not each.public)]:
         if source.origin and other.origin:
             nested.append((_place(source.origin), _place(other.origin)))
         if source.owner == other.owner and other.key_prefix.startswith(source.key_prefix):
             nested.append(("", loosely(other.key_prefix.removeprefix(source.key_prefix))))
     return tuple(sorted({inner.removeprefix(outer) for outer, inner in nested if inner.startswith(outer) and inner != outer}))
+
+
+def protected_twin(source: Source, sources: Collection[Source]) -> str | None:
+    """Returns the name of a public source with protections and the same origin, for `Source.protected_twin`."""
+    if source.is_protected or not source.origin:
+        return None
+    # Unlike in `_place`, the case counts: another folder would show other files.
+    origins = {each.name: unquote(_standard(each.origin or "")).replace("https://", "http://", 1) for each in (source, *sources)}
+    return next(
+        (each.name for each in sources if each.public and each.is_protected and origins[each.name] == origins[source.name]), None
+    )
+
+
+def as_protected(found: SourcePath, sources: Mapping[str, Source]) -> SourcePath:
+    """Returns the file of an unsigned address: of two sources with one origin, the protected one's. Raises ImageNotFound."""
+    source = sources[found.source.protected_twin or found.source.name]
+    if source.hides(found.path):
+        raise ImageNotFound(NO_PICTURE)
+    return found._replace(source=source)
 
 
 def _place(origin: str) -> str:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from uuid import UUID
 
 from common.dialects.cloudinary import delivery_path
+from common.dialects.protections import protections_of
 from common.domain.change import Change
 from common.domain.cloudinary import Cloud, version_of
 from common.domain.image import Image, Upload
@@ -51,9 +52,12 @@ class CloudPictures:
     def url_path(self, image: Upload, public_id: str, transformation: str = "", extension: str = "") -> str:
         """Returns the path of a URL that shows the picture, from the cloud's name on. A PDF's shows its first page.
 
-        It is signed if the bounds of unsigned URLs may be in its way, unless that would take off a public source's watermark."""
+        It is signed if the bounds of unsigned URLs may be in its way, unless that would take off a public source's protections."""
         source, kind = self.source, Format(image.content_type)
-        is_signed = not source.public or (not source.has_default_mark and bool(transformation or self._presets_only))
+        protections = protections_of(source.defaults)
+        is_signed = not source.public or (
+            not (protections.marks or protections.steps) and bool(transformation or self._presets_only)
+        )
         extension = extension or (Processing().output_format(kind) if kind.traits.is_measured else kind).traits.extensions[0]
         return delivery_path(self.cloud, public_id, version_of(image), extension, transformation, is_signed=is_signed)
 

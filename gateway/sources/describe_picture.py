@@ -12,7 +12,7 @@ from common.dialects.thumbnail import SIDE, Thumbnail
 from common.dialects.url_parser import ParsedRequest
 from common.domain.ids import time_of
 from common.domain.image import Upload
-from common.domain.processing import parse
+from common.domain.processing import Processing, parse
 from common.domain.variant import Variant
 from common.formats import Format, Size
 from common.ports.work_limits import Client
@@ -21,7 +21,6 @@ from gateway.sources.unsigned_budget import Visitor
 
 # The image's own placeholder may be that of a crop or a marked picture, so a description has a small variant made for it.
 _WHOLE = parse("resize:100x100:down|frame:1|format:png")
-_FOR_PLACEHOLDER = UrlOptions(processing=lambda _: _WHOLE, rights=Rights(is_preset=True))
 _TINY = parse(f"resize:{SIDE}x{SIDE}:down|frame:1|format:bmp")
 
 
@@ -38,15 +37,19 @@ async def describe_picture(
 ) -> Variant:
     """Returns the description in place of a picture. Only its small variants are stored. Raises what `Variants.find` does."""
     original, placeholder = Original.of(upload), None
+
+    def protected(small: Processing) -> Processing:
+        options = UrlOptions(processing=lambda _: small, rights=Rights(is_preset=True), description=description)
+        return replace(request, options=options).processing(original)
+
     if description.needs_placeholder:
-        steps = replace(request, options=_FOR_PLACEHOLDER).processing(original)
+        steps = protected(_WHOLE)
         placeholder = (
             await variants.find(client, VariantRequest(upload, steps, visitor, is_first=is_first, for_placeholder=True))
         ).placeholder
 
     async def tiny(background: str | None) -> bytes:
-        options = replace(_FOR_PLACEHOLDER, processing=lambda _: replace(_TINY, background=background))
-        steps = replace(request, options=options).processing(original)
+        steps = protected(replace(_TINY, background=background))
         return (await variants.find(client, VariantRequest(upload, steps, visitor, is_first=is_first))).body or b""
 
     def result_size() -> Size:

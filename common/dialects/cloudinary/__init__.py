@@ -67,11 +67,10 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
         kind = output.format or _format("", url.extension)
     output = replace(output, format=kind, page=round(checked_number("pg", page, 1, MAX_PAGE)) if page else output.page)
     is_preset = reading.preset_count == 1 and not (reading.adds_to_preset or as_stored)
+    keeps_page = reading.output.page in (None, output.page)
     make = partial(_processing, tuple(reading.actions), output, bool(named_format or reading.output.format))
     return UrlOptions(
-        processing=make
-        if bounds is None or is_preset
-        else lambda original: checked_chain(make(original), has_mark=bounds.has_default_mark),
+        processing=make if bounds is None or is_preset else lambda original: checked_chain(make(original)),
         address=url.target if url.is_fetch else "",
         auto_formats=frozenset((Format.AVIF, Format.WEBP) if picks_format else ()),
         look=output.quality if (quality or "").partition(":")[0] == "auto" else None,
@@ -79,7 +78,7 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
         filename=filename or None,
         is_attachment=filename is not None,
         as_stored=as_stored,
-        rights=Rights(is_preset, passes_presets_only=is_preset, signed_only=("watermark",) * bool(reading.marks)),
+        rights=Rights(is_preset, passes_presets_only=is_preset and keeps_page, signed_only=("watermark",) * bool(reading.marks)),
         page=output.page or 1,
         marks=tuple(reading.marks),
         may_send_svg=True,

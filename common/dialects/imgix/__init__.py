@@ -81,7 +81,7 @@ def parse(
     auto = given.words("auto")
     ignored += [f"auto={word}" for word in ("enhance", "redeye", "true") if word in auto]
     preset, steps = given.text("preset"), given.text("steps")
-    before, (after, picks_format) = _preset(preset, presets), _own_steps(steps)
+    before, (after, picks_format) = _preset(preset, presets), read_steps(steps)
     if layout.needs_size and any(isinstance(step, Trim) for step in before.steps):
         raise InvalidParameter("preset", "trims the picture, so it can't go with parameters that need its size; leave those out")
     asked = replace(_output(given, layout, ignored), second=second)
@@ -95,7 +95,7 @@ def parse(
     )
     ignored += ["lossless"] * (prefers_lossless and output.format in _ALWAYS_LOSSY)
     page = _page(given, ignored)
-    adds_steps = layout.needs_size or layout.flips or layout.degrees or layout.filters or steps or edges.trim or any(edges.padding)
+    adds_steps = steps or layout.needs_size or steps_for(layout, (1, 1), None)
     make = partial(_processing, before.steps, layout, (*last, *after.steps), output, page)
     leeway = Leeway.of_url(names_quality=bool(output.quality), is_lossless=prefers_lossless or output.lossless)
     is_preset = bool(preset) and not (adds_steps or last or asked.background or asked.first_frame)
@@ -108,10 +108,13 @@ def parse(
         expires_at=read_expiry(given),
         is_attachment="dl" in given.rest,
         filename=given.text("dl") or None,
-        rights=Rights(is_preset, passes_presets_only=is_preset, signed_only=signed_only),
+        rights=Rights(
+            is_preset, passes_presets_only=is_preset and keeps_preset(before, replace(asked, page=page)), signed_only=signed_only
+        ),
         page=page or output.page or 1,
         marks=marks,
         may_send_svg=True,
+        has_default_steps="steps" not in own,
         description=description,
         ignored=tuple(ignored),
         slips=find_slips(own, layout, crop),
@@ -202,7 +205,7 @@ def _preset(name: str, presets: Mapping[str, Processing]) -> Processing:
         raise InvalidParameter("preset", f"takes a preset's name; the presets are: {', '.join(presets) or 'none'}") from None
 
 
-def _own_steps(text: str) -> tuple[Processing, bool]:
+def read_steps(text: str) -> tuple[Processing, bool]:
     """Returns the processing of `steps`, and whether it has `format:auto`."""
     try:
         return parse_linked(text) if text else (Processing(), False)
@@ -232,6 +235,12 @@ def merged(first: Processing, second: Processing) -> Processing:
         first_frame=second.first_frame or first.first_frame,
         max_bytes=second.max_bytes or first.max_bytes,
     )
+
+
+def keeps_preset(preset: Processing, asked: Processing) -> bool:
+    """Whether a URL's output changes only what PRESETS_ONLY allows: the format, the quality, and a page if the preset has none."""
+    allowed = Processing(format=asked.format, quality=asked.quality, page=preset.page or asked.page)
+    return merged(preset, asked) == merged(preset, allowed)
 
 
 def read_expiry(given: Query) -> datetime | None:

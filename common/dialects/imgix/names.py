@@ -43,7 +43,6 @@ OPT_IN = {
     **dict.fromkeys(("gam", "hue", "invert", "duotone", "duotone-alpha", "monochrome", "sepia"), "recolor"),
     "lossless": "quality",
 }
-_OF_MARK = re.compile(r"mark(-.*|align|alpha|base|fit|h|pad|scale|tile|w|x|y)?|m(a|alph|b|f|h|p|s|tile|w|x|y)?", re.DOTALL)
 
 # These draw on the picture or hide a part of it. A name that only begins alike, such as `market`, isn't one of them.
 _REFUSED = re.compile(
@@ -80,10 +79,6 @@ _DRAW_ANY_VALUE = ("mark", "m", "blend", "b")
 
 def is_refused(name: str, value: str) -> bool:
     return _REFUSED.fullmatch(name) is not None and (name in _DRAW_ANY_VALUE or value.lower() not in _SWITCHED_OFF)
-
-
-def is_of_mark(name: str) -> bool:
-    return _OF_MARK.fullmatch(name) is not None
 
 
 def is_placeholder(name: str, value: str) -> bool:

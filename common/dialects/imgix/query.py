@@ -7,7 +7,7 @@ from fractions import Fraction
 from urllib.parse import unquote, unquote_plus
 
 from common.dialects.colour_names import NAMED_COLOURS
-from common.dialects.imgix.names import ALIASES, OPT_IN, is_of_mark, is_placeholder
+from common.dialects.imgix.names import ALIASES, OPT_IN, is_placeholder
 from common.dialects.values import number_in, on_white
 from common.errors import InvalidParameter
 
@@ -39,13 +39,12 @@ class Query:
     def add_defaults(self, defaults: str, unsigned: Collection[str] | None) -> None:
         """Adds the source's default parameters. `unsigned`: the source's field, or None for a signed URL.
 
-        The URL's own values win, even empty ones. But only a signed URL can change a default watermark, and only a URL that may
-        draw a text can change a default text."""
+        The URL's own values win, even empty ones. But only a URL that may draw a text can change a default text.
+        An unsigned URL gets the default watermark later, as a protection."""
         usual = Query(defaults).rest
         if unsigned is not None and "text" not in unsigned and usual.get("txt"):
             self.rest = {name: value for name, value in self.rest.items() if name.partition("-")[0] != "txt"}
-        keeps_mark = unsigned is not None and bool(usual.get("mark") or usual.get("m"))
-        self.rest = usual | {name: value for name, value in self.rest.items() if not (keeps_mark and is_of_mark(name))}
+        self.rest = usual | self.rest | ({} if unsigned is None or "mark" not in usual else {"mark": ""})
 
     @property
     def dpr(self) -> Fraction:

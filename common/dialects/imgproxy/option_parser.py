@@ -44,21 +44,21 @@ def read_options(
     is_preset = any(name == "preset" for name, _ in given) and all(name in _BESIDE_PRESETS for name, _ in given)
     skipped = [] if unsigned is None or is_preset else [name for name, step in names.OPT_IN.items() if step not in unsigned]
     options = _applied(Options(max_animation_frames=max_animation_frames), given, presets, [*skipped, *left_out])
-    effects = *(name for each in options.pipelines for name in each.effects), *_overrides(options, given, presets)
+    of_presets = [option for _, option in _expanded([each for each in given if each[0] == "preset"], presets, ())]
+    effects = *(name for each in options.pipelines for name in each.effects), *_overrides(options, given, of_presets)
     # After another preset, `default` could undo that one's size.
     chosen = [*dropwhile("default".__eq__, (preset for name, arguments in given if name == "preset" for preset in arguments))]
-    is_chosen = is_preset and bool(chosen) and "default" not in chosen
+    pages = [each for each in of_presets if each[0] == "page"]
+    keeps_page = not pages or _applied(Options(), pages, presets, ()).page == options.page
+    is_chosen = is_preset and keeps_page and bool(chosen) and "default" not in chosen
     options.rights = Rights(is_preset, passes_presets_only=is_chosen, signed_only=() if is_preset else (*dict.fromkeys(effects),))
     return options
 
 
-def _overrides(options: Options, given: Sequence[Option], presets: Presets) -> tuple[str, ...]:
+def _overrides(options: Options, given: Sequence[Option], of_presets: Sequence[Option]) -> tuple[str, ...]:
     """Returns the options that need a signature, although they may add no step."""
     own = {"watermark" if name in MARK_READERS else name for name, _ in given}.intersection(_GUARDED)
-    if not own:
-        return ()
-    of_presets = _expanded([each for each in given if each[0] == "preset"], presets, ())
-    guarded = {name for _, (name, arguments) in of_presets if name in _GUARDED and not OFF.fullmatch(arguments[0])}
+    guarded = {name for name, arguments in of_presets if name in _GUARDED and not OFF.fullmatch(arguments[0])}
     draws_picture = any(each.mark_opacity and not each.mark_text for each in options.pipelines)
     return tuple(sorted(own & (guarded | ({"watermark"} if draws_picture else set()))))
 

@@ -12,6 +12,8 @@ from common.errors import InvalidProcessing
 from common.formats import Size
 
 _REDACT = "redact"
+# As a fraction of the picture's width, on all sides.
+_MARGIN = 0.02
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,3 +77,14 @@ class Watermark(Step):
         if self.placement:
             return self.placement.box(size)
         return max(1, round(size[0] * self.scale)), size[1]
+
+    def corner(self, size: Size, mark: Size) -> list[int]:
+        """Returns the left and the top edge of a mark without a `placement`."""
+        return [_start(*along, round(size[0] * _MARGIN)) for along in zip(size, mark, self.position, strict=True)]
+
+
+def _start(length: int, part: int, at: Decimal, margin: int) -> int:
+    """Returns where the mark begins along one side: with its middle as near to `at` as the margin allows. A mark that needs the
+    margin's space gets it."""
+    margin = min(margin, (length - part) // 2)
+    return min(max(int(float(at) * length - part / 2), margin), length - part - margin)

@@ -297,9 +297,8 @@ def test_default_watermark_cannot_be_dodged():
 
     assert steps("c_pad,w_600,h_600/a", defaults=MARKED) == f"resize:600|{mark}|pad:600x600"
     assert steps(signed("w_600/https://example.com/marked/a.jpg", "fetch")) == f"resize:600|{mark}"
-    for crop in ("c_crop,w_599,h_599", "c_fill,w_600,h_300,g_north"):
-        with pytest.raises(SignatureNeeded, match="a crop after a pad"):
-            read(f"c_pad,w_600,h_600/{crop}/a", defaults=MARKED)
+    for crop, bottom in ("c_crop,w_600,h_580", 90), ("c_fill,w_600,h_300,g_north", 5):
+        assert steps(f"c_pad,w_600,h_600/{crop}/a", defaults=MARKED).split("|")[-1].startswith(f"mark:end+5:end+{bottom}:")
 
 
 @pytest.mark.parametrize("public", [True, False])

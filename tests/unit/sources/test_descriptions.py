@@ -4,12 +4,14 @@ import hmac
 from base64 import urlsafe_b64encode
 from dataclasses import replace
 from io import BytesIO
+from uuid import UUID
 
 import pytest
 from PIL import Image
 from structlog.testing import capture_logs
 
 from common.adapters.rate_limiter import WindowRateLimiter
+from gateway.sources.find_variant import Variants
 from gateway.state import Gateway
 from tests.support.gateway import ALICE, slug
 from tests.support.pdf_sources import office
@@ -104,6 +106,21 @@ async def test_a_fallback_is_described_with_404_and_a_default_watermark_leaves_o
         assert (response.status_code, response.json()["PixelWidth"]) == (404, 64)
         assert (await described(world, META))["thumbor"]["target"] == {"width": 64, "height": 48}
         assert "watermark" in (await world.http.get(f"{CAT}?fm=png&frame=1")).text
+
+
+async def test_descriptions_and_fallbacks_get_hidden_areas(monkeypatch):
+    area, asked, find = "redact:9x9+1+1:000000", [], Variants.find
+
+    async def recording(self, client, request, *more, **named):
+        asked.append(request.steps.canonical)
+        return await find(self, client, request, *more, **named)
+
+    monkeypatch.setattr(Variants, "find", recording)
+    async with shop(defaults=f"steps={area}|watermark:{UUID(int=1)}") as world:
+        await described(world, f"{JSON}&steps=")
+        assert asked == [f"{area}|format:png"]
+    async with shop(fallback="cat.jpg", defaults=f"steps={area}") as world:
+        assert area in (await world.http.get("/s/shop/dog.jpg?steps=")).text
 
 
 async def test_meta_names_the_operations_and_the_size_that_the_picture_has():

@@ -7,9 +7,10 @@ import pytest
 
 from common.config.sources import SourceSettings
 from common.dialects import imgix, imgproxy, thumbor
-from common.dialects.watermarks import with_marks
+from common.dialects.url_parser import ParsedRequest
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
+from common.domain.source import SourcePath
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE
@@ -30,7 +31,9 @@ def steps(dialect, text):
         "thumbor": lambda: thumbor.parse(f"{text}/a.jpg", thumbor.Config()),
     }
     options = read[dialect]()
-    return with_marks(options.processing(PHOTO), [(mark, LOGO) for mark in options.marks], PHOTO.size, is_trusted=True)
+    return ParsedRequest(SourcePath(parser().sources["open"], "a.jpg"), options, True).processing(
+        PHOTO, (LOGO,) * len(options.marks)
+    )
 
 
 def unsigned(url, config=CONFIG, **fields):
@@ -46,7 +49,7 @@ def unsigned(url, config=CONFIG, **fields):
         ("imgix", "m=%2Fm.png&mw=160&mx=30&my=710", "mark:start+30:start+710:160:100p:1"),
         ("imgix", "w=300&dpr=2&mark=m.png&mark-w=0.5&mark-pad=10", "resize:600|mark:end+20:end+20:200:100p:1"),
         ("imgproxy", "wm:1", "mark:middle+0:middle+0:0:0:0.5"),
-        ("imgproxy", "w:300/dpr:2/wm:0.8:soea:10:0.05:0.25", "resize:600x400:stretch|mark:end+20:end+5p:25p:25p:0.4"),
+        ("imgproxy", "w:300/dpr:2/wm:0.8:soea:10:0.05:0.25", "resize:600|mark:end+20:end+5p:25p:25p:0.4"),
         ("imgproxy", "wm:1:re:20:30", "mark:tile+20:tile+30:0:0:0.5"),
         ("imgproxy", "pr:marked/w:0/wm:0", ""),
         ("thumbor", "filters:watermark(logo.png,0,-0,1):grayscale()", "mark:start+0:end+0:0:0:0.99|grayscale"),
@@ -222,7 +225,7 @@ async def test_picture_without_its_mark_is_an_error_that_isnt_cached(files):
             assert (response.status_code, response.headers["Cache-Control"]) == (422, "no-store")
 
 
-async def test_damaged_mark_is_dropped_and_the_picture_stays(monkeypatch):
+async def test_damaged_mark_is_refused_and_both_copies_stay(monkeypatch):
     async def render(self, source, target, processing, owner, marks=(), shared=None, **how):
         if processing.marks:
             raise PictureRefused(FailureCode.CORRUPT_IMAGE, "The watermark can't be used.", processing.marks[0])
@@ -234,7 +237,7 @@ async def test_damaged_mark_is_dropped_and_the_picture_stays(monkeypatch):
         response = await world.http.get(CAT)
 
         assert (response.status_code, response.headers["Cache-Control"]) == (415, "no-store")
-        assert [image["key"] for image in await images(world)] == ["shop/cat.jpg"]
+        assert {image["key"] for image in await images(world)} == {"shop/cat.jpg", "shop/logo.jpg"}
 
 
 @pytest.mark.parametrize(

@@ -2,15 +2,11 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from decimal import Decimal
 
 from PIL import Image
 
 from common.domain.steps import Watermark
 from common.formats import Size
-
-# As a fraction of the picture's width, on all sides.
-_MARGIN = 0.02
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,8 +23,7 @@ def marked(image: Image.Image, step: LoadedMark) -> Image.Image:
     if step.placement:
         mark, left, top = _layer(mark, image.size, *step.placement.starts(image.size, mark.size))
     else:
-        margin = round(image.width * _MARGIN)
-        left, top = (_start(*along, margin) for along in zip(image.size, mark.size, step.position, strict=True))
+        left, top = step.corner(image.size, mark.size)
     result = image.convert(image.mode.replace("L", "RGB") if mark.mode == "RGBA" else image.mode)
     below = result.crop((left, top, left + mark.width, top + mark.height))
     result.paste(Image.alpha_composite(below.convert("RGBA"), mark.convert("RGBA")).convert(result.mode), (left, top))
@@ -45,10 +40,3 @@ def _layer(mark: Image.Image, size: Size, lefts: range, tops: range) -> tuple[Im
     for start in tops:
         layer.paste(row, (0, start - top))
     return layer, left, top
-
-
-def _start(length: int, part: int, at: Decimal, margin: int) -> int:
-    """Returns where the mark begins along one side: with its middle as near to `at` as the margin allows. A mark that needs the
-    margin's space gets it."""
-    margin = min(margin, (length - part) // 2)
-    return min(max(int(float(at) * length - part / 2), margin), length - part - margin)

@@ -1,0 +1,59 @@
+"""A source's protections: the watermarks, hidden faces and hidden areas in its `defaults`. They apply after any dialect."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cache
+
+from common.dialects import Original, imgix
+from common.dialects.canonical import canonical
+from common.dialects.imgix.query import Query
+from common.dialects.imgix.redaction import read_redaction
+from common.dialects.unsigned_sizes import within_sizes
+from common.dialects.watermarks import Mark
+from common.domain.hidden_areas import hidden_areas, hide_the_same, is_area
+from common.domain.processing import Processing
+from common.domain.steps import Redact, Step, Watermark
+from common.domain.steps.redact import hides_faces
+from common.domain.visible_watermark import with_visible_mark
+from common.errors import SignatureNeeded
+from common.formats import Size
+
+
+@dataclass(frozen=True, slots=True)
+class Protections:
+    faces: Redact | None  # of `face-blur` or `face-pixel`. Signed URLs get this one too
+    marks: tuple[Mark, ...]
+    steps: tuple[Step, ...]  # each `redact` and `watermark` in `steps`
+    plain: Callable[[Original], Processing]  # what the URL without parameters asks for
+
+    def __bool__(self) -> bool:
+        return bool(self.faces or self.marks or self.steps)
+
+    def hide(self, asked: Processing, original: Original, widths: tuple[int, ...], *, has_them: bool) -> list[Step]:
+        """Returns the steps, hiding what `steps` hides in the URL without parameters. Raises SignatureNeeded.
+
+        `has_them`: they end with the default `steps`, whose areas the URL may have moved."""
+        steps = [*asked.steps]
+        if count := sum(map(is_area, self.steps)):
+            plain = canonical(within_sizes(self.plain(original).applied_to(original.kind), original, widths), original)
+            if not hide_the_same(plain, canonical(asked, original), original.size):
+                if (areas := hidden_areas(plain, original.size)) is None:
+                    raise SignatureNeeded(["another crop or size than that of the source's `defaults`"])
+                moved = [at for at, step in enumerate(steps) if has_them and is_area(step)][-count:]
+                steps = [*areas, *(step for at, step in enumerate(steps) if at not in moved)]
+        return [*filter(hides_faces, self.steps), *steps]
+
+    def mark(self, steps: Sequence[Step], size: Size) -> list[Step]:
+        """Returns the steps with each watermark of `steps` on the visible picture. Raises SignatureNeeded."""
+        for mark in (step for step in self.steps if isinstance(step, Watermark)):
+            at = max((at for at, step in enumerate(steps) if step == mark), default=None)
+            steps = with_visible_mark([step for index, step in enumerate(steps) if index != at], mark, None, size, at)
+        return [*steps]
+
+
+@cache
+def protections_of(defaults: str) -> Protections:
+    """Reads a source's `defaults`, once. Raises InvalidParameter."""
+    plain, given = imgix.parse(defaults, {}), Query(defaults)
+    steps = tuple(step for step in imgix.read_steps(given.text("steps"))[0].steps if isinstance(step, Redact | Watermark))
+    return Protections(read_redaction(given), plain.marks, steps, plain.processing)

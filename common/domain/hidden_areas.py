@@ -1,0 +1,43 @@
+"""Finds the parts of the original that a processing's `redact` steps hide."""
+
+from common.domain.processing import Processing
+from common.domain.steps import Blur, Pixelate, Redact, Resize, Sharpen, Step
+from common.domain.steps.plugin import PluginStep
+from common.domain.steps.redact import covering
+from common.domain.steps.tracing import Move, box_of, is_empty, moves_of, overlap, traced_back, whole
+from common.formats import Size
+
+
+def hidden_areas(processing: Processing, size: Size) -> list[Redact] | None:
+    """Returns steps that hide the same areas in the original, or None if only the worker learns where they lie."""
+    moves, found = _up_to_last_area(processing, size), []
+    if not all(move.is_known and not isinstance(move.step, PluginStep) for move in moves):
+        return None
+    for at, (step, before, _) in enumerate(moves):
+        if isinstance(step, Redact) and step.area:
+            (left, right), (top, bottom) = box = traced_back(overlap(box_of(step.area), whole(before)), moves[:at])
+            if not is_empty(box):
+                found.append(Redact(area=covering(left, top, right - left, bottom - top), style=step.style))
+    return found
+
+
+def hide_the_same(one: Processing, other: Processing, size: Size) -> bool:
+    """Whether both hide the same areas, after the same steps that could carry their pixels out of them."""
+    first, second = _up_to_last_area(one, size), _up_to_last_area(other, size)
+    if first == second:
+        return True
+    areas = hidden_areas(one, size)
+    return areas is not None and areas == hidden_areas(other, size) and (not areas or _spreading(first) == _spreading(second))
+
+
+def is_area(step: Step) -> bool:
+    return isinstance(step, Redact) and step.area is not None
+
+
+def _spreading(moves: list[Move]) -> list[Move]:
+    return [move for move in moves if isinstance(move.step, Resize | Blur | Sharpen | Pixelate)]
+
+
+def _up_to_last_area(processing: Processing, size: Size) -> list[Move]:
+    count = max((number for number, step in enumerate(processing.steps, 1) if is_area(step)), default=0)
+    return moves_of(processing.sizes(size), size)[:count]

@@ -1,0 +1,118 @@
+"""The steps that a source's protections lead to. tests/unit/sources/test_protections_hold.py looks at the pixels."""
+
+from dataclasses import replace
+
+import pytest
+
+from common.config.settings import load
+from common.dialects.file_at_url import file_at
+from common.domain.link import signature_of
+from common.errors import ImageNotFound, InvalidLink
+from common.formats import Format
+from tests.support.settings import empty_folder  # noqa: F401 - a fixture
+from tests.support.watermark_urls import LOGO, PHOTO
+
+WEB = "http://localhost/p/"
+AREA = "redact:100x100+100+100:000000"
+PRESETS = {"padded": "pad:1200x1600", "round": "corners:400", "poster": "second:0|resize:100", "cover": "page:1|resize:100"}
+ADDRESSES = f"/imgproxy/_/plain/{WEB}a.jpg", f"/thumbor/unsafe/{WEB}a.jpg", f"/cloudinary/demo/image/fetch/{WEB}a.jpg"
+
+
+def parser(defaults="", beside=None, **settings):
+    sources = (beside or {}) | {"p": {"origin": WEB, "defaults": defaults, "unsigned": ["all"]}}
+    sources["c"] = {"cloudinary_url": f"cloudinary://1:{'s' * 20}@demo"}
+    sources = {name: {"public": True, "owner": "o"} | each for name, each in sources.items()}
+    return load(sources=sources, presets=PRESETS, imgproxy_presets=["cover=pg:0/w:100", "small=w:100"], **settings).url_parser
+
+
+def steps(defaults, url, original=PHOTO, *, is_signed=False):
+    urls, url = parser(defaults), url if url.startswith("/") else f"/s/p/a.jpg?{url}"
+    url += f"&s={signature_of(urls.link_keys[0], url)}" if is_signed else ""
+    request = urls.parse(*url.partition("?")[::2])
+    made = request.processing(original, (LOGO,) * len(request.mark_paths))
+    return "|".join(step.canonical for step in made.steps).replace(f"watermark:{LOGO.id}", "mark")
+
+
+@pytest.mark.parametrize("url", ["", "steps=", *ADDRESSES])
+@pytest.mark.parametrize("kind", [Format.JPEG, Format.SVG])
+def test_every_dialect_gets_the_protections_in_steps(url, kind):
+    assert steps(f"steps=redact:faces|{AREA}|watermark:{LOGO.id}", url, replace(PHOTO, kind=kind)) == f"redact:faces|{AREA}|mark"
+
+
+@pytest.mark.parametrize(
+    ("defaults", "query", "expected"),
+    [
+        ("", "w=600&flip=h", f"{AREA}|resize:600|mirror"),
+        ("", "blur=50", f"{AREA}|blur:10"),
+        ("", "rect=0,0,500,500", f"crop:500x500+0+0|{AREA}"),
+        ("w=600&", "q=50", f"resize:600|{AREA}"),
+        ("w=600&flip=h&", "w=&flip=", "redact:200x200+800+200:000000"),
+        ("w=400&h=400&fit=crop&", "w=&h=", "redact:200x200+400+200:000000"),
+        ("trim=auto&", "q=50", f"trim:10|{AREA}"),
+    ],
+)
+def test_hidden_area_is_that_of_the_url_without_parameters(defaults, query, expected):
+    assert steps(f"{defaults}steps={AREA}", query) == expected
+
+
+@pytest.mark.parametrize(
+    ("defaults", "query"),
+    [
+        (f"trim=auto&steps={AREA}", "w=600"),
+        ("mark=m.png", "preset=padded&trim=auto"),
+        ("mark=m.png", "preset=round&rect=0,0,100,100"),
+    ],
+)
+def test_url_is_refused_if_only_the_worker_could_place_a_protection(defaults, query):
+    with pytest.raises(InvalidLink, match="crop"):
+        steps(defaults, query)
+
+
+@pytest.mark.parametrize(
+    ("place", "query", "expected"),
+    [
+        ("&mark-x=1000&mark-y=700", "", "mark:at:start+1000:start+700:100p:100p:1:down"),
+        ("&mark-x=1000&mark-y=700", "w=1000", "resize:1000|mark:at:end+0:end+0:200:100:1:down"),
+        ("", "w=200", "resize:200|mark:at:end+5:end+5:100p:100p:1:down"),
+        ("", "trim=auto", "trim:10|mark:at:end+5:end+5:100p:100p:1:down"),
+        ("", "rect=0,400,1200,5", "crop:1200x5+0+400|mark:at:end+5:start+0:10:5:1:down"),
+        ("", "preset=padded&rect=0,0,1200,1500", "pad:1200x1600|crop:1200x1500+0+0|mark:at:end+5:end+300:200:100:1:down"),
+        ("", "preset=padded&fit=crop&w=1200&h=400", "pad:1200x1600|resize:1200x400:fill|mark:at:end+5:end+5:200:100:1:down"),
+    ],
+)
+def test_watermark_moves_only_if_it_would_miss_the_picture(place, query, expected):
+    assert steps(f"mark=m.png{place}", query) == expected
+
+
+def test_signed_url_may_remove_protections():
+    assert steps(f"mark=m.png&steps={AREA}", "mark=&steps=", is_signed=True) == ""
+
+
+@pytest.mark.parametrize(
+    ("url", "allowed", "refused"),
+    [
+        ("/s/p/a.mp4?preset=poster&{}", "fm=png&q=50&page=2", "video-thumbnail=3"),
+        ("/s/p/a.pdf?preset=cover&{}", "page=1", "page=2"),
+        (f"/imgproxy/_/{{}}/plain/{WEB}a.pdf", "pr:small/pg:1", "pr:cover/pg:1"),
+        (f"/imgproxy/_/{{}}/plain/{WEB}a.mp4", "pr:cover", "pr:small/vts:3"),
+        ("/cloudinary/demo/image/upload/{}/a", "t_poster/pg_2", "t_cover/pg_2"),
+    ],
+)
+def test_presets_only_keeps_the_second_and_the_page(url, allowed, refused):
+    strict = parser(presets_only=True)
+    strict.parse(*url.format(allowed).partition("?")[::2])
+    parser().parse(*url.format(refused).partition("?")[::2])
+    with pytest.raises(InvalidLink, match="only presets"):
+        strict.parse(*url.format(refused).partition("?")[::2])
+
+
+def test_unsigned_address_means_the_protected_source():
+    beside = {"files": {"origin": WEB, "files": ["pdf"]}, "all": {"origin": "http://localhost/"}}
+    urls = parser(f"steps={AREA}", beside)
+
+    for url in ADDRESSES:
+        assert urls.parse(url, "").source.name == file_at(urls, url, "").source.name == "p"
+    for url in "/s/files/a.jpg", f"/imgproxy/_/raw:1/plain/{WEB}a.pdf":
+        assert urls.parse(url, "").source.name == "files"
+    with pytest.raises(ImageNotFound):
+        urls.parse("/s/all/p/a.jpg", "")
