@@ -8,10 +8,12 @@ from uuid import UUID
 
 from fastapi import Depends, Request
 
+from common.config.setting_files import warn_once
 from common.config.settings import Settings
 from common.domain.event import Event
 from common.domain.image import Image
 from common.domain.principal import Principal
+from common.domain.protection_gaps import protection_gaps
 from common.observability.telemetry import count_source_from_zero
 from common.ports import Ports
 from common.runtime.face_models import are_installed
@@ -43,6 +45,8 @@ class Gateway:
     def __init__(self, settings: Settings, ports: Ports, stopping: asyncio.Event | None = None) -> None:
         """`stopping`: set when the server stops, so that waits end."""
         settings.warn_of_unusable_watermark()
+        for gap in protection_gaps(settings.named_sources.values()):
+            warn_once(f"SOURCES: {gap.detail}. {gap.advice}")
         self.settings = settings
         self.ports = ports
         self.stopping = stopping or asyncio.Event()

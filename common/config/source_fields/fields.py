@@ -12,10 +12,8 @@ from common.config.source_fields.addresses import ENDPOINT, HostName, whole_orig
 from common.config.value_parsing import YEAR_SECONDS, understood
 from common.dialects import imgix
 from common.dialects.imgix.query import Query
-from common.dialects.imgix.redaction import read_redaction
-from common.dialects.imgix.watermark import read_marks
 from common.dialects.unsigned_steps import FURTHER_STEPS
-from common.domain.file_types import FILE_TYPES, RUN_BY_BROWSERS, VIDEOS
+from common.domain.file_types import FILE_TYPES, RUN_BY_BROWSERS
 from common.domain.labels import LONGEST_KEY
 from common.domain.source import decoded_path
 from common.errors import ImageNotFound, InvalidParameter
@@ -212,11 +210,6 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     def _fields_of_files(self) -> Self:
         if self.files and not self.origin:
             raise ValueError("files: needs an origin, because uploads are never sent as files")
-        shown = next((each for each in self.files if each == "pdf" or each in VIDEOS), None)
-        if shown and read_marks(Query(self.defaults)):
-            raise ValueError(f"files: {shown} would be sent without the watermark of `defaults`; put it into another source")
-        if shown and read_redaction(Query(self.defaults)):
-            raise ValueError(f"files: {shown} would show the faces that `defaults` hide; put it into another source")
         return self
 
     @model_validator(mode="after")

@@ -11,7 +11,7 @@ from common.domain.cost import check_cost, render_seconds
 from common.domain.image import Upload
 from common.domain.link import signature_of
 from common.domain.processing import parse
-from common.errors import ImageNotFound, InvalidParameter, InvalidProcessing, SignatureNeeded, WrongConfiguration
+from common.errors import ImageNotFound, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
 
 PHOTO = Original(Format.JPEG, (1000, 500))
@@ -118,8 +118,6 @@ def test_a_watermark_from_such_a_source_has_its_faces_hidden():
     assert "redact" not in marked("mark=logo.png")
 
 
-def test_neither_an_outer_source_nor_a_file_shows_them():
+def test_an_outer_source_does_not_show_them():
     with pytest.raises(ImageNotFound):
         request("/s/p/in/a.jpg", beside={"in": {"origin": f"{WEB}/p/in/", "public": True, "defaults": "face-blur=1"}})
-    with pytest.raises(WrongConfiguration, match="faces"):
-        load(sources={"p": {"origin": WEB, "files": ["mp4"], "defaults": "face-blur=1"}})

@@ -169,7 +169,6 @@ def test_extensions_may_be_spelt_in_many_ways(files):
         ({"files": ["JPG"]}, "pictures"),
         ({"files": ["exe"]}, "woff2"),
         ({"files": ["zip"], "origin": None}, "origin"),
-        ({"files": ["zip", "mov"], "defaults": "mark=logo.png"}, "watermark"),
     ],
 )
 def test_a_wrong_list_stops_the_start(fields, reason):
