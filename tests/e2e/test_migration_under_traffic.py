@@ -18,9 +18,10 @@ import pytest
 from PIL import Image
 
 from tests.e2e.conftest import own_services
+from tests.support.credited_files import saved
 from tests.support.databases import execute
 from tests.support.old_databases import add_images
-from tests.support.pictures import photo_jpeg
+from tests.support.pictures import photo, photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.programs import missing
 from tests.support.released.record import LOGO, install, object_store
@@ -31,6 +32,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 LAST_RELEASE = "49633544"  # 1.7.0
 IMAGES = 100_000
 PHOTO = photo_jpeg(96, 64)
+CROPPED = saved("JPEG", photo(96, 64), quality=20, optimize=True).replace(b"\x08\0\x40\0\x60", b"\x08\0\x31\0\x60", 1)  # to 49 rows
+EDGE_BLOCKS = CROPPED[-50:]
 BUCKET = "processed-images"
 FORGET_ADDED_IMAGES = """
 ALTER TABLE images DISABLE TRIGGER images_folders_removed;
@@ -145,6 +148,9 @@ def test_the_last_release_serves_during_the_migration_and_beside_todays_programs
         check_shared_svg(uploads=today, adds=last)
         # Today's gateway works with the last release's worker.
         check_shared_purges(origin, today, last)
+        (origin / "cropped.jpg").write_bytes(CROPPED)
+        assert EDGE_BLOCKS in last.http.get("/s/web/cropped.jpg").content
+        assert max_age_of_cropped(today) == 60
 
         # Without a worker, nothing can be rendered.
         last.workers[0].stop()
@@ -153,6 +159,7 @@ def test_the_last_release_serves_during_the_migration_and_beside_todays_programs
 
         today.start_worker()
         check_shared_svg(uploads=last, adds=today)
+        wait_until(lambda: max_age_of_cropped(today) > 60, "the stand-in to give way", 30)
         before = results()
         for source in ("folder", "web"):
             (origin / f"{source}.jpg").write_bytes(PHOTO)
@@ -173,6 +180,12 @@ def test_the_last_release_serves_during_the_migration_and_beside_todays_programs
         (origin / "new.jpg").write_bytes(PHOTO)
         for path in ("folder/folder.jpg", "web/web.jpg", "folder/new.jpg", "web/new.jpg"):
             assert width_of(last, f"/s/{path}?w=50") == 50
+
+
+def max_age_of_cropped(stack):
+    response = stack.http.get("/s/web/cropped.jpg")
+    assert (response.status_code, EDGE_BLOCKS in response.content) == (200, False)
+    return int(response.headers["Cache-Control"].partition("max-age=")[2].partition(",")[0])
 
 
 def width_of(stack, path):
