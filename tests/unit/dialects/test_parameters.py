@@ -7,7 +7,6 @@ import pytest
 
 from common.config.source_fields import read_source
 from common.dialects import Original
-from common.dialects.imgix.query import Query
 from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.domain.processing import parse
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter
@@ -91,12 +90,10 @@ def test_defaults_need_no_signature_and_the_url_wins():
 
 @pytest.mark.parametrize("query", ["mark=", "M=", "mark64=", "mark-alpha=0", "malph=0", "markx=-9999", "mark-w=0.001", "ms=1"])
 def test_only_a_signed_url_changes_a_default_watermark(query):
-    usual, unsigned, with_signature = Query("mark=logo.png"), Query(query), Query(query)
+    def marks(url):
+        return [(mark.provisional_step, mark.own_size) for mark in parsed(url, defaults="mark=logo.png").options.marks]
 
-    unsigned.add_defaults("mark=logo.png", unsigned=())
-    with_signature.add_defaults("mark=logo.png", unsigned=None)
-
-    assert unsigned.rest == usual.rest != with_signature.rest
+    assert marks(f"/s/p/a.png?{query}") == marks("/s/p/a.png") != marks(signed("/a.png", query))
 
 
 def test_fields_are_read_and_checked():
