@@ -132,6 +132,7 @@ def test_random_urls_keep_the_protections(tmp_path, protection, dialect):
         ("area", f"/thumbor/unsafe/{ORIGIN}a.png"),
         ("mark-far-out", "/s/shop/a.png?w=100"),
         ("mark", "/s/shop/a.png?rect=0,40,120,5"),
+        ("mark-scaled", f"/cloudinary/demo/image/fetch/r_max,c_fill,w_30,h_60/x_40,y_30,w_20,h_120,c_crop/{ORIGIN}a.png"),
         ("mark", "/s/shop/a.png?preset=padded&rect=0,0,150,150"),
         ("mark", "/s/shop/a.png?preset=padded&fit=crop&crop=focalpoint&fp-z=1.2&w=100&h=80"),
     ],
