@@ -94,7 +94,7 @@ class ParsedRequest:
             steps = with_marks(steps, marks, as_stored(original).size)
         else:  # neither the URL's dpr nor its canvas may move a watermark off the picture
             for mark, image in marks:
-                steps = with_visible_mark(steps, mark.step(image), image and (image.width, image.height), original.size)
+                steps = with_visible_mark(steps, mark.step(image), (image.width, image.height) if image else None, original.size)
         # A watermark that is named by its id counts as one of the picture's source.
         sources = {image.id: path.source for image, path in zip(mark_images, self.mark_paths, strict=False)}
         for at, step in enumerate(steps):

@@ -25,7 +25,8 @@ class Attempt:
     `needed`: the file to fetch first. `refetched`: the images whose files were, and whether the origin's bytes were usable."""
 
     def __init__(self, url: ParsedRequest) -> None:
-        self.is_over_budget = self._has_lost_variant = False
+        self.needed: tuple[PathImage, bool] | None = None
+        self.is_missing = self.is_fallback = self.is_over_budget = self._has_lost_variant = False
         self._start(url)
 
     def advance(self, error: Exception) -> None:
@@ -56,5 +57,5 @@ class Attempt:
 
     def _aim(self, request: ParsedRequest, path: SourcePath, version: str = "") -> None:
         self.request, self.path, self.version, self.began = request, path, version, time.time()
-        self.needed: tuple[PathImage, bool] | None = None
+        self.needed = None
         self.refetched: dict[UUID, bool] = {}

@@ -173,6 +173,7 @@ async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
         lease=timedelta(seconds=30), retry=RetryPolicy(max_attempts=1, max_outages=0), stale_after=timedelta(hours=1)
     )
     async with open_ports(settings) as of_gateway, open_ports(settings) as of_worker, RenderPool(settings) as renderer:
+        of_gateway.erasing.update((), read_at=float("inf"))  # a running gateway keeps this fresh in the background
         claims = JobSlots(RENDERS_AT_ONCE)
 
         async def handle(job: JobMessage, _) -> None:

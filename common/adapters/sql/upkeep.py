@@ -39,8 +39,9 @@ _UNFINISHED = (ImageStatus.UPLOADED, ImageStatus.QUEUED, ImageStatus.PROCESSING)
 TRANSFERRED = "transferred "
 # Every role may read these. `reserved_connections` came with PostgreSQL 16.
 _CONNECTIONS = text("""
-SELECT sum(numbackends), current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
-    - coalesce(current_setting('reserved_connections', true)::int, 0)
+SELECT sum(numbackends) AS used,
+    current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+    - coalesce(current_setting('reserved_connections', true)::int, 0) AS allowed
 FROM pg_stat_database""")
 
 
@@ -131,8 +132,8 @@ class SqlUpkeep:
     async def connection_usage(self) -> tuple[int, int] | None:
         if not self._db.is_postgres:
             return None
-        used, allowed = (await self._db.scan(_CONNECTIONS)).mappings().one().values()
-        return used, allowed
+        row = (await self._db.scan(_CONNECTIONS)).one()
+        return row.used, row.allowed
 
     async def backlog(self) -> Backlog:
         columns: list[ColumnElement[Any]] = [self._clock()]
