@@ -6,15 +6,14 @@ import json
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from common.dialects import Original, Rights, UrlOptions
-from common.dialects.description import Description, Facts
+from common.dialects import Description, Facts, Original, Rights, UrlOptions
 from common.dialects.thumbnail import SIDE, Thumbnail
 from common.dialects.url_parser import ParsedRequest
 from common.domain.ids import time_of
 from common.domain.image import Upload
 from common.domain.processing import Processing, parse
 from common.domain.variant import Variant
-from common.formats import Format, Size
+from common.formats import Format
 from common.ports.work_limits import Client
 from gateway.sources.find_variant import VariantRequest, Variants
 from gateway.sources.unsigned_budget import Visitor
@@ -36,24 +35,16 @@ async def describe_picture(
     orientation: int,
 ) -> Variant:
     """Returns the description in place of a picture. Only its small variants are stored. Raises what `Variants.find` does."""
-    original, placeholder = Original.of(upload), None
+    original = Original.of(upload)
 
-    def protected(small: Processing) -> Processing:
+    async def protected(small: Processing, *, for_placeholder: bool = False) -> Variant:
         options = UrlOptions(processing=lambda _: small, rights=Rights(is_preset=True), description=description)
-        return replace(request, options=options).processing(original)
-
-    if description.needs_placeholder:
-        steps = protected(_WHOLE)
-        placeholder = (
-            await variants.find(client, VariantRequest(upload, steps, visitor, is_first=is_first, for_placeholder=True))
-        ).placeholder
+        steps = replace(request, options=options).processing(original)
+        wanted = VariantRequest(upload, steps, visitor, is_first=is_first, for_placeholder=for_placeholder)
+        return await variants.find(client, wanted)
 
     async def tiny(background: str | None) -> bytes:
-        steps = protected(replace(_TINY, background=background))
-        return (await variants.find(client, VariantRequest(upload, steps, visitor, is_first=is_first))).body or b""
-
-    def result_size() -> Size:
-        return request.processing(original).size_after(original.size)
+        return (await protected(replace(_TINY, background=background))).body or b""
 
     facts = Facts(
         kind=original.kind,
@@ -62,8 +53,8 @@ async def describe_picture(
         frames=original.frames,
         pages=upload.pages,
         focus=original.focus,
-        placeholder=placeholder,
-        result_size=result_size,
+        placeholder=(await protected(_WHOLE, for_placeholder=True)).placeholder if description.needs_placeholder else None,
+        result_size=lambda: request.processing(original).size_after(original.size),
         orientation=orientation,
     )
     if description.needs_thumbnail:

@@ -25,7 +25,6 @@ from gateway.images.fetch_content import Content, processing_failed
 from gateway.sources.attempts import Attempt, FileNeeded
 from gateway.sources.choose_processing import choose_leeway, choose_processing
 from gateway.sources.describe_picture import describe_picture
-from gateway.sources.earlier_variants import earlier_variant
 from gateway.sources.fetch_copy import keeps_changing
 from gateway.sources.file_facts import FileFacts
 from gateway.sources.find_image import PAUSE_SECONDS, PathImages
@@ -113,7 +112,7 @@ class SourcePictures:
                 await self._watermarks.check_formats(visitor, mark_ids, marks)
 
             # 3. The variant: from memory, from the store, or paid for and rendered by a worker. It is stored behind the response.
-            substitute = None if is_first else partial(earlier_variant, variants, client, request, choose)
+            substitute = None if is_first else partial(variants.earlier, client, lambda: choose(request.literal))
             variant = await variants.find_best(client, choices, substitute)
         except (FileLost, RenderFailed) as error:
             raise self._error_for(error, attempt, file, mark_files) from None

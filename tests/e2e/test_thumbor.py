@@ -17,8 +17,7 @@ import pytest
 from PIL import Image, ImageChops, ImageOps, ImageStat
 
 from bench.installed import THUMBOR, install
-from common.dialects import Original, thumbor
-from common.dialects.description import Facts
+from common.dialects import Facts, Original, thumbor
 from common.errors import UnsupportedOptions
 from common.formats import Format
 from common.runtime.connections import DIRECT

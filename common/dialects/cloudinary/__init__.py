@@ -6,10 +6,9 @@ from fractions import Fraction
 from functools import partial
 
 from common.dialects import Original, Rights, UrlOptions
-from common.dialects.cloudinary.effects import read_effects
+from common.dialects.cloudinary.effects import Region, read_effects, read_redaction
 from common.dialects.cloudinary.layers import Caption, layer_path, read_layer
 from common.dialects.cloudinary.parameters import Parameters, checked_number
-from common.dialects.cloudinary.redaction import Region, read_redaction
 from common.dialects.cloudinary.sizing import Sizing, read_sizing
 from common.dialects.cloudinary.url import Url, delivery_path, is_signed, split
 from common.dialects.imgix import merged

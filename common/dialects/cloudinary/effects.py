@@ -1,10 +1,12 @@
 """Reads a transformation's angle, effect and radius."""
 
+from dataclasses import dataclass
 from fractions import Fraction
 
 from common.dialects.cloudinary.parameters import Parameters, checked_number, rgba
-from common.dialects.values import clamped, number_in, thousandths
-from common.domain.step_arguments import MAX_SIDE, four_sides
+from common.dialects.cloudinary.sizing import COMPASS, MODES
+from common.dialects.values import Length, clamped, number_in, thousandths
+from common.domain.step_arguments import MAX_SIDE, Point, four_sides
 from common.domain.steps import (
     Blur,
     Brightness,
@@ -15,13 +17,16 @@ from common.domain.steps import (
     Mirror,
     Pixelate,
     Recolor,
+    Redact,
     Rotate,
     Saturation,
     Sharpen,
     Step,
     Trim,
 )
+from common.domain.steps.redact import BLUR, PIXELATE, covering
 from common.errors import InvalidParameter
+from common.formats import Size
 
 # Cloudinary doesn't say what its strengths measure, so these are estimates: for a sigma of 1 pixel, and for an amount of 1.
 BLUR_PER_SIGMA, SHARPEN_PER_AMOUNT = 40, 100
@@ -108,3 +113,45 @@ def _corners(text: str, dpr: Fraction) -> list[Step]:
     words = [str(MAX_SIDE)] if text == "max" else text.split(":", 3)
     radii = [min(round(checked_number("r", word, 0, MAX_SIDE) * dpr), MAX_SIDE) for word in words]
     return [Corners(radii=four_sides(radii))] if any(radii) else []
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Region:
+    """A part of the picture to hide. Its offsets count from the `anchor`. `dpr`: the factor for pixels."""
+
+    style: str
+    offsets: tuple[Length | None, Length | None]
+    sides: tuple[Length | None, Length | None]
+    anchor: Point
+    dpr: Fraction
+
+    def steps(self, size: Size, _focus: Point | None) -> list[Step]:
+        """Returns the step for a picture of that size, or none if the region lies outside of it."""
+        (x, width), (y, height) = (self._span(axis, size[axis]) for axis in (0, 1))
+        return [Redact(area=covering(x, y, width, height), style=self.style)] if width > 0 and height > 0 else []
+
+    def _span(self, axis: int, side: int) -> tuple[Fraction, Fraction]:
+        offset, length = (
+            Fraction(usual) if given is None else given.of(side) * (1 if given.is_relative else self.dpr)
+            for given, usual in ((self.offsets[axis], 0), (self.sides[axis], side))
+        )
+        at = Fraction(self.anchor[axis])
+        start = at * (side - length) + (-offset if at == 1 else offset)
+        first = max(start, Fraction(0))
+        return first, min(start + length, Fraction(side)) - first
+
+
+def read_redaction(given: Parameters, dpr: Fraction) -> Redact | Region | None:
+    """Takes an effect that hides faces or a region out of a transformation. Raises InvalidParameter.
+
+    A region also takes its size, position and gravity. The strength is ignored, because the step takes its own from the size."""
+    for style in (BLUR, PIXELATE):
+        if given.flag(f"e_{style}_faces"):
+            return Redact(style=style)
+        if given.flag(f"e_{style}_region"):
+            # The SDKs write a size only beside a crop mode, which then crops nothing.
+            given.choice("c", MODES)
+            anchor = COMPASS[given.choice("g", COMPASS) or "north_west"]
+            x, y, width, height = map(given.length, "xywh")
+            return Region(style=style, offsets=(x, y), sides=(width, height), anchor=anchor, dpr=dpr)
+    return None

@@ -12,14 +12,13 @@ from functools import partial
 from common.dialects import Original, Rights, UrlOptions
 from common.dialects.imgix.colours import read_recolors
 from common.dialects.imgix.description import read_description
+from common.dialects.imgix.layers import read_marks, read_text_steps
 from common.dialects.imgix.layout import read_edges, read_face_zoom, read_layout
 from common.dialects.imgix.names import is_ignored, is_refused
 from common.dialects.imgix.query import Query
 from common.dialects.imgix.redaction import read_redaction
 from common.dialects.imgix.slips import find_slips
 from common.dialects.imgix.steps import PADS, Layout, steps_for
-from common.dialects.imgix.text import read_text_steps
-from common.dialects.imgix.watermark import read_marks
 from common.dialects.values import number_in
 from common.domain.encoder_effort import Effort
 from common.domain.leeway import Leeway

@@ -22,7 +22,7 @@ def read_recolors(given: Query) -> list[Recolor]:
         Recolor(effect="hue", amount=thousandths(_number(given, "hue") % 360) % 360),
         *[Recolor(effect="invert")] * given.switch("invert"),
         *_duotone(given),
-        *_monochrome(given),
+        *(tint(colour[:6], Fraction(int(colour[6:], 16), 255)) for colour in _colours(given, "monochrome", 1)),
         Recolor(effect="sepia", amount=thousandths(clamped(_number(given, "sepia"), 0, 100))),
     ]
     return [step for step in steps if not step.is_neutral]
@@ -51,7 +51,3 @@ def _duotone(given: Query) -> list[Recolor]:
     colours = tuple(colour[:6] for colour in _colours(given, "duotone", 2))
     percent = thousandths(clamped(_number(given, "duotone-alpha", 100), 0, 100))
     return [Recolor(effect="duotone", colours=colours, amount=percent)] if colours else []
-
-
-def _monochrome(given: Query) -> list[Recolor]:
-    return [tint(colour[:6], Fraction(int(colour[6:], 16), 255)) for colour in _colours(given, "monochrome", 1)]

@@ -2,10 +2,9 @@
 
 from functools import partial
 
-from common.dialects.description import Description, Facts, Json
+from common.dialects import Description, Facts, Json
 from common.dialects.imgix.query import Query
-from common.dialects.thumbnail.blurhash import blurhash_of
-from common.dialects.thumbnail.colours import main_colours
+from common.dialects.thumbnail import blurhash_of, main_colours
 
 _COUNTS = {str(count): count for count in range(1, 17)}
 

@@ -13,7 +13,6 @@ from itertools import takewhile
 from urllib.parse import quote, unquote_to_bytes
 
 from common.dialects import UrlOptions
-from common.dialects.imgproxy.encryption import decrypted
 from common.dialects.imgproxy.info import read_info
 from common.dialects.imgproxy.option_names import CHAIN, LONG_NAMES
 from common.dialects.imgproxy.option_parser import Presets, read_options, read_presets
@@ -36,6 +35,7 @@ _ANY_NAME = "image"
 
 MAX_PATH = 8_192
 _MERGED_SLASHES = re.compile(r"\A([A-Za-z][A-Za-z0-9+.-]*):/(?=[^/])")
+_BLOCK_BYTES = 16
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -188,7 +188,7 @@ def _read_address(segments: list[str], config: Config, *, may_decrypt: bool) -> 
     if not may_decrypt:
         raise InvalidLink("An encrypted address needs a valid signature, made with IMGPROXY_KEY and IMGPROXY_SALT.")
     content, extension = _address_and_extension(["".join(segments[1:])])
-    return _whole(decrypted(config.encryption_key, content), config), extension
+    return _whole(_decrypted(config.encryption_key, content), config), extension
 
 
 def _auto_formats(options: Options, config: Config) -> frozenset[Format]:
@@ -273,3 +273,19 @@ def _is_base64_text(segments: list[str]) -> bool:
         return from_base64("".join(segments).partition(".")[0]).decode().isprintable()
     except ValueError:
         return False
+
+
+def _decrypted(key: bytes, content: bytes) -> bytes:
+    """Decrypts the address that follows `/enc/`: AES-CBC, with the initialization vector first and PKCS #7 padding.
+
+    Call it only for a URL with a valid signature, because its errors would let anybody decrypt an address.
+    Raises InvalidParameter."""
+    # Imported here, because few installations need it.
+    from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
+    from cryptography.hazmat.primitives.padding import PKCS7
+
+    try:
+        decryptor, unpadder = Cipher(algorithms.AES(key), modes.CBC(content[:_BLOCK_BYTES])).decryptor(), PKCS7(128).unpadder()
+        return unpadder.update(decryptor.update(content[_BLOCK_BYTES:]) + decryptor.finalize()) + unpadder.finalize()
+    except ValueError:
+        raise InvalidParameter("address", "can't be decrypted with IMGPROXY_SOURCE_URL_ENCRYPTION_KEY") from None

@@ -4,11 +4,9 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple
 
-from common.dialects.description import Description, Facts, Json
+from common.dialects import Description, Facts, Json
 from common.dialects.imgproxy.option_syntax import flag, padded, whole
-from common.dialects.thumbnail import Thumbnail
-from common.dialects.thumbnail.blurhash import MAX_COMPONENTS, blurhash_of
-from common.dialects.thumbnail.colours import dominant_colours, main_colours, mean_of
+from common.dialects.thumbnail import MAX_COMPONENTS, Thumbnail, blurhash_of, dominant_colours, main_colours, mean_of
 from common.errors import InvalidParameter, UnsupportedOptions
 
 INFO = "info/"

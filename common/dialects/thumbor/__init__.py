@@ -10,9 +10,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from urllib.parse import quote, unquote
 
-from common.dialects import UrlOptions
-from common.dialects.description import Description
-from common.dialects.thumbor.filters import read_filters, whole
+from common.dialects import Description, UrlOptions
+from common.dialects.thumbor.filters import MERGED_SLASHES, read_filters, whole
 from common.dialects.thumbor.meta import write_meta
 from common.dialects.thumbor.steps import Layout, Side, beyond_trim, processing_for
 from common.domain.leeway import Leeway
@@ -46,7 +45,6 @@ _ENCODED_OPTION = re.compile(
     r"(?<![^/])(?:filters(?::|%3[Aa])[^/]*%29|filters%3[Aa][^/]*\)|[0-9]+x[0-9]+%3[Aa][0-9]+x[0-9]+|trim%3[Aa](?:top|bottom)-[^/]*)(?=/)"
 )
 _ENCODED_SEPARATOR = re.compile("%(?:3A|2[89C])", re.IGNORECASE)
-_MERGED_SLASHES = re.compile(r"\A(https?:/)(?!/)", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,4 +127,4 @@ def _address(text: str) -> str:
     except UnicodeError:
         raise InvalidParameter("path", "the picture's address must be percent-encoded UTF-8") from None
     # Many proxies turn two slashes into one.
-    return _MERGED_SLASHES.sub(r"\1/", address)
+    return MERGED_SLASHES.sub(r"\1/", address)

@@ -4,10 +4,11 @@ import math
 import re
 from dataclasses import dataclass, field
 from typing import NamedTuple
+from urllib.parse import quote
 
 from common.dialects.colour_names import NAMED_COLOURS
-from common.dialects.thumbor.watermark import read_mark
 from common.dialects.watermarks import Mark
+from common.domain.steps.placement import Align, Extent, Place, Placement
 from common.errors import InvalidParameter
 
 MAX_FILTERS = 30
@@ -42,6 +43,9 @@ _ARGUMENTS = {
     }.items()
 }
 _FORMATS = frozenset({"jpeg", "jpg", "png", "gif", "webp", "avif"})
+_PLACE, _RATIO = "(-?[0-9]{1,9}p?|center|repeat)", "(?:,(?:(100|[0-9]{1,2})|none))?"
+_MARK = re.compile(f"('[^']+'|[^,]+),{_PLACE},{_PLACE},([0-9]{{1,9}}){_RATIO}{_RATIO}")
+MERGED_SLASHES = re.compile(r"\A(https?:/)(?!/)", re.IGNORECASE)
 
 
 class Effect(NamedTuple):
@@ -91,7 +95,7 @@ def read_filters(text: str) -> Filters:
     for call in calls:
         name, _, arguments = call.partition("(")
         if name == "watermark":
-            filters.effects.append(Effect(name, mark=read_mark(arguments)))
+            filters.effects.append(Effect(name, mark=_read_mark(arguments)))
         elif name in _DRAWING:
             filters.refused.append(name)
         elif name in _NEUTRAL_AT_ZERO and not arguments.strip("0-, "):
@@ -178,3 +182,26 @@ def _colour(name: str, text: str) -> Colour | None:
         raise InvalidParameter(name, f"takes a colour, as in {name}(white) or {name}(ff8800)")
     red, green, blue, *alpha = bytes.fromhex(digits if len(digits) > 4 else "".join(digit * 2 for digit in digits))
     return None if alpha == [0] else (red, green, blue)
+
+
+def _read_mark(arguments: str) -> Mark:
+    """Reads the decoded `ADDRESS,X,Y,ALPHA[,WIDTH[,HEIGHT]]`. Raises InvalidParameter where thumbor would leave the mark out."""
+    if not (given := _MARK.fullmatch(",".join(part.strip() for part in arguments.split(",")))):
+        raise InvalidParameter(
+            "watermark", "takes an address, x, y, a transparency and up to two percentages, as in watermark(logo.png,-10,-10,50,20)"
+        )
+    address, x, y, transparency, width, height = given.groups("0")
+    return Mark(
+        address=MERGED_SLASHES.sub(r"\1/", quote(address.strip("'"), safe="~@#$&()*!+=:;,?/'[]%", errors="replace")),
+        placement=Placement(_place(x), _place(y), Extent.percent(int(width)), Extent.percent(int(height))),
+        opacity=max(0, 100 - int(transparency)) / 100,
+    )
+
+
+def _place(text: str) -> Place:
+    """A minus counts from the far edge, also in `-0`."""
+    if text in ("center", "repeat"):
+        return Place(Align.MIDDLE if text == "center" else Align.SPREAD)
+    number = int(text.strip("-p"))
+    offset = Extent.percent(number) if text.endswith("p") else Extent.pixels(number)
+    return Place(Align.END if text.startswith("-") else Align.START, offset)

@@ -3,8 +3,7 @@
 import math
 from urllib.parse import quote, unquote
 
-from common.dialects import Original
-from common.dialects.description import Facts, Json
+from common.dialects import Facts, Json, Original
 from common.dialects.thumbor.filters import Filters
 from common.dialects.thumbor.steps import Layout, geometry_of
 from common.formats import Size

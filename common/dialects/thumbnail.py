@@ -1,0 +1,161 @@
+"""What descriptions compute from a tiny copy of a picture: its colours, and a BlurHash.
+
+A worker makes the copy as a BMP, whose pixels a gateway can read without a picture library. BMP has no transparency, so a picture
+that may have some is made twice, on white and on black.
+"""
+
+import heapq
+import math
+import string
+import struct
+from collections.abc import Sequence
+from colorsys import hls_to_rgb, rgb_to_hls
+from operator import mul
+from typing import NamedTuple, Self
+
+# In pixels. The work on such a copy takes a few milliseconds.
+SIDE = 48
+
+Rgba = tuple[int, int, int, int]
+# Colours that differ by less than about three levels count as one.
+_LEAST_VARIANCE = 9
+# For each kind of dominant colour, the range and the ideal. These are the usual ones, as Android's Palette documents them.
+_LIGHTNESS = {"": (0.3, 0.7, 0.5), "light_": (0.55, 1, 0.74), "dark_": (0, 0.45, 0.26)}
+_SATURATION = {"vibrant": (0.35, 1, 1), "muted": (0, 0.4, 0.3)}
+_CANDIDATES = 32
+MAX_COMPONENTS = 9
+_DIGITS = f"{string.digits}{string.ascii_uppercase}{string.ascii_lowercase}#$%*+,-.:;=?@[]^_{{|}}~"
+_LINEAR = [level / 12.92 if level <= 0.04045 else ((level + 0.055) / 1.055) ** 2.4 for level in (each / 255 for each in range(256))]
+
+
+class Thumbnail(NamedTuple):
+    """A tiny copy of a picture, from which its colours and its BlurHash are computed.
+
+    `on_white`: the rows of the picture as a page shows it. `pixels`: all its pixels, with their own colours and opacity."""
+
+    on_white: list[list[tuple[int, ...]]]
+    pixels: list[Rgba]
+
+    @classmethod
+    def read(cls, on_white: bytes, on_black: bytes) -> Self:
+        """Takes the two BMP files. For an opaque picture, they are the same."""
+        rows = _rows_of(on_white)
+        pairs = (pair for both in zip(rows, _rows_of(on_black), strict=True) for pair in zip(*both, strict=True))
+        return cls(rows, [_unblended(*pair) for pair in pairs])
+
+
+def _rows_of(bmp: bytes) -> list[list[tuple[int, ...]]]:
+    """Reads a worker's own file: uncompressed, from the bottom up, and in colour or gray."""
+    start, _, width, height, _, bits = struct.unpack_from("<IIiiHH", bmp, 10)
+    step, stride = bits // 8, (width * bits + 31) // 32 * 4
+    return [
+        [tuple(bmp[at : at + 3][::-1]) if step > 1 else (bmp[at],) * 3 for at in range(row, row + width * step, step)]
+        for row in reversed(range(start, start + height * stride, stride))
+    ]
+
+
+def _unblended(on_white: tuple[int, ...], on_black: tuple[int, ...]) -> Rgba:
+    alpha = max(0, min(255, 255 - round((sum(on_white) - sum(on_black)) / 3)))
+    red, green, blue = (min(255, round(level * 255 / alpha)) if alpha else 0 for level in on_black)
+    return red, green, blue, alpha
+
+
+class MainColour(NamedTuple):
+    """`share`: the fraction of the visible pixels that it stands for."""
+
+    rgba: Rgba
+    share: float
+
+
+def mean_of(pixels: Sequence[Rgba]) -> Rgba:
+    """Returns the mean colour, in which each pixel counts by its opacity, and the mean opacity."""
+    if not any(pixel[3] for pixel in pixels):
+        return 0, 0, 0, 0
+    *channels, alphas = zip(*pixels, strict=True)
+    red, green, blue = (round(sum(map(mul, levels, alphas)) / sum(alphas)) for levels in channels)
+    return red, green, blue, round(sum(alphas) / len(alphas))
+
+
+def main_colours(pixels: Sequence[Rgba], count: int) -> list[MainColour]:
+    """Returns up to `count` colours of the visible pixels, the most frequent first.
+
+    It splits the group that varies most, at the mean of the channel in which it does, until there are enough."""
+    if not (visible := [pixel for pixel in pixels if pixel[3]]):
+        return []
+    groups = [_measured(visible)]
+    while len(groups) < count and groups[0][0] < 0:
+        _, channel, mean, group = heapq.heappop(groups)
+        for is_above in (False, True):
+            heapq.heappush(groups, _measured([pixel for pixel in group if (pixel[channel] > mean) == is_above]))
+    return sorted((MainColour(mean_of(group), len(group) / len(visible)) for *_, group in groups), key=lambda each: -each.share)
+
+
+def _measured(group: list[Rgba]) -> tuple[float, int, float, list[Rgba]]:
+    """Returns the negated spread of the channel that varies most, that channel, its mean, and the group."""
+    spread, channel, mean = max(
+        (sum(map(mul, levels, levels)) - sum(levels) ** 2 / len(group), channel, sum(levels) / len(group))
+        for channel, levels in enumerate(zip(*group, strict=True))
+    )
+    return -spread if spread > _LEAST_VARIANCE * len(group) else 0, channel, mean, group
+
+
+def dominant_colours(pixels: Sequence[Rgba], *, builds_missing: bool) -> dict[str, tuple[int, ...]]:
+    """Returns a vibrant and a muted colour, each also light and dark, by names such as `dark_muted`.
+
+    A kind that the picture lacks is left out, or with `builds_missing` made in the hue of its most frequent colour."""
+    colours = {each: rgb_to_hls(*(level / 255 for level in each.rgba[:3])) for each in main_colours(pixels, _CANDIDATES)}
+    unused, found = dict(colours), {}
+    for kind, (palest, strongest, saturation) in _SATURATION.items():
+        for shade, (darkest, lightest, lightness) in _LIGHTNESS.items():
+            scores = {
+                each: each.share - 2 * abs(light - lightness) - abs(strength - saturation)
+                for each, (_, light, strength) in unused.items()
+                if darkest <= light <= lightest and palest <= strength <= strongest
+            }
+            if scores:
+                del unused[best := max(scores, key=scores.__getitem__)]
+                found[shade + kind] = tuple(best.rgba[:3])
+            elif builds_missing and colours:
+                hue, _, own = next(iter(colours.values()))
+                built = hls_to_rgb(hue, lightness, min(max(own, palest), strongest))
+                found[shade + kind] = tuple(round(255 * level) for level in built)
+    return found
+
+
+def blurhash_of(thumbnail: Thumbnail, across: int, down: int) -> str:
+    """Returns the BlurHash with so many components along each side. Transparent parts are white in it.
+
+    Source: Algorithm.md of github.com/woltapp/blurhash."""
+    rows = thumbnail.on_white
+    along_x, along_y = _cosines(across, len(rows[0])), _cosines(down, len(rows))
+    channels = []
+    for channel in range(3):
+        lines = [[_LINEAR[pixel[channel]] for pixel in row] for row in rows]
+        columns = [[sum(map(mul, wave, line)) for line in lines] for wave in along_x]
+        channels.append([sum(map(mul, wave, column)) for wave in along_y for column in columns])
+    mean, *waves = zip(*channels, strict=True)
+    strongest = max((2 * abs(level) for wave in waves for level in wave), default=0)
+    scale = max(0, min(82, math.floor(strongest * 166 - 0.5)))
+    words = [_base83(across - 1 + 9 * (down - 1), 1), _base83(scale, 1), _base83(int.from_bytes(bytes(map(_srgb, mean))), 4)]
+    for wave in waves:
+        red, green, blue = (_quantized(2 * level * 166 / (scale + 1)) for level in wave)
+        words.append(_base83((red * 19 + green) * 19 + blue, 2))
+    return "".join(words)
+
+
+def _cosines(count: int, length: int) -> list[list[float]]:
+    """They are taken at the pixels' middles. At their edges, a flat picture of so few pixels would get stripes."""
+    return [[math.cos(math.pi * wave * (at + 0.5) / length) / length for at in range(length)] for wave in range(count)]
+
+
+def _srgb(linear: float) -> int:
+    level = 12.92 * linear if linear <= 0.0031308 else 1.055 * linear ** (1 / 2.4) - 0.055
+    return max(0, min(255, round(255 * level)))
+
+
+def _quantized(level: float) -> int:
+    return max(0, min(18, math.floor(math.copysign(math.sqrt(abs(level)), level) * 9 + 9.5)))
+
+
+def _base83(number: int, length: int) -> str:
+    return "".join(_DIGITS[number // 83**place % 83] for place in reversed(range(length)))
