@@ -17,6 +17,7 @@ from common.domain.leeway import Leeway
 from common.domain.processing import Processing, parse
 from common.domain.source import Source, SourcePath
 from common.domain.steps import Redact, Watermark
+from common.domain.steps.redact import hides_faces
 from common.domain.visible_watermark import with_visible_mark
 from common.errors import InvalidParameter
 from common.formats import Format
@@ -98,9 +99,13 @@ class ParsedRequest:
         # A watermark that is named by its id counts as one of the picture's source.
         sources = {image.id: path.source for image, path in zip(mark_images, self.mark_paths, strict=False)}
         for at, step in enumerate(steps):
-            if isinstance(step, Watermark) and self._faces_in(sources.get(step.image_id, source)):
+            if isinstance(step, Watermark) and self._hides_faces_in_mark(sources.get(step.image_id, source)):
                 steps[at] = replace(step, hides_faces=True)
         return replace(asked, steps=(*steps, *filter(None, [self._faces_in(source)]))).with_faces_first()
+
+    def _hides_faces_in_mark(self, source: Source) -> bool:
+        by_step = not self.is_signed and source is not self.source and any(map(hides_faces, protections_of(source.defaults).steps))
+        return by_step or self._faces_in(source) is not None
 
     def _faces_in(self, source: Source) -> Redact | None:
         return None if self.shows_faces and source is self.source else protections_of(source.defaults).faces

@@ -20,10 +20,10 @@ def protection_gaps(sources: Collection[Source]) -> Iterator[Gap]:
                 f"{source.name} sends its {', '.join(sent)} files unchanged, without the watermark or redaction of its `defaults`",
                 "If they need that protection, remove them from `files`.",
             )
-        for other in (each for each in sources if each.public and not each.is_protected):
+        for other in (each for each in sources if each.public and each.defaults != source.defaults):
             if other.origin == source.origin or other.protected_twin == source.name:
                 yield Gap(
                     f"{source.name} has the same origin as the public source {other.name}, "
-                    f"so /s/{other.name}/ shows its pictures without their watermark or redaction",
+                    f"so /s/{other.name}/ can show its pictures without their watermark or redaction",
                     f"Remove {other.name}, make it private, or give it the same `defaults`.",
                 )

@@ -36,7 +36,7 @@ DISABLE_AFTER = timedelta(days=5)
 class Webhook:
     """`owner`: whose events it gets. `secret` signs what is sent. `disabled_reason`: why the service has disabled it, if it has.
 
-    `created_by`: the account with which it is erased; None if 1.7.0 or an earlier release made it."""
+    `created_by`: the account with which it is erased; None if 1.9.0 or an earlier release made it."""
 
     id: UUID
     owner: str

@@ -130,16 +130,6 @@ class Variants:
             client.timings.add("render", min(waited, rendering))
             return made
 
-    async def earlier(self, client: Client, choose: Callable[[], Awaitable[list[VariantRequest]]]) -> Variant | None:
-        """Finds the heavier variant that a release up to 1.0 stored for a URL. It serves while no new one can be made.
-
-        `choose` returns the variants that serve the URL as those releases read it."""
-        with suppress(Unavailable, InvalidProcessing):
-            for each in await choose():
-                if variant := await self.stored(client, VariantRequest(each.upload, each.steps, each.visitor)):
-                    return replace(variant, is_provisional=True)
-        return None
-
     async def stored(self, client: Client, request: VariantRequest) -> Variant | None:
         """Returns the variant if it is stored. Raises Unavailable."""
         if (variant := self._memory.get(request.id)) and variant.body:

@@ -25,6 +25,7 @@ from gateway.images.fetch_content import Content, processing_failed
 from gateway.sources.attempts import Attempt, FileNeeded
 from gateway.sources.choose_processing import choose_leeway, choose_processing
 from gateway.sources.describe_picture import describe_picture
+from gateway.sources.earlier_variants import earlier_variant
 from gateway.sources.fetch_copy import keeps_changing
 from gateway.sources.file_facts import FileFacts
 from gateway.sources.find_image import PAUSE_SECONDS, PathImages
@@ -94,7 +95,7 @@ class SourcePictures:
         mark_files = [await self._watermarks.find(client, each) for each in request.mark_paths]
         if attempt.refetched.get(upload.id) is False:
             upload = replace(upload, key=None)  # without its key, the file is read from the store, and not from its folder
-        if path.target:
+        if path.target:  # a copy by query counts in the source's `max_bytes`
             variants.storage.count_copy(path.source, upload)
         marks, is_first = tuple(each.upload for each in mark_files), attempt.began <= time_of(upload.id) <= time.time()
         try:
@@ -105,14 +106,14 @@ class SourcePictures:
                 )
                 return self._shown(attempt, visitor, file, variant, [])
 
-            # 2. The processing, from the URL's options, the image's size and the formats that the client accepts.
+            # 2. The processing, from the URL's options, the source's protections, the image's size and the accepted formats.
             choose = partial(self._choose, client, visitor, PathImage(path, upload, content), marks, is_first)
             choices = await choose(request)
-            if mark_ids := choices[-1].steps.marks:
+            if mark_ids := choices[-1].steps.marks:  # all choices have the same
                 await self._watermarks.check_formats(visitor, mark_ids, marks)
 
             # 3. The variant: from memory, from the store, or paid for and rendered by a worker. It is stored behind the response.
-            substitute = None if is_first else partial(variants.earlier, client, lambda: choose(request.literal))
+            substitute = None if is_first else partial(earlier_variant, variants, client, request, choose)
             variant = await variants.find_best(client, choices, substitute)
         except (FileLost, RenderFailed) as error:
             raise self._error_for(error, attempt, file, mark_files) from None

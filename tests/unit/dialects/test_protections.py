@@ -116,3 +116,11 @@ def test_unsigned_address_means_the_protected_source():
         assert urls.parse(url, "").source.name == "files"
     with pytest.raises(ImageNotFound):
         urls.parse("/s/all/p/a.jpg", "")
+
+
+def test_faces_stay_hidden_in_another_sources_watermark():
+    beside = {"o": {"origin": "http://localhost/o/", "defaults": f"mark={WEB}logo.png"}}
+
+    [mark] = parser("steps=redact:faces", beside).parse("/s/o/a.jpg", "").processing(PHOTO, (LOGO,)).steps
+
+    assert mark.hides_faces

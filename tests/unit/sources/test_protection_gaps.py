@@ -18,12 +18,13 @@ MARKED = {"origin": "http://localhost/a/", "public": True, "defaults": "mark=log
     ("own", "other", "words"),
     [
         ({"files": ["zip", "pdf", "avi"]}, {}, "its avi, pdf files"),
-        ({"files": ["mp4"], "defaults": "face-blur=1"}, {}, "its mp4 files"),
-        ({"files": ["mp4"], "defaults": "steps=redact:9x9%2B0%2B0"}, {}, "its mp4 files"),
+        ({"files": ["mp4"], "defaults": "face-blur=1"}, {"defaults": "", "public": False}, "its mp4 files"),
+        ({"files": ["mp4"], "defaults": "steps=redact:9x9%2B0%2B0"}, {"defaults": "", "public": False}, "its mp4 files"),
         ({"files": ["zip"]}, {"defaults": "q=70", "files": ["pdf"], "origin": "http://localhost/"}, None),
         ({}, {"defaults": "", "origin": "https://localhost/a"}, "/s/other/"),
         ({"public": False}, {"defaults": ""}, "/s/other/"),
         ({}, {"defaults": "", "public": False}, None),
+        ({"public": False, "defaults": "face-blur=1"}, {}, "/s/other/"),
     ],
 )
 def test_gaps(own, other, words):
