@@ -71,7 +71,7 @@ def protected_twin(source: Source, sources: Collection[Source]) -> str | None:
 
 def as_protected(found: SourcePath, sources: Mapping[str, Source]) -> SourcePath:
     """Returns the file of an unsigned address: of two sources with one origin, the protected one's. Raises ImageNotFound."""
-    source = sources[found.source.protected_twin or found.source.name]
+    source = sources[twin] if (twin := found.source.protected_twin) else found.source
     if source.hides(found.path):
         raise ImageNotFound(NO_PICTURE)
     return found._replace(source=source)

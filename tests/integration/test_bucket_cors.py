@@ -42,14 +42,14 @@ async def logged(settings, address, **changes):
 
 async def applied(settings, *responses, **changes):
     """Returns what was written to a store that gives these responses, and the log."""
-    written = []
+    written, left = [], list(responses)
 
     async def store(reader, writer):
-        for response in responses:
+        while left:  # each attempt has a connection of its own
             head = await reader.readuntil(b"\r\n\r\n")
             if head.startswith(b"PUT /raw-images?cors"):
                 written.append(await reader.readexactly(int(re.search(rb"Content-Length: (\d+)", head)[1])))
-            writer.write(response)
+            writer.write(left.pop(0))
 
     async with Server(store) as server:
         return written, await logged(settings, server.address, **changes)
