@@ -147,8 +147,8 @@ def to_json(job: Job, *further: Job, indent: int | None = None) -> str:
 
 
 def _stored_fields(fields: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Leaves out a failure's `mark_id`, which only a worker's reply has."""
-    return {name: value for name, value in fields if name != "mark_id"}
+    """Leaves out a failure's `mark_id` and `cpu_seconds`, which only a worker's reply has."""
+    return {name: value for name, value in fields if name not in ("mark_id", "cpu_seconds")}
 
 
 def _flat(job: Job) -> dict[str, Any]:
