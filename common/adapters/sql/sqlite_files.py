@@ -1,6 +1,9 @@
 """Checks SQLite and a database's files before anything writes to them, copies them, and rewrites them. All calls block."""
 
+import os
 import sqlite3
+import subprocess
+import sys
 from contextlib import closing, suppress
 from pathlib import Path
 
@@ -11,6 +14,7 @@ from common.runtime.disk import flush_to_disk
 LEAST_VERSION = (3, 35)
 # Bytes 18 and 19 of a database are 1 unless it uses a write-ahead log: https://www.sqlite.org/fileformat2.html#the_database_header
 _JOURNAL_MODE, _WITHOUT_LOG = slice(18, 20), b"\1\1"
+_VACUUM = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript('PRAGMA fullfsync = ON; VACUUM').connection.close()"
 
 
 def check_version() -> None:
@@ -88,19 +92,25 @@ def rewrite(database: Path) -> None:
     """Builds the database anew from its rows, and empties its log. Raises Unavailable, also during a long read such as a backup.
 
     `secure_delete` isn't enough: it misses what was deleted without it, and the copies that remain when rows move between pages."""
-    folder = str(database.absolute().parent).replace("'", "''")
     try:
         with closing(_connect(database)) as connection:
-            # The draft is as large as the database. Memory may be too small for it, and a container may have no other folder.
-            connection.execute(f"PRAGMA temp_store_directory = '{folder}'")
-            try:
-                _empty_log(connection)  # finds a long read before the work is wasted
-                connection.execute("VACUUM")
-                _empty_log(connection)
-            finally:
-                connection.execute("PRAGMA temp_store_directory = ''")
-    except sqlite3.Error as error:
+            _empty_log(connection)  # finds a long read before the work is wasted
+            _vacuum(database.absolute())
+            _empty_log(connection)
+    except (sqlite3.Error, OSError) as error:
         raise Unavailable("database", f"cannot rewrite {database}: {error}") from error
+
+
+def _vacuum(database: Path) -> None:
+    """Runs VACUUM with its draft beside the database. Memory may be too small for it, and a container may have no other folder.
+
+    It needs a child: SQLite has one temporary folder for a whole process, which must not change while other connections run."""
+    command = sys.executable, "-P", "-S", "-c", _VACUUM, str(database)
+    environment = os.environ | {"SQLITE_TMPDIR": str(database.parent)}
+    child = subprocess.run(command, env=environment, capture_output=True)  # noqa: S603 - our own program
+    if child.returncode:
+        reason = child.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+        raise sqlite3.OperationalError(reason or f"VACUUM ended with status {child.returncode}")
 
 
 def _empty_log(connection: sqlite3.Connection) -> None:
