@@ -75,7 +75,7 @@ def install(
 def _download(scratch: Path) -> Path:
     """Returns the wheel, or a folder with its files. The tool checks the wheel's hash, and shows its progress."""
     target, wanted = scratch / "download", scratch / "requirements.txt"
-    wanted.write_text(f"{PACKAGE} --hash=sha256:{WHEEL_SHA256}\n")
+    wanted.write_text(f"{PACKAGE} --hash=sha256:{WHEEL_SHA256}\n", encoding="utf-8")
     environment = os.environ | {"TMPDIR": str(scratch), "PIP_REQUIRE_VIRTUALENV": "0", "PIP_DISABLE_PIP_VERSION_CHECK": "1"}
     if pip := next(_pips(), None):
         command = [*pip, *PIP_DOWNLOAD.split(), f"--timeout={TIMEOUT_SECONDS}", f"--retries={RETRIES}", "--dest"]

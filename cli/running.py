@@ -45,7 +45,7 @@ def _locked_folder(parent: Path) -> tuple[Path, TextIO]:
     """Tries again if another process removed the folder before it was locked."""
     while True:
         folder = Path(tempfile.mkdtemp(prefix=PREFIX, dir=parent))
-        lock = (folder / LOCK).open("w")
+        lock = (folder / LOCK).open("w", encoding="utf-8")
         fcntl.flock(lock, fcntl.LOCK_EX)
         if (folder / LOCK).exists():
             return folder, lock
@@ -55,7 +55,7 @@ def _locked_folder(parent: Path) -> tuple[Path, TextIO]:
 def _remove_dead(parent: Path) -> None:
     for lock in parent.glob(f"{PREFIX}*/{LOCK}"):
         # This fails if the folder's process is alive, or if it belongs to another user.
-        with suppress(OSError), lock.open("r") as file:
+        with suppress(OSError), lock.open(encoding="utf-8") as file:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             shutil.rmtree(lock.parent, ignore_errors=True)
 

@@ -74,7 +74,7 @@ def _without_server(data: Path) -> Iterator[None]:
     with ExitStack() as stack:
         if (data / LOCK).exists():
             try:
-                fcntl.flock(stack.enter_context((data / LOCK).open()), fcntl.LOCK_SH | fcntl.LOCK_NB)
+                fcntl.flock(stack.enter_context((data / LOCK).open("rb")), fcntl.LOCK_SH | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise WrongConfiguration("--data", f"a server is running on {data}. Stop it first") from None
         yield
@@ -203,6 +203,6 @@ def _about_link_key(settings: Settings, data: Path) -> str:
     path = data / LINK_KEY
     if not path.exists():
         return "The folder has no link key. To keep its links, give the stack the server's LINK_KEYS and PUBLIC_URL."
-    if path.read_text().strip().lower() in (key.hex() for key in settings.signing_keys):
+    if path.read_text(encoding="utf-8").strip().lower() in (key.hex() for key in settings.signing_keys):
         return f"LINK_KEYS has the key in {path}. Links keep working if PUBLIC_URL stays the same."
     return f"LINK_KEYS lacks the key in {path}. Add it and keep PUBLIC_URL, or the server's links stop working."

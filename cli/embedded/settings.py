@@ -78,7 +78,7 @@ def only_user_of(data: Path, address: str, mode: int = 0o777) -> Iterator[None]:
     check_is_whole(data)
     try:
         data.mkdir(mode, parents=True, exist_ok=True)
-        lock = (data / LOCK).open("a")
+        lock = (data / LOCK).open("a", encoding="utf-8")
     except OSError as error:
         raise WrongConfiguration("--data", f"cannot use {data}: {error.strerror}") from None
     with lock:
@@ -89,7 +89,7 @@ def only_user_of(data: Path, address: str, mode: int = 0o777) -> Iterator[None]:
             user = f"the service at {other}. Use that one" if other else "another process. Wait until it has ended"
             raise WrongConfiguration("--data", f"{data} is in use by {user}, or choose another folder") from None
         # Not rewritten without need, so that a restart works on a full disk.
-        if (data / LOCK).read_text() != address:
+        if (data / LOCK).read_text(encoding="utf-8") != address:
             lock.truncate(0)
             lock.write(address)
             lock.flush()
@@ -117,10 +117,10 @@ def service_using(data: Path) -> str | None:
     """Returns the address of the embedded service that uses the folder, or None. The address is empty if the service isn't for
     others."""
     try:
-        with (data / LOCK).open() as lock:
+        with (data / LOCK).open("rb") as lock:
             fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
-        return (data / LOCK).read_text()
+        return (data / LOCK).read_text(encoding="utf-8")
     except OSError:
         pass
     return None

@@ -129,7 +129,7 @@ def record_sources(settings: Settings) -> None:
     try:
         path.unlink(missing_ok=True)
         if record:
-            with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
+            with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
                 json.dump(record, file)
     except OSError as error:
         # A full disk must not stop the start.
@@ -148,7 +148,7 @@ def with_all_sources(settings: Settings, private: Sequence[str], public: Sequenc
 
 def _recorded(path: Path) -> dict[str, SourceFields]:
     try:
-        return read_sources(json.loads(path.read_text() or "{}"))
+        return read_sources(json.loads(path.read_text(encoding="utf-8") or "{}"))
     except FileNotFoundError:
         return {}
     except (OSError, ValueError, WrongConfiguration):

@@ -35,7 +35,7 @@ _FORMAT_LISTS = {
 
 def add_page(app: FastAPI, settings: Settings, example_url: str | None = None) -> None:
     """`example_url`: a source's picture that the empty library offers."""
-    template = Template((FILES / "index.html").read_text())
+    template = Template((FILES / "index.html").read_text(encoding="utf-8"))
 
     async def page(request: Request) -> Response:
         endpoints = await endpoints_of(request, settings)
