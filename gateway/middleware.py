@@ -70,7 +70,7 @@ def middleware(settings: Settings) -> list[Middleware]:
         Middleware(RequestRecord, settings.imgproxy.path_prefix),
         *([Middleware(HostRoots, hosts, "/health")] if hosts else []),
         *([Middleware(SharedRoot, IMGPROXY, settings.url_parser.imgproxy_shape)] if is_server and settings.sources else []),
-        Middleware(AnyOrigin, TICKET_PREFIX, API_PREFIX),
+        Middleware(AnyOrigin, TICKET_PREFIX, API_PREFIX, read_only=PICTURES),
         *cors,
         Middleware(Guard, loopback_only=is_embedded, picture_hosts=hosts, not_forwarded=PRIVATE if is_server else ()),
     ]

@@ -1,7 +1,14 @@
 """The kinds of files that a source may send unchanged. A browser runs none of them, and none is a picture."""
 
+import re
+
 _OFFICE, _OPEN = "application/vnd.openxmlformats-officedocument", "application/vnd.oasis.opendocument"
 _TEXT = "; charset=utf-8"
+# The usual names in https://encoding.spec.whatwg.org/#names-and-labels
+_KNOWN_CHARSET = re.compile(
+    r"utf-16([bl]e)?|us-ascii|iso-?8859-([1-9]|1[013-6])|latin[1-6]|(windows-|cp)125[0-8]|windows-(874|31j)|(ibm|cp)866|koi8-[ru]"
+    r"|macintosh|tis-620|gbk|gb2312|gb18030|big5(-hkscs)?|euc-(jp|kr)|shift[_-]jis|iso-2022-jp"
+)
 
 VIDEOS = {
     "mp4": "video/mp4",
@@ -60,6 +67,12 @@ FILE_TYPES = {
     "json": "application/json",
 }
 RUN_BY_BROWSERS = ("html", "htm", "xhtml", "shtml", "xml", "xsl", "xslt", "rss", "atom", "mpd", "svg", "svgz", "js", "mjs", "wasm")
+
+
+def content_type_of(extension: str, charset: str) -> str:
+    """Returns a file's Content-Type. A text is called UTF-8, unless its origin names another known `charset`."""
+    content_type = FILE_TYPES[extension]
+    return content_type.replace(_TEXT, f"; charset={charset}") if _KNOWN_CHARSET.fullmatch(charset) else content_type
 
 
 def extension_of(path: str) -> str:

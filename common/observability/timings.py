@@ -8,11 +8,14 @@ from dataclasses import dataclass, field
 
 @dataclass(slots=True)
 class Timings:
-    """`milliseconds`: by stage, for those that ran. `format`: of a picture, or the extension of a file; empty for an error."""
+    """`milliseconds`: by stage, for those that ran. `format`: of a picture, or the extension of a file; empty for an error.
+
+    `is_public`: scripts of every origin may read the timings."""
 
     source: str = ""
     format: str = ""
     is_file: bool = False
+    is_public: bool = False
     sent_bytes: int = 0
     milliseconds: dict[str, float] = field(default_factory=dict)
 
@@ -32,7 +35,11 @@ class Timings:
         timing = b"total;dur=%.1f" % (total_seconds * 1000)
         if self.milliseconds:
             timing = "".join(f"{stage};dur={each}, " for stage, each in self.milliseconds.items()).encode() + timing
+        headers = [(b"server-timing", timing)]
+        if self.is_public:
+            headers.append((b"timing-allow-origin", b"*"))
         if not self.format:
-            return [(b"server-timing", timing)]
-        status = b"fwd=bypass" if self.is_file else b"fwd=miss" if "render" in self.milliseconds else b"hit"
-        return [(b"server-timing", timing), (b"cache-status", b"image-processor; " + status)]
+            return headers
+        if_stored = b"fwd=stale" if "fetch" in self.milliseconds else b"hit"
+        status = b"fwd=bypass" if self.is_file else b"fwd=miss" if "render" in self.milliseconds else if_stored
+        return [*headers, (b"cache-status", b"image-processor; " + status)]

@@ -36,7 +36,8 @@ class PartRequest(NamedTuple):
 class FilePart(NamedTuple):
     """A file, or a `part` of it. `etag` and `last_modified` are values for those headers, or empty.
 
-    `file_bytes`: the size of the whole file, which is always known for a part. `has_ranges`: the origin gives parts of it."""
+    `file_bytes`: the size of the whole file, which is always known for a part. `has_ranges`: the origin gives parts of it.
+    `charset`: the one that the origin names, in lower case, or empty."""
 
     etag: str
     last_modified: str
@@ -44,6 +45,7 @@ class FilePart(NamedTuple):
     part: range | None
     has_ranges: bool
     chunks: AsyncIterator[bytes]
+    charset: str = ""
 
 
 class LocalFile(NamedTuple):

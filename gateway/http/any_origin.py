@@ -1,6 +1,6 @@
 """CORS for addresses that carry their own permission, so that the pages of every origin may call them."""
 
-from starlette.datastructures import MutableHeaders
+from starlette.datastructures import Headers, MutableHeaders
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
@@ -11,17 +11,29 @@ _PREFLIGHT = {
     "Access-Control-Allow-Headers": "Content-Type, Idempotency-Key, Prefer, *",
     "Access-Control-Max-Age": "600",
 }
+_READ_PREFLIGHT = {
+    **_ALWAYS,
+    **_PREFLIGHT,
+    "Access-Control-Allow-Methods": "GET, HEAD",
+    "Access-Control-Allow-Headers": "Range, If-Range, *",
+}
 
 
 class AnyOrigin:
-    """Opens the paths that begin with a prefix. A preflight always succeeds, so that the page can read the error that follows."""
+    """Opens the paths that begin with a prefix. A preflight always succeeds, so that the page can read the error that follows.
 
-    def __init__(self, app: ASGIApp, *prefixes: str) -> None:
-        self._app, self._prefixes = app, prefixes
+    `read_only`: further prefixes, whose routes set their own CORS headers. Only their preflights are handled here."""
+
+    def __init__(self, app: ASGIApp, *prefixes: str, read_only: tuple[str, ...] = ()) -> None:
+        self._app, self._prefixes, self._read_only = app, prefixes, read_only
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http" or not scope["path"].startswith(self._prefixes):
-            await self._app(scope, receive, send)
+            is_preflight = scope.get("method") == "OPTIONS" and "Access-Control-Request-Method" in Headers(scope=scope)
+            if is_preflight and scope["path"].startswith(self._read_only):
+                await Response(status_code=204, headers=_READ_PREFLIGHT)(scope, receive, send)
+            else:
+                await self._app(scope, receive, send)
             return
 
         async def send_with_headers(message: Message) -> None:

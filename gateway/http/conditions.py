@@ -42,6 +42,12 @@ def tags_to_match(headers: Headers) -> list[str] | None:
     return None if "If-Match" not in headers or given.strip() == "*" else _ENTITY_TAG.findall(given)
 
 
+def matches_strongly(headers: Headers, tag: str) -> bool:
+    """Returns whether If-Match allows this version. A weak tag never matches, because it doesn't promise the same bytes."""
+    given = ",".join(headers.getlist("If-Match"))
+    return given.strip() == "*" or any(found[0] == found[1] == tag for found in _ENTITY_TAG.finditer(given))
+
+
 def part_asked(request: Request, tag: str, size: int) -> range | None:
     """Returns the bytes to send, or None for all: if there is no range, several, an unknown form, or one of other content
     (If-Range). Raises HTTPException (416, RFC 9110, section 15.5.17)."""

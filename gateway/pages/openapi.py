@@ -55,6 +55,7 @@ WAITING = ("read_image_", "read_status_", "read_rendition_", "make_rendition_", 
 HEADERS = {
     "Accept-Ranges": "`bytes`, if the response is a picture",
     "Cache-Control": "Who may cache the response, and for how long",
+    "Cache-Status": "`hit`, `fwd=stale` if only the origin was asked, `fwd=miss` after a render, or `fwd=bypass` for a file",
     "Cache-Tag": "The tags by which a CDN drops this response, with commas between them",
     "Content-Disposition": "The file's name, if the response is a picture",
     "Content-Range": "Which bytes these are, and how many there are in all",
@@ -66,7 +67,9 @@ HEADERS = {
     "RateLimit-Remaining": "Requests that are left in this window",
     "RateLimit-Reset": "Seconds until requests are allowed again",
     "Retry-After": "Seconds after which to retry, if that can help",
+    "Server-Timing": "The milliseconds of each stage that ran",
     "Surrogate-Key": "The same tags as in Cache-Tag, with spaces between them",
+    "Timing-Allow-Origin": "`*`, if the source is public",
     "Vary": "The request's headers on which the response depends",
     "WWW-Authenticate": "What is wrong with the token (RFC 6750)",
 }
@@ -176,6 +179,8 @@ def _headers(method: str, operation: Json, status: str) -> Iterator[str]:
         yield from ("Cache-Tag", "Surrogate-Key")
     if status[0] not in "23":
         return
+    if name.startswith("show_by_path_"):
+        yield from ("Cache-Status", "Server-Timing", "Timing-Allow-Origin")
     if method == "get" and ("security" in operation or "206" in responses):
         yield from ("Cache-Control", "Vary")
     if "304" in responses or ("412" in responses and method == "patch"):

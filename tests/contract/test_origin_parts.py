@@ -212,3 +212,12 @@ async def test_a_download_outlives_a_replacement_but_not_an_overwrite(tmp_path):
         assert b"".join([chunk async for chunk in replaced.chunks]) == LARGE
         with pytest.raises(OriginFailed):
             await anext(changed.chunks)
+
+
+@pytest.mark.parametrize(
+    ("parameters", "charset"), [("", ""), (';a=b; Charset="Shift_JIS"', "shift_jis"), (";charset=gbk;", "gbk")]
+)
+async def test_a_web_server_names_the_charset(parameters, charset):
+    sent = response(200, FILE, Content_Type=f"text/csv{parameters}")
+    async with Server(ScriptedHttp(sent)) as server, origin_at(f"http://{server.address}") as origin:
+        assert (await read(origin))[0].charset == charset

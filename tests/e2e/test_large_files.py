@@ -29,6 +29,10 @@ def test_nginx_passes_ranges_and_conditions_on_and_keeps_nothing(tmp_path):
                     assert len(next(whole.iter_bytes(10_000_000))) == 10_000_000
             assert http.get("/s/media/film.mp4?v=2", headers={"If-None-Match": end.headers["ETag"]}).status_code == 304
             assert http.head("/s/media/film.mp4").headers["Content-Length"] == str(SIZE)
+            asked = {"Origin": "http://127.0.0.1:9", "Access-Control-Request-Method": "GET"}
+            preflight = http.options("/s/media/film.mp4", headers=asked | {"Access-Control-Request-Headers": "if-range,range"})
+            assert (preflight.status_code, preflight.headers["Access-Control-Allow-Origin"]) == (204, "*")
+            assert "Range, If-Range" in preflight.headers["Access-Control-Allow-Headers"]
 
             assert [each for each in tmp_path.glob("nginx-*/*/**/*") if each.is_file()] == []
         sent = stack.http.get("/metrics").text.partition('source_sent_bytes_total{source="media"} ')[2].split()[0]

@@ -20,6 +20,7 @@ HTML = re.compile(rb"(?:\xef\xbb\xbf)?\s*<(?:!doctype html|html|head|body)", re.
 BEGINNING_BYTES = 256
 _CONTENT_RANGE = re.compile(r"bytes ([0-9]{1,19})-([0-9]{1,19})/([0-9]{1,19})", re.IGNORECASE)
 _ENTITY_TAG = re.compile(r'(?:W/)?"[!#-~]{0,200}"')
+_CHARSET = re.compile(r';[ \t]*charset="?([^\s";]{1,40})')
 _DATE = re.compile(r"\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d GMT", re.ASCII)
 
 
@@ -43,7 +44,8 @@ async def open_part(get: Get, request: PartRequest, seconds: float) -> AsyncIter
                     raise OriginFailed("it sends a gzip file with Content-Encoding, so it is unclear which bytes are the file")
                 chunks, file_bytes = await stack.enter_async_context(aclosing(decompressed(chunks))), None
             beginning = await beginning_of(chunks)
-            if "html" in head.headers.get("content-type", "").lower() or (not (part and part.start) and HTML.match(beginning)):
+            content_type = head.headers.get("content-type", "").lower()
+            if "html" in content_type or (not (part and part.start) and HTML.match(beginning)):
                 raise OriginRefused("html", "it responds with a page of HTML")
             tag, date = head.headers.get("etag", ""), head.headers.get("last-modified", "")
             yield FilePart(
@@ -53,6 +55,7 @@ async def open_part(get: Get, request: PartRequest, seconds: float) -> AsyncIter
                 part=part,
                 has_ranges=bool(part) or (file_bytes is not None and "bytes" in head.headers.get("accept-ranges", "").lower()),
                 chunks=await stack.enter_async_context(aclosing(joined(beginning, chunks))),
+                charset=named[1] if (named := _CHARSET.search(content_type)) else "",
             )
             return
     raise OriginFailed("it responds with a part of a file, to a request for all of it")

@@ -8,13 +8,13 @@ from fastapi import Request, Response
 
 from common.dialects.url_parser import ParsedRequest
 from common.domain.byte_range import ByteRange
-from common.domain.file_types import FILE_TYPES, extension_of
+from common.domain.file_types import content_type_of, extension_of
 from common.domain.filenames import safe_name
 from common.errors import PreconditionFailed
 from common.ports.blob_store import CHUNK_BYTES
 from common.ports.origin import FilePart
 from common.ports.work_limits import Client
-from gateway.http.conditions import is_known, not_satisfiable, range_asked, tags_to_match
+from gateway.http.conditions import is_known, matches_strongly, not_satisfiable, range_asked
 from gateway.http.filenames import content_disposition
 from gateway.http.streaming import Streamed, head_only
 from gateway.responses.pictures import AHEAD_BYTES, public_headers, tag_headers
@@ -28,7 +28,7 @@ _OF_EVERY_FILE = {
     # nginx then neither caches the file nor writes it to its disk.
     "X-Accel-Buffering": "no",
     # A viewer for PDFs on another origin reads these, to load only the pages that it shows.
-    "Access-Control-Expose-Headers": "Accept-Ranges, Content-Range",
+    "Access-Control-Expose-Headers": "Accept-Ranges, Content-Range, ETag",
 }
 
 
@@ -68,8 +68,8 @@ async def file_response(request: Request, gateway: Gateway, client: Client, pars
 
 def _check_unchanged(request: Request, file: FilePart) -> None:
     """Raises PreconditionFailed. Some clients resume a download with these conditions, and would join two versions."""
-    if (tags := tags_to_match(request.headers)) is not None:
-        has_changed = file.etag not in tags
+    if "If-Match" in request.headers:
+        has_changed = not matches_strongly(request.headers, file.etag)
     else:
         known, actual = parsedate_tz(request.headers.get("If-Unmodified-Since")), parsedate_tz(file.last_modified)
         has_changed = known is not None and (actual is None or actual[:6] > known[:6])
@@ -97,7 +97,7 @@ def _validators(file: FilePart) -> dict[str, str]:
 def _about(parsed: ParsedRequest, file: FilePart) -> dict[str, str]:
     """Returns the headers that describe the body."""
     options, extension = parsed.options, extension_of(parsed.path)
-    headers = {"Content-Type": FILE_TYPES[extension]}
+    headers = {"Content-Type": content_type_of(extension, file.charset)}
     if file.has_ranges:
         headers["Accept-Ranges"] = "bytes"
     if file.part:

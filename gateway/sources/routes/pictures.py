@@ -114,7 +114,7 @@ async def show_by_path(request: Request) -> Response:
     parsed, path_tag = parse(gateway.settings.url_parser, path, query)
     client = HttpClient(request, gateway.settings.proxy_networks)
     timings = request.scope["state"]["timings"] = client.timings
-    timings.source = parsed.source.name
+    timings.source, timings.is_public = parsed.source.name, parsed.source.public
     try:
         if parsed.options.is_file:
             response = await file_response(request, gateway, client, parsed, path_tag)

@@ -181,3 +181,41 @@ def test_nginx_and_the_manual_know_every_extension():
 
     assert f"({'|'.join(FILE_TYPES)})" in (root / "nginx/gateway.conf").read_text()
     assert set(FILE_TYPES) <= set(re.findall(r"`(\w+)`", (root / "docs/reference/parameters.md").read_text()))
+
+
+async def test_if_match_compares_strongly_and_overrules_the_date():
+    async with media() as world:
+        tag = (await world.http.head(FILM)).headers["ETag"]
+        for given, expected in [(f"W/{tag}", 412), ("*", 200), (f'W/"older", {tag}', 200)]:
+            headers = {"If-Match": given, "If-Unmodified-Since": "Mon, 01 Jan 2001 00:00:00 GMT"}
+            assert (await world.http.get(FILM, headers=headers)).status_code == expected, given
+
+
+async def test_a_page_of_any_origin_may_resume_a_download():
+    asked = {"Origin": "http://127.0.0.1:9", "Access-Control-Request-Method": "GET", "Access-Control-Request-Headers": "if-range"}
+    async with media() as world:
+        preflight = await world.http.options(FILM, headers=asked)
+
+        assert (preflight.status_code, preflight.headers.get("Access-Control-Allow-Origin")) == (204, "*")
+        assert {"Range", "If-Range"} <= set(preflight.headers["Access-Control-Allow-Headers"].split(", "))
+        assert "ETag" in (await world.http.get(FILM)).headers["Access-Control-Expose-Headers"]
+        assert (await world.http.options(FILM)).status_code == 405
+
+
+async def test_only_a_text_gets_its_origins_charset_and_only_a_known_one(monkeypatch):
+    async with media(files=["csv", "mp4"]) as world:
+        open_part = world.origin.open_part
+
+        @asynccontextmanager
+        async def with_charset(request):
+            async with open_part(request) as file:
+                yield file._replace(charset=Path(request.path).stem)
+
+        monkeypatch.setattr(world.origin, "open_part", with_charset)
+        for name, expected in [
+            ("windows-1252.csv", "text/csv; charset=windows-1252"),
+            ("utf-7.csv", "text/csv; charset=utf-8"),
+            ("windows-1252.mp4", "video/mp4"),
+        ]:
+            world.origin.files[name] = b"caf\xe9"
+            assert (await world.http.get(f"/s/shop/{name}")).headers["Content-Type"] == expected

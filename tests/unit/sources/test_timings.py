@@ -2,9 +2,10 @@
 
 import asyncio
 
+import pytest
 from structlog.testing import capture_logs
 
-from tests.support.sources import CAT, counted, shop
+from tests.support.sources import CAT, counted, shop, signed
 
 
 def stages(response):
@@ -44,3 +45,18 @@ async def test_every_request_that_shares_a_slow_render_blames_it(monkeypatch):
 
     for timing in map(stages, responses):
         assert 45 <= timing["render"] <= timing["total"] - timing["queue"] + 0.2
+
+
+async def test_a_revalidated_picture_is_no_hit():
+    async with shop() as world:
+        responses = [await world.http.get(f"{CAT}?w=32&v={version}") for version in (1, 2)]
+
+    assert [each.headers["Cache-Status"] for each in responses] == ["image-processor; fwd=miss", "image-processor; fwd=stale"]
+
+
+@pytest.mark.parametrize(("public", "allowed"), [(True, "*"), (False, None)])
+async def test_only_public_sources_show_their_timings_to_scripts(public, allowed):
+    async with shop(public=public) as world:
+        response = await world.http.get(signed(f"{CAT}?w=32"))
+
+    assert (response.status_code, response.headers.get("Timing-Allow-Origin")) == (200, allowed)
