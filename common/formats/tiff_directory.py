@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 from common.formats.header import FileBytes
 
-# The kinds of numbers: bytes, short and long ones.
-_LAYOUTS = {1: "B", 3: "H", 4: "I"}
+# The kinds of numbers: bytes, short and long ones, and offsets of directories.
+_LAYOUTS = {1: "B", 3: "H", 4: "I", 13: "I"}
 # Values of up to four bytes are in the entry itself.
 _INLINE_BYTES = 4
 _ENTRY_BYTES = 12

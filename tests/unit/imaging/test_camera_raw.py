@@ -2,13 +2,14 @@
 
 import io
 
+import numpy as np
 import pytest
 from PIL import Image
 
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
-from tests.support.raw_files import dng
+from tests.support.raw_files import dng, gain_map
 from tests.support.video_files import quarters
 from worker.imaging.decoding.camera_raw import measure, picture
 from worker.imaging.decoding.icc_profiles import display_p3
@@ -18,6 +19,7 @@ pytest.importorskip("rawpy", reason="raw is an extra")
 
 LIMITS = Limits()
 ORIENTATION, POSITION = 0x0112, 0x8825
+BEFORE_DEMOSAIC, AFTER_DEMOSAIC = 51009, 51022
 
 
 def photo(data):
@@ -59,6 +61,63 @@ def test_developed_picture_is_neutral_and_not_too_dark(exposure):
     scene.paste((255, 255, 255), (0, 0, 48, 32))
 
     assert_looks_like(photo(dng(scene=scene, exposure=exposure)), scene)
+
+
+@pytest.mark.parametrize("exposure", [1, 0.15])
+@pytest.mark.parametrize("level", [23, 120, 220])
+@pytest.mark.parametrize("bar", [0, 4])
+def test_developed_picture_is_as_bright_as_the_embedded_one(level, exposure, bar):
+    scene = Image.new("RGB", (96, 64), (level,) * 3)
+    embedded = scene.resize((36, 24)).crop((0, -bar, 36, 24 + bar))
+
+    assert_looks_like(photo(dng(scene=scene, embedded=embedded, exposure=exposure)), scene)
+
+
+def test_lamp_at_dusk_stays_bright():
+    scene = Image.new("RGB", (96, 64), (23, 23, 23))
+    scene.paste((240, 240, 240), (22, 14, 28, 20))
+
+    assert_looks_like(photo(dng(scene=scene, embedded=scene.reduce(4), exposure=0.5)), scene, tolerance=10)
+
+
+def test_damaged_thumbnail_is_ignored():
+    assert photo(dng(embedded=jpeg(quarters((24, 16)))[:-20])) == photo(dng())
+
+
+def lens_gains(rows, columns):
+    return 1 + ((rows[:, None] - 0.4) ** 2 + (columns - 0.55) ** 2)[..., None] * np.array([4, 3, 2])
+
+
+@pytest.mark.parametrize("black", [0, 4096])
+@pytest.mark.parametrize("tag", [BEFORE_DEMOSAIC, AFTER_DEMOSAIC])
+def test_gain_maps_make_a_wall_even(tag, black):
+    wall, gains = Image.new("RGB", (96, 80), (150, 150, 150)), lens_gains(np.linspace(0, 1, 13), np.linspace(0, 1, 17))
+    shading = 1 / lens_gains((np.arange(80) + 0.5) / 80, (np.arange(96) + 0.5) / 96)
+    of_mosaic = [gain_map(gains[..., [y + x]], (y, x, 80, 96), pitch=2) for y in (0, 1) for x in (0, 1)]
+    unknown, maps = bytes(16), of_mosaic if tag == BEFORE_DEMOSAIC else [gain_map(gains, (0, 0, 80, 96))]
+
+    image = photo(dng(scene=wall, embedded=wall.reduce(4), shading=shading, black=black, opcodes={tag: [unknown, *maps]}))
+
+    assert np.abs(np.asarray(image, int) - 150).max() <= 3
+
+
+SLOPE = np.array([[[1], [3]]])
+UNUSABLE_OPCODES = {
+    "cut off": [gain_map(SLOPE), gain_map(SLOPE)[:-4]],
+    "no pitch": [gain_map(SLOPE, pitch=0)],
+    "no points": [gain_map(SLOPE[:0])],
+    "no number": [gain_map(SLOPE * np.nan)],
+    "outside": [gain_map(SLOPE, (0, 500, 2**32 - 1, 2**32 - 1))],
+    "too many points": [gain_map(SLOPE.repeat(513, 1))],
+    "too many maps": [*[gain_map(np.ones((1, 1, 1)))] * 8, gain_map(SLOPE)],
+    "too many opcodes": [*[bytes(16)] * 64, gain_map(SLOPE)],
+}
+
+
+@pytest.mark.parametrize("name", UNUSABLE_OPCODES)
+def test_unusable_gain_map_is_ignored(name):
+    assert photo(dng(opcodes={BEFORE_DEMOSAIC: [gain_map(SLOPE)]})) != photo(dng())
+    assert photo(dng(opcodes={BEFORE_DEMOSAIC: UNUSABLE_OPCODES[name]})) == photo(dng())
 
 
 def test_white_balance_is_the_cameras():

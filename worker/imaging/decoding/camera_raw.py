@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import io
 import os
+from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
 from numpy.typing import NDArray
 from PIL import Image, ImageOps
 
@@ -25,6 +27,7 @@ from common.formats.jpeg import read_jpeg
 from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.jpeg import decode_jpeg
 from worker.imaging.decoding.picture import turned_upright
+from worker.imaging.decoding.raw_gain_maps import apply_gain_maps
 
 if TYPE_CHECKING:
     from rawpy import RawPy
@@ -33,6 +36,9 @@ if TYPE_CHECKING:
 _ORIENTATIONS = {0: 1, 1: 2, 2: 4, 3: 3, 4: 5, 5: 8, 6: 6, 7: 7}
 # The exponent and the slope near black. LibRaw's default is BT.709's curve, which looks too dark as sRGB.
 _SRGB_CURVE = (2.4, 12.92)
+# The factors by which the light may be multiplied: from two stops darker to eight brighter.
+_EXPOSURES = [2 ** (step / 32) for step in range(-2 * 32, 8 * 32 + 1)]
+_SAMPLE_SIDE = 128
 _UNKNOWN = "The raw file is damaged, or its camera or compression isn't supported. Send the whole file, or export it as a JPEG."
 
 
@@ -72,8 +78,10 @@ def _open_source(data: bytes, limits: Limits) -> Iterator[_Source]:
     try:
         with damage_is_refused(), rawpy.RawPy() as raw:
             raw.open_buffer(io.BytesIO(data))  # `imread` would import a module
-            sensor = _sensor(raw)
-            source = _embedded(raw, sensor, limits) or sensor
+            embedded = _embedded(raw, limits)
+            source = _sensor(raw, data, embedded, limits)
+            if embedded and 2 * max(embedded.size) >= max(source.size):
+                source = _oriented(embedded, source)
             _check_size(source.size, limits)
             yield source
     except rawpy.LibRawUnsufficientMemoryError as error:
@@ -90,17 +98,58 @@ def _check_size(size: Size, limits: Limits) -> None:
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail)
 
 
-def _sensor(raw: RawPy) -> _Source:
+def _sensor(raw: RawPy, data: bytes, embedded: _Source | None, limits: Limits) -> _Source:
     width, height, aspect = raw.sizes.width, raw.sizes.height, raw.sizes.pixel_aspect
     size = (width, int(height / aspect + 0.5)) if 0 < aspect < 1 else (int(width * max(1, aspect) + 0.5), height)
-    return _Source(size, _ORIENTATIONS.get(raw.sizes.flip, 1), lambda: _develop(raw, size))
+
+    def decode() -> Image.Image:
+        level = _embedded_level(embedded, size) if embedded else None
+        apply_gain_maps(raw, data, limits)
+        return _develop(raw, size, _exposure_for(raw, level) if level else None)
+
+    return _Source(size, _ORIENTATIONS.get(raw.sizes.flip, 1), decode)
 
 
-def _develop(raw: RawPy, size: Size) -> Image.Image:
-    """Keeps LibRaw's automatic brightness, because cameras expose raw data darker than their own pictures."""
+def _embedded_level(embedded: _Source, size: Size) -> float | None:
+    """Returns the mean level of the camera's own picture, or None if it is damaged or blank."""
+    with suppress(PictureRefused), damage_is_refused():
+        image = embedded.decode()
+        # Cutting it to the sensor's shape removes a thumbnail's black bars.
+        shape = _SAMPLE_SIDE, max(1, _SAMPLE_SIDE * min(size) // max(size))
+        level = _mean_level(ImageOps.fit(image, shape if image.width >= image.height else shape[::-1]))
+        return level if 0 < level < 255 else None
+    return None
+
+
+def _mean_level(image: Image.Image) -> float:
+    return float(np.mean(np.asarray(image.convert("L"))))
+
+
+def _exposure_for(raw: RawPy, level: float) -> float:
+    """Returns the factor for the light that gives the developed picture this mean level."""
+    draft = raw.postprocess(use_camera_wb=True, half_size=True, no_auto_bright=True, gamma=(1, 1), output_bps=16, user_flip=0)
+    step = max(1, max(draft.shape) // _SAMPLE_SIDE)
+
+    def level_at(exposure: float) -> float:
+        light = np.minimum(draft[::step, ::step] * (exposure / 65535), 1)
+        levels = np.where(light < 0.0031308, 12.92 * light, 1.055 * light ** (1 / 2.4) - 0.055)
+        return _mean_level(_from_array((255 * levels + 0.5).astype(np.uint8)))
+
+    return _EXPOSURES[bisect_left(_EXPOSURES, level, hi=len(_EXPOSURES) - 1, key=level_at)]
+
+
+def _develop(raw: RawPy, size: Size, exposure: float | None) -> Image.Image:
+    """Develops the sensor's data. Without an `exposure`, LibRaw brightens them, because cameras expose raw data dark."""
     import rawpy
 
-    pixels = raw.postprocess(use_camera_wb=True, gamma=_SRGB_CURVE, user_flip=0, demosaic_algorithm=rawpy.DemosaicAlgorithm.PPG)
+    pixels = raw.postprocess(
+        use_camera_wb=True,
+        gamma=_SRGB_CURVE,
+        user_flip=0,
+        demosaic_algorithm=rawpy.DemosaicAlgorithm.PPG,
+        no_auto_bright=exposure is not None,
+        bright=exposure or 1.0,
+    )
     raw.close()  # frees 10 bytes a pixel before Pillow takes 4
     image = _from_array(pixels)
     # LibRaw turns a diagonal sensor's picture by 45°, and doesn't tell the resulting size in advance.
@@ -112,17 +161,18 @@ def _from_array(pixels: NDArray[Any]) -> Image.Image:
     return image if image.mode == "RGB" else image.convert("RGB")
 
 
-def _embedded(raw: RawPy, sensor: _Source, limits: Limits) -> _Source | None:
-    """Returns the camera's own picture, if it is readable and has at least half of the sensor's longer side."""
+def _embedded(raw: RawPy, limits: Limits) -> _Source | None:
+    """Returns the camera's own picture, if it is readable."""
     import rawpy
 
     try:
         content = raw.extract_thumb().data
-        found = _embedded_jpeg(content, limits) if isinstance(content, bytes) else _embedded_bitmap(content)
+        return _embedded_jpeg(content, limits) if isinstance(content, bytes) else _embedded_bitmap(content)
     except (rawpy.LibRawNonFatalError, NotImplementedError, UnsupportedMedia):
         return None
-    if 2 * max(found.size) < max(sensor.size):
-        return None
+
+
+def _oriented(found: _Source, sensor: _Source) -> _Source:
     # Most cameras store the picture as the sensor lies. If its shape is the other one, it was turned already.
     if sensor.orientation >= 5 and (found.size[0] - found.size[1]) * (sensor.size[0] - sensor.size[1]) < 0:
         return replace(found, orientation=1)
