@@ -23,9 +23,15 @@ def _has_partial_jpeg_blocks(upload: Upload) -> bool:
     return upload.content_type == Format.JPEG and bool(upload.width % 16 or upload.height % 16)
 
 
+def _is_video_or_raw(upload: Upload) -> bool:
+    return upload.content_type == Format.RAW or Format(upload.content_type).is_video
+
+
 # Add a row with the next number, together with the worker's correction. Never change a released row.
 EDITIONS = {
     1: Edition(_has_partial_jpeg_blocks, Leeway.ORIGINAL),  # reused with pixels beyond the edge
+    2: Edition(_is_video_or_raw),  # wrong colours, brightness or transparency
+    3: Edition(lambda upload: upload.content_type == Format.PNG, Leeway.PALETTE),  # too few colours for the smaller picture
 }
 LATEST_EDITION = max(EDITIONS)
 # A large stand-in has to pass through the store. With this in its name, no request finds it there.

@@ -1,13 +1,17 @@
 """Variants that earlier releases rendered wrongly are made again, and only a current worker's picture gets the new name."""
 
 from dataclasses import replace
-from unittest.mock import patch
+from unittest.mock import Mock, patch
+from uuid import uuid4
 
 import pytest
 
-from common.domain.editions import EDITIONS, Edition
+from common.domain.editions import EDITIONS, Edition, stand_in_leeway
 from common.domain.leeway import Leeway
+from common.domain.processing import parse
 from common.errors import Unavailable
+from common.formats import Format
+from gateway.sources.find_variant import VariantRequest
 from tests.support.pictures import photo_jpeg
 from tests.support.variants import another_gateway, objects, small_and_large, watched
 
@@ -35,6 +39,23 @@ async def test_only_a_variant_that_may_hold_edge_blocks_is_made_again(size, quer
             await another_gateway(world)
 
         assert len(world.calls) == renders
+
+
+@pytest.mark.parametrize(
+    ("options", "others"),
+    [({}, []), ({"for_placeholder": True}, []), ({"leeway": Leeway.LOSSLESS_WEBP}, []), ({"leeway": Leeway.PALETTE}, [Format.PNG])],
+)
+def test_only_videos_raw_files_and_palettes_get_new_names(options, others):
+    def is_renamed(kind):
+        request = VariantRequest(Mock(id=uuid4(), content_type=kind.value), parse("resize:32"), Mock(), **options)
+        with patch.dict(EDITIONS, {1: EDITIONS[1]}, clear=True):
+            return replace(request).id != request.id
+
+    assert {*filter(is_renamed, Format)} == {Format.MP4, Format.MOV, Format.WEBM, Format.MKV, Format.RAW, *others}
+
+
+def test_earlier_worker_is_not_asked_for_a_palette():
+    assert stand_in_leeway(Mock(content_type="image/png"), Leeway.PALETTE | Leeway.LOSSLESS_WEBP) == Leeway.LOSSLESS_WEBP
 
 
 async def test_outdated_variant_is_no_substitute():
