@@ -51,11 +51,13 @@ def video(
     has_sound=False,
     codec_options=None,
     options=None,
+    lost_packets=0,
 ) -> bytes:
     """Returns an "mp4", "mov", "webm" or "matroska" file of `frames`, by default of `quarters`.
 
     `times` are the frames' in units of 1 / `rate` seconds. `matrix` converts the pixels, and `marks` say what the file claims,
     such as `{"colorspace": 1}`. A player turns the frames counterclockwise by `rotation`, and then mirrors them.
+    The first `lost_packets` are left out.
     Give libx265 at least four frames: with fewer, writing sometimes fails."""
     import av
 
@@ -74,15 +76,19 @@ def video(
             stream.set_display_rotation(rotation, hflip=is_mirrored)
         if has_sound:
             output.mux(_silence(output, "libopus" if container == "webm" else "aac"))
+        packets = []
         for time, image in zip(times or range(len(frames)), frames, strict=True):
-            frame = av.VideoFrame.from_image(image).reformat(
+            frame = (
+                av.VideoFrame.from_ndarray(np.asarray(image), "rgba") if image.mode == "RGBA" else av.VideoFrame.from_image(image)
+            )
+            frame = frame.reformat(
                 format=pixel_format, dst_colorspace=matrix, dst_color_range="JPEG" if is_full_range else "MPEG", threads=1
             )
             frame.pts, frame.time_base = time, Fraction(1, rate)
             for name, value in marks.items():
                 setattr(frame, name, value)
-            output.mux(stream.encode(frame))
-        output.mux(stream.encode())
+            packets += stream.encode(frame)
+        output.mux((packets + stream.encode())[lost_packets:])
     return file.getvalue()
 
 

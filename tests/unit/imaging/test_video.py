@@ -3,6 +3,7 @@
 import random
 from fractions import Fraction
 
+import numpy as np
 import pytest
 from PIL import Image, ImageOps
 
@@ -163,6 +164,64 @@ def test_hdr_is_tone_mapped(curve, gray, white, peak, red):
 
     assert levels[:9] == pytest.approx([100] * 3 + [225] * 3 + [255] * 3, abs=5)
     assert levels[9:] == pytest.approx(RED, abs=8)
+
+
+@pytest.mark.parametrize(("curve", "white"), [(16, 700), (16, 4000), (18, 700)])
+def test_bright_hdr_colours_keep_hue_and_saturation(curve, white):
+    sunlit = np.array([[(110, 160, 235), (230, 160, 90)], [(255, 120, 30), (255, 255, 255)]])
+    to_bt2020 = np.array([(0.6274, 0.3293, 0.0433), (0.0691, 0.9195, 0.0114), (0.0164, 0.0880, 0.8956)])  # ITU-R BT.2087
+    light = white * ((sunlit / 255 + 0.055) / 1.055) ** 2.4 @ to_bt2020.T
+    if curve == 16:
+        power = (light / 10_000) ** 0.1593018
+        signal = ((0.8359375 + 18.8515625 * power) / (1 + 18.6875 * power)) ** 78.84375
+    else:
+        scene = light / 1000 / (light / 1000 @ (0.2627, 0.6780, 0.0593))[..., None] ** (1 / 6)
+        signal = np.where(scene <= 1 / 12, np.sqrt(3 * scene), 0.178833 * np.log(abs(12 * scene - 0.284669)) + 0.559911)
+    frame = Image.fromarray((255 * signal).round().astype(np.uint8)).resize((192, 128), Image.Resampling.NEAREST)
+    marks = {"colorspace": 9, "color_primaries": 9, "color_trc": curve}
+
+    shown = poster(video(pixel_format="yuv420p10le", matrix="BT2020", marks=marks, frames=[frame]))
+
+    found, meant = colours(shown.convert("HSV")), colours(Image.fromarray(sunlit.astype(np.uint8)).convert("HSV"))
+    assert found[0:9:3] == pytest.approx(meant[0:9:3], abs=2)
+    assert found[1::3] == pytest.approx(meant[1::3], abs=8)
+    assert min(found[2::3]) >= 235
+
+
+@pytest.mark.parametrize(
+    ("container", "codec"),
+    [("mp4", "libx265"), ("matroska", "libx265"), ("mp4", "libx264"), ("webm", "libvpx-vp9"), ("webm", "libvpx")],
+)
+def test_recording_that_begins_between_key_frames_starts_at_the_next(container, codec):
+    options = {"g": "10", "keyint_min": "10", "sc_threshold": "0"}
+    data = video(container, codec=codec, frames=COUNTING, codec_options=options, lost_packets=3)
+
+    assert [number_in(poster(data, second)) for second in (0, 0.3, None, 9)] == [10, 13, 20, 39]
+
+
+@pytest.mark.parametrize(
+    ("container", "codec", "pixel_format", "curve"),
+    [
+        ("webm", "libvpx-vp9", "yuva420p", 2),
+        ("webm", "libvpx", "yuva420p", 2),
+        ("mov", "prores_ks", "yuva444p10le", 2),
+        ("mov", "prores_ks", "yuva444p10le", 18),
+    ],
+)
+def test_transparency_is_kept(container, codec, pixel_format, curve):
+    hidden, partly, opaque = (quarters().convert("RGBA") for _ in range(3))
+    hidden.putalpha(0)
+    partly.putalpha(Image.frombytes("L", (2, 2), bytes([0, 128, 255, 255])).resize(partly.size, Image.Resampling.NEAREST))
+    more = {"matrix": "ITU709", "marks": {"colorspace": 1, "color_trc": curve}, "codec_options": {"auto-alt-ref": "0"}}
+    if codec == "libvpx":  # VP8 has only BT.601
+        more |= {"matrix": "ITU601", "marks": {}}
+    data = video(container, codec=codec, pixel_format=pixel_format, frames=[opaque, hidden, partly], rate=1, **more)
+
+    for second in (None, 9):
+        image = picture(data, LIMITS, second)
+        assert colours(image)[3::4] == pytest.approx([0, 128, 255, 255], abs=1)
+        assert colours(image.convert("RGB")) == like(poster(data, 0) if curve == 18 else quarters())
+    assert picture(data, LIMITS, 0).mode == "RGB"
 
 
 def test_size_that_changes_midway_is_fitted():

@@ -51,7 +51,7 @@ _BRADFORD = ((0.8951, 0.2664, -0.1614), (-0.7502, 1.7135, 0.0367), (0.0389, -0.0
 def numbered(primaries: int, transfer: int) -> bytes:
     """Returns the profile for primaries and transfer characteristics as ITU-T H.273 numbers them. Unknown numbers mean sRGB. So do
     the curves of cameras, because screens show them like it."""
-    curves = {4: _power(2.2), 5: _power(2.8), 8: _power(1), 16: _pq, 18: _hlg}
+    curves = {4: _power(2.2), 5: _power(2.8), 8: _power(1), 16: _compressed(pq_luminance), 18: _compressed(hlg_luminance)}
     return _profile(_PRIMARIES.get(primaries, SRGB), curves.get(transfer, _srgb))
 
 
@@ -77,6 +77,11 @@ def display_p3() -> bytes:
         (b"cprt", _text("None")),
         (b"chad", b"sf32" + bytes(4) + _fixed(_adaptation(_D65).flat)),
     )
+
+
+def matrix_to_srgb(primaries: int) -> Any:
+    """Returns the matrix that takes light from these numbered primaries to sRGB's."""
+    return np.linalg.solve(np.transpose(_columns(SRGB)), np.transpose(_columns(_PRIMARIES.get(primaries, SRGB))))
 
 
 def profile_of_png(chunks: Mapping[bytes, bytes]) -> bytes | None:
@@ -122,17 +127,21 @@ def _srgb(level: float) -> float:
     return level / 12.92 if level <= 0.04045 else float(((level + 0.055) / 1.055) ** 2.4)
 
 
-def _pq(level: float) -> float:
+def _compressed(luminance: Callable[[float], float]) -> Callable[[float], float]:
+    return lambda level: below_white(luminance(level))
+
+
+def pq_luminance(level: float) -> float:
     root = level ** (32 / 2523)
-    return _below_white(_PQ_PEAK * (max(0.0, root - 107 / 128) / (2413 / 128 - 2392 / 128 * root)) ** (8192 / 1305))
+    return float(_PQ_PEAK * (max(0.0, root - 107 / 128) / (2413 / 128 - 2392 / 128 * root)) ** (8192 / 1305))
 
 
-def _hlg(level: float) -> float:
+def hlg_luminance(level: float) -> float:
     light = level**2 / 3 if level <= 0.5 else (2.718281828459045 ** ((level - 0.55991073) / 0.17883277) + 0.28466892) / 12
-    return _below_white(_PEAK * light**1.2)
+    return float(_PEAK * light**1.2)
 
 
-def _below_white(luminance: float) -> float:
+def below_white(luminance: float) -> float:
     """Turns cd/m² into light from 0 to 1, and compresses what is brighter than white."""
     light = min(luminance, _PEAK) / _WHITE
     if light <= _KNEE:

@@ -1,23 +1,21 @@
 """Turns a decoded video frame into an upright picture in sRGB with square pixels.
 
-Sources: ITU-T H.273 (numbers of matrices, primaries and transfer characteristics); ISO/IEC 14496-12, 6.2.2 (display matrix);
-ITU-R BT.2100, table 5 (HLG).
+Sources: ITU-T H.273 (numbers of matrices, primaries and transfer characteristics); ISO/IEC 14496-12, 6.2.2 (display matrix).
 """
 
 from __future__ import annotations
 
 import struct
 from fractions import Fraction
-from functools import cache
 from typing import TYPE_CHECKING, Any
 
-import numpy as np
-from PIL import Image, ImageFilter, ImageOps
+from PIL import Image, ImageOps
 
 from common.formats import Size
 from worker.imaging.decoding.colour import profile_in, to_target
 from worker.imaging.decoding.icc_profiles import numbered
 from worker.imaging.decoding.picture import turned_upright
+from worker.imaging.decoding.video_hdr import tone_mapped
 
 if TYPE_CHECKING:
     from av import VideoFrame
@@ -37,7 +35,7 @@ _ORIENTATIONS = {
     (True, True, True): 7,
     (True, False, True): 8,
 }
-_SAMPLE_SIDE, _GRID_POINTS = 64, 33
+_SAMPLE_SIDE = 64
 
 
 def orientation_of(frame: VideoFrame) -> int:
@@ -56,7 +54,9 @@ def square_size(frame: VideoFrame, pixel_aspect: Fraction) -> Size:
 
 def contrast(frame: VideoFrame) -> int:
     """Returns how many levels lie between the darkest and the brightest area, in the channel where they differ most."""
-    sample = _to_rgb(frame, (_SAMPLE_SIDE, _SAMPLE_SIDE), "AREA")
+    sample = Image.fromarray(_to_rgb(frame, (_SAMPLE_SIDE, _SAMPLE_SIDE), "AREA"))
+    if sample.mode == "RGBA":
+        sample = sample.convert("RGBa")  # hidden colours don't count
     return max(max(levels) - min(levels) for levels in (band.tobytes() for band in sample.split()))
 
 
@@ -64,7 +64,9 @@ def to_picture(frame: VideoFrame, pixel_aspect: Fraction, size: Size, orientatio
     """`size` is the video's before it is turned. A frame of another shape is fitted into it between black bars, as players do."""
     width, height = square_size(frame, pixel_aspect)
     scale = min(size[0] / width, size[1] / height)
-    image = _to_srgb(_to_rgb(frame, (max(1, round(width * scale)), max(1, round(height * scale))), "BICUBIC"), frame)
+    image = _to_srgb(frame, (max(1, round(width * scale)), max(1, round(height * scale))))
+    if image.mode == "RGBA" and image.getchannel("A").getextrema()[0] == 255:
+        image = image.convert("RGB")
     if image.size != size:
         image = ImageOps.expand(image, _bars(image.size, size))
     return turned_upright(image, orientation)
@@ -75,13 +77,15 @@ def _bars(inner: Size, outer: Size) -> tuple[int, int, int, int]:
     return across // 2, down // 2, across - across // 2, down - down // 2
 
 
-def _to_rgb(frame: VideoFrame, size: Size, method: str) -> Image.Image:
+def _to_rgb(frame: VideoFrame, size: Size, method: str, *, is_deep: bool = False) -> Any:
+    """Returns an array of RGB or RGBA, with 16 bits if `is_deep`."""
     from av.video.reformatter import Interpolation
 
     # Without the two flags, levels are up to three too low, and the edges of colours are jagged.
     flags = Interpolation[method] | Interpolation.ACCURATE_RND | Interpolation.FULL_CHR_H_INT
-    plane = frame.reformat(*size, "rgb24", src_colorspace=_guessed_matrix(frame), interpolation=flags, threads=1).planes[0]
-    return Image.frombytes("RGB", size, bytes(plane), "raw", "RGB", plane.line_size)
+    opaque, transparent = ("rgb48le", "rgba64le") if is_deep else ("rgb24", "rgba")
+    layout = transparent if len(frame.format.components) == 4 else opaque
+    return frame.reformat(*size, layout, src_colorspace=_guessed_matrix(frame), interpolation=flags, threads=1).to_ndarray()
 
 
 def _guessed_matrix(frame: VideoFrame) -> str | None:
@@ -93,27 +97,11 @@ def _guessed_matrix(frame: VideoFrame) -> str | None:
     return "ITU709" if max(frame.width, frame.height) >= 1280 or min(frame.width, frame.height) > 576 else "ITU601"
 
 
-def _to_srgb(image: Image.Image, frame: VideoFrame) -> Image.Image:
-    """Converts HDR and wide colours like those of a HEIC. Screens show all other video as if it were sRGB."""
-    is_hdr, is_wide = frame.color_trc in _HDR_CURVES, frame.color_primaries in _WIDE_PRIMARIES
-    if not is_hdr and not is_wide:
-        return image
-    if frame.color_trc == _HLG:
-        image = image.filter(_hlg_correction())
+def _to_srgb(frame: VideoFrame, size: Size) -> Image.Image:
+    """Converts HDR and wide colours. Screens show all other video as if it were sRGB."""
+    is_wide = frame.color_primaries in _WIDE_PRIMARIES
     primaries = frame.color_primaries if is_wide or frame.color_primaries == _BT709 else _BT2020
-    return to_target(image, profile_in(numbered(primaries, frame.color_trc if is_hdr else _SRGB_CURVE)))
-
-
-@cache
-def _hlg_correction() -> ImageFilter.Color3DLUT:
-    """HLG applies its gamma of 1.2 to the luminance, but a profile applies it to each channel, which makes colours too strong.
-
-    This changes the signal so that the profile gives the intended light. Grays stay."""
-    a, b, c = 0.17883277, 0.28466892, 0.55991073
-    levels = np.linspace(0, 1, _GRID_POINTS)
-    levels = np.where(levels <= 0.5, levels**2 / 3, (np.exp((levels - c) / a) + b) / 12)
-    light = np.stack(np.meshgrid(levels, levels, levels, indexing="ij")[::-1], axis=-1)  # red changes fastest
-    luminance = (light * (0.2627, 0.6780, 0.0593)).sum(axis=-1, keepdims=True)
-    light = (light * luminance**0.2) ** (1 / 1.2)
-    table: Any = np.where(light <= 1 / 12, np.sqrt(3 * light), a * np.log(np.maximum(12 * light, 1) - b) + c)
-    return ImageFilter.Color3DLUT(_GRID_POINTS, table.astype(np.float32).ravel())
+    if frame.color_trc in _HDR_CURVES:
+        return tone_mapped(_to_rgb(frame, size, "BICUBIC", is_deep=True), primaries, is_hlg=frame.color_trc == _HLG)
+    image = Image.fromarray(_to_rgb(frame, size, "BICUBIC"))
+    return to_target(image, profile_in(numbered(primaries, _SRGB_CURVE))) if is_wide else image

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from fractions import Fraction
 from itertools import islice
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
@@ -15,10 +15,12 @@ from worker.imaging.decoding.video_container import damaged
 from worker.imaging.decoding.video_pixels import orientation_of, square_size
 
 if TYPE_CHECKING:
-    from av import VideoFrame, VideoStream
+    from av import VideoCodecContext, VideoFrame, VideoStream
     from av.container import InputContainer
 
 _DECODERS = ("h264", "hevc", "vp8", "vp9", "libdav1d", "prores", "mpeg4", "mpeg2video", "h263", "mjpeg")
+# FFmpeg's own decoders ignore the transparency that WebM stores beside each frame.
+_ALPHA_DECODERS = {"vp8": "libvpx", "vp9": "libvpx-vp9"}
 # One picture may cost this many decoded pixels: 1,200 frames of 1080p, or 300 of 4K. A small frame counts as 640 × 360.
 _MAX_DECODED_PIXELS, _LEAST_FRAME_PIXELS = 2_500_000_000, 640 * 360
 # Decoders round a frame's sides up before they compare it with `max_pixels`.
@@ -44,7 +46,8 @@ class Track:
         self._decoder = decoder = self._stream.codec_context
         self._check_size((decoder.width, decoder.height))
         decoder.thread_count = 1
-        decoder.options = {"max_pixels": str(min(limits.pixels + _ALIGNMENT * (decoder.width + decoder.height), 2**31 - 1))}
+        max_pixels = str(min(limits.pixels + _ALIGNMENT * (decoder.width + decoder.height), 2**31 - 1))
+        decoder.options = {"max_pixels": max_pixels}
         if decoder.name == "hevc":  # it doesn't mark a damaged frame
             decoder.options["err_detect"] = "explode"
         first = next(self._frames(), None)
@@ -54,6 +57,7 @@ class Track:
         self.pixel_aspect = self._stream.sample_aspect_ratio or decoder.sample_aspect_ratio or Fraction(1)
         self.size, self.orientation = square_size(first, self.pixel_aspect), orientation_of(first)
         self._check_size(self.size)
+        self._decoder = _alpha_decoder(self._stream, max_pixels) or decoder
 
     @property
     def upright_size(self) -> Size:
@@ -92,6 +96,7 @@ class Track:
     def _search(self, start: int, wanted: int) -> VideoFrame | None:
         """Decodes from the key frame before `start`. Returns None if that leads to no whole frame."""
         self._container.seek(start, stream=self._stream)
+        self._decoder.flush_buffers()  # a seek flushes only the stream's own decoder
         shown = None
         for frame in self._frames():
             if (frame.pts or 0) > wanted:
@@ -105,6 +110,10 @@ class Track:
         return shown
 
     def _frames(self) -> Iterator[VideoFrame]:
+        """Yields frames from the current place on. If those before the first key frame can't be decoded, it skips them."""
+        import av
+
+        has_key_frame = has_failed = False
         for packet in self._container.demux(self._stream):
             self._pixels_left -= max(_LEAST_FRAME_PIXELS, self._decoder.width * self._decoder.height)
             if self._pixels_left < 0:
@@ -112,8 +121,16 @@ class Track:
                 raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail)
             if not packet.size and packet.pts is not None:
                 continue  # it repeats a frame, but would tell the decoder that the video has ended
+            has_key_frame |= packet.is_keyframe
+            if has_failed and not has_key_frame:
+                continue
             try:
                 frames = self._decoder.decode(packet)
+            except av.error.InvalidDataError:
+                if has_key_frame:
+                    raise
+                self._decoder.flush_buffers()  # or HEVC would try frames that follow the key frame but need earlier ones
+                frames, has_failed = [], True
             finally:  # if the size is why the decoder failed, say so
                 self._check_size((self._decoder.width, self._decoder.height))
             yield from frames
@@ -126,6 +143,20 @@ class Track:
         if size[0] * size[1] > self._limits.pixels:
             detail = f"The video has {size[0]} × {size[1]} pixels; {self._limits.pixels} in all are allowed. Make it smaller."
             raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail)
+
+
+def _alpha_decoder(stream: VideoStream, max_pixels: str) -> VideoCodecContext | None:
+    """Returns another decoder if the track's transparency needs one."""
+    import av
+
+    name = _ALPHA_DECODERS.get(stream.codec_context.name, "")
+    if name not in av.codecs_available or not any(key.lower() == "alpha_mode" for key in stream.metadata):
+        return None
+    decoder = cast("VideoCodecContext", av.CodecContext.create(name, "r"))
+    decoder.options = {"max_pixels": max_pixels}
+    for setting in ("thread_count", "colorspace", "color_range", "color_primaries", "color_trc"):
+        setattr(decoder, setting, getattr(stream.codec_context, setting))
+    return decoder
 
 
 def _main_stream(container: InputContainer) -> VideoStream:

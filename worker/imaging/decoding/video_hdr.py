@@ -1,0 +1,51 @@
+"""Maps a frame in PQ or HLG to sRGB. A pixel's three channels are dimmed alike, so bright colours keep their hue and saturation.
+
+Source: ITU-R BT.2100, table 5 (HLG applies its gamma to the luminance).
+"""
+
+from functools import cache
+from typing import Any
+
+import numpy as np
+from PIL import Image
+
+from worker.imaging.decoding.icc_profiles import below_white, hlg_luminance, matrix_to_srgb, pq_luminance
+
+_HLG_GAMMA, _LUMINANCE = 1.2, (0.2627, 0.6780, 0.0593)
+# The last index of the tables. Video has at most 12 bits.
+_TOP = 4095
+# A strip's floats fit into the processor's cache.
+_STRIP_PIXELS = 16_384
+
+
+def tone_mapped(signal: Any, primaries: int, *, is_hlg: bool) -> Image.Image:
+    """Converts an array of 16-bit RGB or RGBA. Grays come out like those of a HEIC."""
+    to_light, compressed, to_level = _tables(is_hlg)
+    matrix, result = matrix_to_srgb(primaries).tolist(), np.empty(signal.shape, np.uint8)
+    result[..., 3:] = signal[..., 3:] >> 8
+    rows = max(1, _STRIP_PIXELS // signal.shape[1])
+    for top in range(0, len(signal), rows):
+        light = to_light.take(np.moveaxis(signal[top : top + rows, :, :3], -1, 0) >> 4)
+        if is_hlg:
+            light *= _mixed(light, _LUMINANCE) ** (_HLG_GAMMA - 1)
+        light = np.stack([_mixed(light, weights) for weights in matrix]).clip(min=0)
+        brightest = light.max(axis=0).clip(min=1)
+        whole = brightest.astype(np.intp)
+        light *= compressed.take(whole, mode="clip") * _TOP / whole
+        result[top : top + rows, :, :3] = np.moveaxis(to_level.take((light + 0.5).astype(np.intp), mode="clip"), 0, -1)
+    return Image.fromarray(result)
+
+
+def _mixed(light: Any, weights: Any) -> Any:
+    """Returns the weighted sum of the channels."""
+    return light[0] * weights[0] + light[1] * weights[1] + light[2] * weights[2]
+
+
+@cache
+def _tables(is_hlg: bool) -> tuple[Any, Any, Any]:
+    """Returns light by signal (HLG's without its gamma), the part of white by cd/m², and sRGB's level by part of white."""
+    steps = np.linspace(0, 1, _TOP + 1)
+    light = [hlg_luminance(step) ** (1 / _HLG_GAMMA) if is_hlg else pq_luminance(step) for step in steps.tolist()]
+    compressed = [below_white(luminance) for luminance in range(_TOP + 1)]
+    levels = np.where(steps <= 0.0031308, 12.92 * steps, 1.055 * steps ** (1 / 2.4) - 0.055)
+    return np.array(light, np.float32), np.array(compressed, np.float32), (255 * levels).round().astype(np.uint8)
