@@ -17,7 +17,7 @@ class Leeway(Flag, boundary=CONFORM):
     LOSSLESS_WEBP = 2
     """A graphic becomes a WebP without loss, if that is no larger."""
     PALETTE = 4
-    """A PNG gets the original's palette, if it would otherwise have more bytes than the original."""
+    """A PNG gets a new palette that keeps its look, if it would otherwise have more bytes than the original."""
     PNG = 8
     """A transparent picture or a graphic becomes a PNG in place of a JPEG."""
 

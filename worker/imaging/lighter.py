@@ -1,6 +1,5 @@
 """Uses a variant's leeway (see common/domain/leeway.py) to find a lighter file for a still picture."""
 
-from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -12,7 +11,7 @@ from common.formats.header import Header
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding.graphics import is_graphic
 from worker.imaging.encoding.lossy import may_win_without_loss
-from worker.imaging.encoding.own_palette import with_colours_of
+from worker.imaging.encoding.own_palette import with_new_palette
 from worker.imaging.encoding.preparation import flattened, has_alpha, without_hidden_colours
 from worker.imaging.output import Output
 from worker.imaging.reuse import bare_original
@@ -22,13 +21,12 @@ _METADATA_BYTES = 256 * 1024
 
 
 class Still(NamedTuple):
-    """A processed picture and its original, which `decode` decodes again."""
+    """A processed picture and its original."""
 
     image: Image.Image
     output: Output
     data: bytes
     header: Header
-    decode: Callable[[], Image.Image]
 
 
 def needs_png(image: Image.Image, background: str | None) -> bool:
@@ -43,10 +41,9 @@ def lightest(content: bytes, kind: Format, still: Still, leeway: Leeway) -> tupl
     if Leeway.LOSSLESS_WEBP in leeway and max(image.size) <= Format.WEBP.max_side and may_win_without_loss(image, len(content)):
         lossless = replace(output, steps=replace(steps, lossless=True, quality=None))
         files.insert(0, (lossless.write(Format.WEBP, iter([Frame(image=image)]), lambda: iter(())), Format.WEBP))
-    if Leeway.PALETTE in leeway and len(content) > len(still.data) and _has_shrunk_palette(image, header):
-        original, shrunk = (_prepared(each, steps.background) for each in (still.decode(), image))
-        if indexed := with_colours_of(original, shrunk, steps.effort):
-            files.append((output.finish(indexed, Format.PNG), Format.PNG))
+    wants_palette = Leeway.PALETTE in leeway and len(content) > len(still.data) and _has_shrunk_palette(image, header)
+    if wants_palette and (indexed := with_new_palette(_prepared(image, steps.background), steps.effort)):
+        files.append((output.finish(indexed, Format.PNG), Format.PNG))
     is_unchanged = not (steps.steps or steps.keeps_gamut or (steps.background and _is_transparent(image)))
     may_be_smaller = len(still.data) < min(len(each) for each, _ in files) + _METADATA_BYTES
     if Leeway.ORIGINAL in leeway and is_unchanged and may_be_smaller:

@@ -100,7 +100,7 @@ def render(
     placeholder = placeholder_of(first[0].image, colour_below(kind, background), is_p3=is_p3)
     credit = read_credit(data, header.kind) if keeps_credit else Credit()
     output = Output(requested, (width, height), count, header.loops, is_quick, credit)
-    still = Still(first[0].image, output, data, header, lambda: next(_decoded(again())).image) if leeway and count == 1 else None
+    still = Still(first[0].image, output, data, header) if leeway and count == 1 else None
     content = output.write(kind, _followed_by(first, processed), lambda: map(process, _decoded(again())))
     if still:
         content, kind = lightest(content, kind, still, leeway)

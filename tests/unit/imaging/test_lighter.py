@@ -4,7 +4,7 @@ import io
 import random
 
 import pytest
-from PIL import Image, ImageChops, ImageDraw, ImageStat
+from PIL import Image, ImageChops, ImageDraw
 
 from common.domain.leeway import Leeway
 from common.formats import sniff
@@ -91,17 +91,30 @@ def test_photo_and_resized_graphic_are_not_encoded_without_loss(picture, steps, 
     assert sum(sizes) < opened(result).height / 4
 
 
-@pytest.mark.parametrize("mode", ["RGB", "RGBA"])
-def test_smaller_png_gets_its_palette_again(mode, tmp_path):
-    source = saved(pixel_art(mode), "PNG")
-    plain, result = (lighter(tmp_path, source, "resize:300", each) for each in (Leeway.NONE, Leeway.PALETTE))
+@pytest.mark.parametrize("options", [{}, {"transparency": 0}])
+@pytest.mark.parametrize("steps", ["resize:233", "resize:233|grayscale", "resize:233|pad:240x240|background:00ff00"])
+def test_smaller_diagram_keeps_its_look_with_a_new_palette(options, steps, tmp_path):
+    draw = ImageDraw.Draw(diagram := Image.new("P", (600, 400), (255, 255, 255)))
+    for left in range(10, 600, 100):
+        draw.line((left, 0, 600 - left, 400), (0, 60, 200))
+        draw.ellipse((left, 100, left + 70, 300), (255, 230, 128), (0, 0, 0))
+    source = saved(diagram, "PNG", **options)
+    plain, result = (lighter(tmp_path, source, steps, each) for each in (Leeway.NONE, Leeway.PALETTE))
 
     def on_gray(content):
         return Image.alpha_composite(Image.new("RGBA", opened(content).size, "gray"), opened(content).convert("RGBA"))
 
-    assert (opened(result).mode, len(result) < len(plain) / 3) == ("P", True)
-    assert {colour for _, colour in on_gray(result).getcolors()} <= {colour for _, colour in on_gray(source).getcolors()}
-    assert max(ImageStat.Stat(ImageChops.difference(on_gray(plain), on_gray(result))).mean) < 12
+    assert (opened(result).mode, len(result) < len(plain)) == ("P", True)
+    assert max(on_gray(plain).getcolors(1 << 16))[1] in {colour for _, colour in on_gray(result).getcolors()}
+    assert max(ImageChops.difference(on_gray(plain), on_gray(result)).tobytes()) <= 20
+
+
+def test_palette_that_is_too_poor_is_not_used(tmp_path):
+    noise = Image.frombytes("P", (100, 100), random.Random(1).randbytes(10_000))
+    noise.putpalette(random.Random(2).randbytes(768))
+    source = saved(noise, "PNG")
+
+    assert lighter(tmp_path, source, "resize:90", Leeway.PALETTE) == lighter(tmp_path, source, "resize:90", Leeway.NONE)
 
 
 @pytest.mark.parametrize(
