@@ -10,11 +10,15 @@ import string
 import struct
 from collections.abc import Sequence
 from colorsys import hls_to_rgb, rgb_to_hls
+from itertools import chain
 from operator import mul
+from random import Random
 from typing import NamedTuple, Self
 
-# In pixels. The work on such a copy takes a few milliseconds.
-SIDE = 48
+# In pixels. In a smaller copy, the letters of a logo would only have mixed colours.
+SIDE = 256
+# The copy is divided into at most so many cells along each side, which bounds the work.
+_CELLS = 48
 
 Rgba = tuple[int, int, int, int]
 # Colours that differ by less than about three levels count as one.
@@ -23,6 +27,11 @@ _LEAST_VARIANCE = 9
 _LIGHTNESS = {"": (0.3, 0.7, 0.5), "light_": (0.55, 1, 0.74), "dark_": (0, 0.45, 0.26)}
 _SATURATION = {"vibrant": (0.35, 1, 1), "muted": (0, 0.4, 0.3)}
 _CANDIDATES = 32
+# With fewer groups, the largest could be one of several colours.
+_FEWEST_GROUPS = 8
+# A rare colour that is this near to a frequent one is taken for the halo that resizing leaves along edges.
+_HALO_DISTANCE, _HALO_SHARE = 32, 0.25
+_SAME_DISTANCE = 8
 MAX_COMPONENTS = 9
 _DIGITS = f"{string.digits}{string.ascii_uppercase}{string.ascii_lowercase}#$%*+,-.:;=?@[]^_{{|}}~"
 _LINEAR = [level / 12.92 if level <= 0.04045 else ((level + 0.055) / 1.055) ** 2.4 for level in (each / 255 for each in range(256))]
@@ -31,7 +40,7 @@ _LINEAR = [level / 12.92 if level <= 0.04045 else ((level + 0.055) / 1.055) ** 2
 class Thumbnail(NamedTuple):
     """A tiny copy of a picture, from which its colours and its BlurHash are computed.
 
-    `on_white`: the rows of the picture as a page shows it. `pixels`: all its pixels, with their own colours and opacity."""
+    `on_white`: the rows of its cells as a page shows them. `pixels`: a pixel of each cell, with its own colour and opacity."""
 
     on_white: list[list[tuple[int, ...]]]
     pixels: list[Rgba]
@@ -39,19 +48,44 @@ class Thumbnail(NamedTuple):
     @classmethod
     def read(cls, on_white: bytes, on_black: bytes) -> Self:
         """Takes the two BMP files. For an opaque picture, they are the same."""
-        rows = _rows_of(on_white)
-        pairs = (pair for both in zip(rows, _rows_of(on_black), strict=True) for pair in zip(*both, strict=True))
-        return cls(rows, [_unblended(*pair) for pair in pairs])
+        white, black = _rows_of(on_white), _rows_of(on_black)
+        across, down = _cells(len(white[0]) // 3), _cells(len(white))
+        # The place within the cell varies, or regular stripes could be missed.
+        choose = Random(0).choice  # noqa: S311
+        places = [_off_edge(white, choose(xs), choose(ys)) for ys in down for xs in across]
+        means = [[_mean_in(white, xs, ys) for xs in across] for ys in down]
+        return cls(means, [_unblended(_pixel(white, *place), _pixel(black, *place)) for place in places])
 
 
-def _rows_of(bmp: bytes) -> list[list[tuple[int, ...]]]:
-    """Reads a worker's own file: uncompressed, from the bottom up, and in colour or gray."""
+def _rows_of(bmp: bytes) -> list[bytes]:
+    """Reads a worker's own file: uncompressed, from the bottom up, and in colour or gray. A pixel is blue, green and red."""
     start, _, width, height, _, bits = struct.unpack_from("<IIiiHH", bmp, 10)
-    step, stride = bits // 8, (width * bits + 31) // 32 * 4
-    return [
-        [tuple(bmp[at : at + 3][::-1]) if step > 1 else (bmp[at],) * 3 for at in range(row, row + width * step, step)]
-        for row in reversed(range(start, start + height * stride, stride))
-    ]
+    stride = (width * bits + 31) // 32 * 4
+    rows = [bmp[at : at + width * bits // 8] for at in reversed(range(start, start + height * stride, stride))]
+    return rows if bits > 8 else [bytes(chain(*zip(row, row, row, strict=True))) for row in rows]
+
+
+def _cells(length: int) -> list[range]:
+    count = min(length, _CELLS)
+    return [range(at * length // count, (at + 1) * length // count) for at in range(count)]
+
+
+def _pixel(rows: list[bytes], x: int, y: int) -> tuple[int, ...]:
+    return tuple(rows[y][3 * x : 3 * x + 3][::-1])
+
+
+def _mean_in(rows: list[bytes], xs: range, ys: range) -> tuple[int, ...]:
+    cell = b"".join([rows[y][3 * xs.start : 3 * xs.stop] for y in ys])
+    return tuple(round(3 * sum(cell[channel::3]) / len(cell)) for channel in (2, 1, 0))
+
+
+def _off_edge(rows: list[bytes], x: int, y: int) -> tuple[int, int]:
+    """Returns the place itself, or, if its colour lies between those of two neighbours, that of the more similar one."""
+    places = [(max(x - 1, 0), y), (min(x + 1, len(rows[0]) // 3 - 1), y), (x, max(y - 1, 0)), (x, min(y + 1, len(rows) - 1))]
+    own, around = _pixel(rows, x, y), [_pixel(rows, *place) for place in places]
+    contrast, first = max((math.dist(around[at], around[at + 1]), at) for at in (0, 2))
+    near, far = sorted((math.dist(own, around[at]), places[at]) for at in (first, first + 1))
+    return near[1] if far[0] < contrast else (x, y)
 
 
 def _unblended(on_white: tuple[int, ...], on_black: tuple[int, ...]) -> Rgba:
@@ -80,21 +114,34 @@ def main_colours(pixels: Sequence[Rgba], count: int) -> list[MainColour]:
     """Returns up to `count` colours of the visible pixels, the most frequent first.
 
     It splits the group that varies most, at the mean of the channel in which it does, until there are enough."""
-    if not (visible := [pixel for pixel in pixels if pixel[3]]):
+    faint = max((pixel[3] for pixel in pixels), default=0) // 4
+    if not (visible := [pixel for pixel in pixels if pixel[3] > faint]):
         return []
     groups = [_measured(visible)]
-    while len(groups) < count and groups[0][0] < 0:
+    while len(groups) < max(count, _FEWEST_GROUPS) and groups[0][0] < 0:
         _, channel, mean, group = heapq.heappop(groups)
         for is_above in (False, True):
             heapq.heappush(groups, _measured([pixel for pixel in group if (pixel[channel] > mean) == is_above]))
-    return sorted((MainColour(mean_of(group), len(group) / len(visible)) for *_, group in groups), key=lambda each: -each.share)
+    sizes: dict[Rgba, int] = {}
+    for group in sorted((group for *_, group in groups), key=len, reverse=True):
+        own = _typical(group)
+        reach = {each: _HALO_DISTANCE if len(group) < _HALO_SHARE * size else _SAME_DISTANCE for each, size in sizes.items()}
+        colour = next((each for each in sizes if math.dist(each[:3], own[:3]) < reach[each]), own)
+        sizes[colour] = sizes.get(colour, 0) + len(group)
+    return sorted((MainColour(colour, size / len(visible)) for colour, size in sizes.items()), key=lambda each: -each.share)[:count]
+
+
+def _typical(group: list[Rgba]) -> Rgba:
+    """Returns the pixel that is nearest to the median. The mean may be a colour that no pixel has."""
+    median = [sorted(levels)[len(group) // 2] for levels in zip(*group, strict=True)]
+    return min(group, key=lambda pixel: math.dist(pixel, median))
 
 
 def _measured(group: list[Rgba]) -> tuple[float, int, float, list[Rgba]]:
     """Returns the negated spread of the channel that varies most, that channel, its mean, and the group."""
     spread, channel, mean = max(
         (sum(map(mul, levels, levels)) - sum(levels) ** 2 / len(group), channel, sum(levels) / len(group))
-        for channel, levels in enumerate(zip(*group, strict=True))
+        for channel, levels in enumerate([*zip(*group, strict=True)][:3])
     )
     return -spread if spread > _LEAST_VARIANCE * len(group) else 0, channel, mean, group
 

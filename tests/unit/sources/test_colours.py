@@ -7,7 +7,7 @@ from pathlib import Path
 import blurhash
 import numpy as np
 import pytest
-from PIL import Image
+from PIL import Image, ImageDraw
 
 from tests.support import rendering
 from tests.support.sources import shop
@@ -46,11 +46,33 @@ async def test_main_colours_leave_out_what_is_transparent(tmp_path):
         wrong = await world.http.get(INFO.format("palette:1"))
 
     assert colours[0] == [{"color": "#c80000", "share": 0.667}, {"color": "#9fa9c7", "share": 0.333}]
-    assert (colours[1][0]["share"], colours[2]) == (1, None)
+    assert colours[1:] == [colours[0][:1], None]
     assert info["palette"] == [{"R": 200, "G": 0, "B": 0, "A": 255}, {"R": 159, "G": 169, "B": 199, "A": 128}]
     assert (info["average"], built["average"]["A"]) == ({"R": 192, "G": 34, "B": 40, "A": 160}, 213)
     assert info["dominant_colors"] == {"vibrant": {"R": 200, "G": 0, "B": 0}, "light_muted": {"R": 159, "G": 169, "B": 199}}
     assert (len(built["dominant_colors"]), wrong.status_code) == (6, 422)
+
+
+async def colours_of(picture, count, folder):
+    async with showing(picture, folder) as world:
+        return [each["color"] for each in (await world.http.get(f"/s/shop/a.png?fm=json&colors={count}")).json()["colors"]]
+
+
+async def test_letters_keep_their_colour(tmp_path):
+    picture = Image.new("RGB", (1200, 400), "white")
+    for left in range(100, 1100, 125):
+        ImageDraw.Draw(picture).ellipse((left, 140, left + 100, 270), outline="#d6001c", width=17)
+
+    ground, letters, *_ = await colours_of(picture, 3, tmp_path)
+
+    assert (ground, [*bytes.fromhex(letters[1:])]) == ("#ffffff", pytest.approx([0xD6, 0, 0x1C], abs=16))
+
+
+async def test_transparent_edges_add_no_colours(tmp_path):
+    picture = Image.new("RGBA", (400, 400))
+    ImageDraw.Draw(picture).ellipse((40, 40, 360, 360), "#ff8000")
+
+    assert await colours_of(picture, 5, tmp_path) in (["#ff8000"], ["#ff7f00"])  # resizing with alpha may round down
 
 
 @pytest.mark.parametrize("mode", ["RGB", "L"])
