@@ -7,6 +7,7 @@ It raises InvalidParameter for all that can be refused without the picture.
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
+from decimal import Decimal
 from typing import NamedTuple, Self
 
 from common.dialects.thumbnail import Thumbnail
@@ -48,6 +49,8 @@ class Description(NamedTuple):
     needs_placeholder: bool = False
     needs_orientation: bool = False
     needs_thumbnail: bool = False
+    page: int | None = None  # of a PDF
+    second: Decimal | None = None  # of a video
 
 
 @dataclass(frozen=True, slots=True)

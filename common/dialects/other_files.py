@@ -5,9 +5,11 @@ import re
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix import read_expiry
 from common.dialects.imgix.query import Query
+from common.domain.file_types import VIDEOS, extension_of
 from common.domain.processing import Processing
 from common.domain.source import SourcePath
-from common.errors import InvalidParameter
+from common.errors import InvalidParameter, UnsupportedMedia
+from common.formats import Format
 
 _OF_PICTURES = re.compile(
     r"""
@@ -22,13 +24,21 @@ _TIME = re.compile(r"(?<![^&])t=[^&]*", re.IGNORECASE)
 
 
 def read_file_options(path: SourcePath, query: str) -> UrlOptions | None:
-    """Returns the options of a URL below `/s/` if it asks for the file itself. Raises InvalidParameter."""
+    """Returns the options of a URL below `/s/` if it asks for the file itself. Raises InvalidParameter and UnsupportedMedia."""
     if not path.source.lists(path.path):
         return None
     given = Query(_TIME.sub("", query))
+    video_type = VIDEOS.get(extension_of(path.path))
+    names_own_format = given.switch("fm", [name for name, each in VIDEOS.items() if each == video_type])
     of_pictures = tuple(name for name, value in given.rest.items() if value and _OF_PICTURES.fullmatch(name))
-    if of_pictures and path.source.can_draw(path.path):
-        return None
+    if of_pictures and not names_own_format:
+        if path.source.can_draw(path.path):
+            return None
+        if video_type and Format.MP4.is_taken(path.source.opt_ins):
+            raise UnsupportedMedia(
+                "Only MP4, MOV, WebM and MKV videos have posters. "
+                f"Convert this one, or leave out {', '.join(of_pictures)} to get the file."
+            )
     return UrlOptions(
         processing=no_picture,
         is_file=True,

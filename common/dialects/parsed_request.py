@@ -67,6 +67,8 @@ class ParsedRequest:
         Raises InvalidProcessing, InvalidParameter and SignatureNeeded."""
         options, source, stored = self.options, self.source, as_stored(original)
         asked = options.processing(stored)
+        if (described := options.description) and described.page:
+            asked = replace(asked, page=described.page if original.kind is Format.PDF else None, second=described.second)
         asked.check_page(original.kind, None)
         if asked.format is Format.SVG and original.kind is not Format.SVG:
             raise InvalidParameter("format", "can be svg only if the original is an SVG; choose another, such as png")

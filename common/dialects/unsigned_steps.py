@@ -9,7 +9,7 @@ from common.dialects.imgix.names import OPT_IN
 from common.dialects.imgproxy import option_names as imgproxy_names
 from common.domain.encoder_effort import Effort
 from common.domain.processing import Processing
-from common.domain.steps import STEPS, Crop, Margin, Pad, Recolor, Redact, Resize, Watermark
+from common.domain.steps import STEPS, Crop, Margin, Overlay, Pad, Recolor, Redact, Resize, Watermark
 from common.errors import HOW_TO_SIGN, InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
 
@@ -31,6 +31,8 @@ _IMPLIED = {
 }
 # imgix has this many parameters that lead to `recolor`.
 _MAX_RECOLORS = 6
+# A chain may change its background this often, whatever `unsigned` names.
+_MAX_BACKGROUNDS = 3
 _SAMPLE = Original(Format.PNG, (1200, 800), frames=2)
 
 
@@ -53,7 +55,9 @@ def signed_only(processing: Processing, allowed: Collection[str]) -> list[str]:
     """Returns the steps that need a signature. A further step may come once, or a URL could multiply its cost.
 
     `redact` may come once for each area."""
-    names = [step.name for step in processing.steps if not isinstance(step, SIZING)]
+    steps = dict(enumerate(processing.steps))
+    free = [at for at, step in steps.items() if isinstance(step, Overlay) and step.is_background][:_MAX_BACKGROUNDS]
+    names = [step.name for at, step in steps.items() if not (isinstance(step, SIZING) or at in free)]
     names += ["max-bytes"] * bool(processing.max_bytes) + ["effort"] * (processing.effort is not Effort.NORMAL)
     names += ["quality:lossless"] * processing.lossless
     refused, counts = [name for name in names if not _is_allowed(name, allowed)], Counter(names)

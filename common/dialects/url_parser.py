@@ -79,7 +79,7 @@ class UrlParser:
     def parse(self, path: str, query: str) -> ParsedRequest:
         """Takes the path, from one of PREFIXES on, and the query as they were sent. Checks a signature before it parses the rest.
 
-        Raises ImageNotFound, InvalidLink, InvalidParameter and InvalidProcessing."""
+        Raises ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing and UnsupportedMedia."""
         if not path.startswith(PREFIX):  # the query holds at most a version
             return self._parse(path, unescaped(query))
         if unescaped(query) == query or "&s=" in f"&{query}" or query.count("&") >= MAX_PARAMETERS:

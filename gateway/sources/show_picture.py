@@ -101,6 +101,7 @@ class SourcePictures:
         try:
             if description := request.options.description:
                 orientation = await self.facts.orientation(upload) if description.needs_orientation else 1
+                upload = await self.facts.at_page(upload, description.page or 1, visitor)
                 variant = await describe_picture(
                     variants, client, request, visitor, upload, description, is_first=is_first, orientation=orientation
                 )

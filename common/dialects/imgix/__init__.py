@@ -192,7 +192,7 @@ def _page(given: Query, ignored: list[str]) -> int | None:
 
 def _second(given: Query, *, is_signed: bool) -> Decimal | None:
     """Reads `video-thumbnail`, unsigned in tenths. An invalid value stays, and is ignored."""
-    if not SECOND.fullmatch(given.rest.get("video-thumbnail", "")):
+    if given.switch("video-thumbnail", ("auto",)) or not SECOND.fullmatch(given.rest.get("video-thumbnail", "")):
         return None
     return to_second(given.text("video-thumbnail"), 3 if is_signed else 1)
 

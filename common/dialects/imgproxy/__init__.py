@@ -19,12 +19,13 @@ from common.dialects.imgproxy.option_parser import Presets, read_options, read_p
 from common.dialects.imgproxy.option_syntax import from_base64
 from common.dialects.imgproxy.options import Options
 from common.dialects.imgproxy.steps import ignored_with_trim, impossible_with_trim, processing_of
-from common.dialects.imgproxy.watermark import mark_of, text_of
+from common.dialects.imgproxy.watermark import PlacedText, mark_of, text_of
 from common.dialects.other_files import no_picture
 from common.dialects.unsigned_chains import checked_chain
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing
 from common.domain.steps import Step
+from common.domain.steps.output import to_second
 from common.errors import InvalidLink, InvalidParameter, UnsupportedOptions
 from common.formats import Format
 
@@ -35,6 +36,7 @@ _ANY_NAME = "image"
 
 MAX_PATH = 8_192
 _MERGED_SLASHES = re.compile(r"\A([A-Za-z][A-Za-z0-9+.-]*):/(?=[^/])")
+_SCHEME = re.compile(rb"[A-Za-z][A-Za-z0-9+.-]*://")
 _BLOCK_BYTES = 16
 
 
@@ -115,8 +117,6 @@ def parse(
         return of_file
     if lacking := [*dict.fromkeys(lacking), *["enc"] * (not address)]:
         raise UnsupportedOptions(lacking)
-    if unsigned is not None and options.second:
-        options.second = round(options.second, 1)
     return _of_picture(of_file, options, config, is_signed=unsigned is None)
 
 
@@ -125,12 +125,12 @@ def _of_picture(of_file: UrlOptions, options: Options, config: Config, *, is_sig
     pipelines, auto_formats = options.pipelines, _auto_formats(options, config)
     marks = [
         mark_of(
-            each, _whole(each.mark_address, config) if each.mark_address else config.watermark_address, config.watermark_opacity
+            each, _of_option(each.mark_address, config) if each.mark_address else config.watermark_address, config.watermark_opacity
         )
         for each in pipelines
     ]
     texts = [text_of(each, config.watermark_opacity) for each in pipelines]
-    stamps: list[list[Step]] = [[*filter(None, [text])] for text in texts]
+    stamps: list[list[Step | PlacedText]] = [[*filter(None, [text])] for text in texts]
     if not is_signed:  # or a later pipeline could cut them off, also that of another preset
         stamps = [*([] for _ in options.earlier), [*filter(None, texts)]]
     elif options.earlier:
@@ -153,7 +153,7 @@ def _of_picture(of_file: UrlOptions, options: Options, config: Config, *, is_sig
         page=options.page + 1,
         marks=tuple(filter(None, marks)),
         may_send_svg=True,
-        fallback=_whole(options.fallback, config) if options.fallback else None,
+        fallback=_of_option(options.fallback, config) if options.fallback else None,
         has_extras=options.background_alpha < 1 or any(options.auto_quality),
         ignored=(*dict.fromkeys(ignored), *unused_qualities),
     )
@@ -167,13 +167,15 @@ def parse_info(path: str, config: Config, *, unsigned: Collection[str] | None = 
     if not (address := _read_address(segments[len(given) :], config, may_decrypt=may_decrypt)[0]):
         raise UnsupportedOptions(["enc"])
     options = read_options(info.shared, config.named_presets, unsigned)
+    second = None if options.second is None else to_second(abs(options.second))
     return UrlOptions(
         processing=lambda _: Processing(),
+        page=options.page + 1,
         address=address,
         expires_at=options.expires_at,
         max_age_seconds=config.ttl_seconds,
         rights=options.rights._replace(signed_only=()),
-        description=info.description,
+        description=info.description._replace(page=options.page + 1, second=second),
         ignored=info.ignored,
     )
 
@@ -182,13 +184,13 @@ def _read_address(segments: list[str], config: Config, *, may_decrypt: bool) -> 
     """Returns the whole address and the extension. Both are empty for an encrypted address if there is no key."""
     if segments[:1] != ["enc"]:
         address, extension = _address_and_extension(segments)
-        return _whole(address, config), extension
+        return _whole(address, config.base_url), extension
     if not config.encryption_key:
         return "", ""
     if not may_decrypt:
         raise InvalidLink("An encrypted address needs a valid signature, made with IMGPROXY_KEY and IMGPROXY_SALT.")
     content, extension = _address_and_extension(["".join(segments[1:])])
-    return _whole(_decrypted(config.encryption_key, content), config), extension
+    return _whole(_decrypted(config.encryption_key, content), config.base_url), extension
 
 
 def _auto_formats(options: Options, config: Config) -> frozenset[Format]:
@@ -232,9 +234,14 @@ def _address_and_extension(segments: list[str]) -> tuple[bytes, str]:
     return address, extension
 
 
-def _whole(address: bytes, config: Config) -> str:
+def _of_option(address: bytes, config: Config) -> str:
+    """Returns the whole address of a watermark or a fallback. One that has a scheme gets no base."""
+    return _whole(address, "" if _SCHEME.match(address) else config.base_url)
+
+
+def _whole(address: bytes, base: str) -> str:
     """Returns the whole address as a percent-encoded URL. In that of a file or an object, % and # belong to the name."""
-    base_url = _bytes(config.base_url)
+    base_url = _bytes(base)
     whole = address if address.startswith(base_url) else base_url + address
     is_web = whole.lower().startswith((b"http://", b"https://"))
     return quote(whole, safe="/:?@[]!$&'()*+,;=" + ("%#" if is_web else ""))

@@ -12,7 +12,8 @@ from common.errors import InvalidParameter, UnsupportedOptions
 INFO = "info/"
 _PARTS = {"size": "size", "s": "size", "format": "format", "f": "format", "dimensions": "dimensions", "d": "dimensions"}
 _PARTS |= {"pages_number": "pages", "pn": "pages"}
-_AS_FOR_PICTURES = ("expires", "exp", "cachebuster", "cb", "preset", "pr")
+_OF_FRAME = ("page", "pg", "video_thumbnail_second", "vts")
+_AS_FOR_PICTURES = ("expires", "exp", "cachebuster", "cb", "preset", "pr", *_OF_FRAME)
 _METADATA = ("exif", "iptc", "xmp", "video_meta", "vm")
 _OF_PIXELS = {"p": "palette", "avg": "average", "dc": "dominant_colors", "bh": "blurhash"}
 _OF_PIXELS |= {name: name for name in _OF_PIXELS.values()}
@@ -40,7 +41,7 @@ def read_info(options: list[str]) -> Info:
         if name in _PARTS:
             parts[_PARTS[name]] = flag(value)
         elif name in _AS_FOR_PICTURES:
-            shared.append(option)
+            shared += [option] * (name not in _OF_FRAME or value == "0" or value not in _OFF)
         elif name in _OF_PIXELS:
             try:
                 of_pixels[_OF_PIXELS[name]] = None if value in _OFF else _read_compute(_OF_PIXELS[name], [value, *more])

@@ -44,6 +44,8 @@ def read_options(
     is_preset = any(name == "preset" for name, _ in given) and all(name in _BESIDE_PRESETS for name, _ in given)
     skipped = [] if unsigned is None or is_preset else [name for name, step in names.OPT_IN.items() if step not in unsigned]
     options = _applied(Options(max_animation_frames=max_animation_frames), given, presets, [*skipped, *left_out])
+    if unsigned is not None and options.second:
+        options.second = round(options.second, 1)
     of_presets = [option for _, option in _expanded([each for each in given if each[0] == "preset"], presets, ())]
     effects = *(name for each in options.pipelines for name in each.effects), *_overrides(options, given, of_presets)
     # After another preset, `default` could undo that one's size.

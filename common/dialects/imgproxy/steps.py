@@ -8,6 +8,7 @@ from common.dialects import Original
 from common.dialects.imgproxy.geometry import Layout, Margins, box_of, layout_of, padding_of
 from common.dialects.imgproxy.gravity import Anchor, Axis, Gravity
 from common.dialects.imgproxy.options import LEAST_BLUR, LEAST_SHARPEN, Options
+from common.dialects.imgproxy.watermark import PlacedText
 from common.dialects.values import tint
 from common.domain.processing import Processing, parse
 from common.domain.steps import Step
@@ -22,7 +23,7 @@ _QUALITIES = {Format.WEBP: 79, Format.AVIF: 63, Format.JXL: 77}
 
 
 def processing_of(
-    options: Options, stamps: Sequence[Sequence[Step]], original: Original, *, usual_quality: int, picks_format: bool
+    options: Options, stamps: Sequence[Sequence[Step | PlacedText]], original: Original, *, usual_quality: int, picks_format: bool
 ) -> Processing:
     """Turns the pipelines of a URL into one processing for this original.
 
@@ -34,10 +35,9 @@ def processing_of(
         options = replace(options, max_result_dimension=min(options.max_result_dimension or longest, longest))
     steps: list[str] = []
     picture, is_trimmed = original, False
-    for pipeline, stamp in zip(options.pipelines, stamps, strict=True):
+    for pipeline, following, stamp in zip(options.pipelines, (*options.pipelines[1:], options), stamps, strict=True):
         if steps:
-            size = parse("|".join(steps)).applied_to(original.kind).size_after(original.size)
-            picture = replace(original, size=size, focus=None)
+            picture = replace(original, size=_size_after(steps, original), focus=None)
         elif original.kind.is_drawn:
             pipeline = replace(pipeline, enlarge=True)
         is_trimmed |= pipeline.trim is not None
@@ -45,10 +45,21 @@ def processing_of(
             *_redactions(pipeline, picture.size),
             *(_steps_of_any_size(pipeline) if is_trimmed else _steps(pipeline, picture)),
         ]
-        steps += [each.canonical for each in (pipeline.colorize, pipeline.gradient, *stamp) if each]
+        if pipeline.background not in (None, following.background):
+            steps.append(_underlay(pipeline))
+        placed = [each if isinstance(each, Step) else each(_size_after(steps, original)) for each in stamp]
+        steps += [each.canonical for each in (pipeline.colorize, pipeline.gradient, *placed) if each]
     processing = parse("|".join([*steps, *_output(options, original, usual_quality, picks_format)]))
     # As a text, `format:svg` can't go with other steps.
     return replace(processing, format=Format.SVG) if options.format is Format.SVG else processing
+
+
+def _size_after(steps: list[str], original: Original) -> Size:
+    return parse("|".join(steps)).applied_to(original.kind).size_after(original.size) if steps else original.size
+
+
+def _underlay(options: Options) -> str:
+    return f"overlay:{options.background}{round(255 * options.background_alpha):02x}:under"
 
 
 def impossible_with_trim(options: Options) -> list[str]:
@@ -194,8 +205,7 @@ def _output(options: Options, original: Original, usual_quality: int, picks_form
     is_left_open = picks_format and original.kind in (Format.WEBP, Format.AVIF, Format.JXL) and kind is Format.PNG
     is_usual = kind is original.kind or is_left_open or (original.kind.is_drawn and kind is Format.PNG)
     used = {
-        f"overlay:{options.background}{round(255 * options.background_alpha):02x}:under": is_translucent
-        and options.background_alpha,
+        _underlay(options): is_translucent and options.background_alpha,
         f"background:{options.background}": options.background and not is_translucent,
         f"format:{kind.label}": kind is not Format.SVG and (options.format or not is_usual),
         f"quality:{quality}": True,

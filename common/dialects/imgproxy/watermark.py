@@ -3,6 +3,10 @@ one, or a text.
 """
 
 import re
+from collections.abc import Callable
+from dataclasses import replace
+from decimal import Decimal
+from functools import partial
 
 from common.dialects.imgproxy.geometry import layout_of
 from common.dialects.imgproxy.gravity import ANCHORS
@@ -13,6 +17,9 @@ from common.domain.step_arguments import MAX_SIDE, coded
 from common.domain.steps import Text
 from common.domain.steps.placement import MAX_MARK_SIDE, Align, Extent, Place, Placement
 from common.errors import InvalidParameter, InvalidProcessing
+from common.formats import Size
+
+PlacedText = Callable[[Size], Text]
 
 _ALIGNS = {name: (Align[x.name], Align[y.name]) for name, (x, y) in ANCHORS.items() if name != "fp"}
 _ALIGNS["re"] = Align.TILE, Align.TILE
@@ -51,13 +58,14 @@ def _read_size(options: Options, arguments: list[str]) -> None:
 READERS = {"watermark": _read_mark, "watermark_url": _read_address, "watermark_text": _read_text, "watermark_size": _read_size}
 
 
-def text_of(options: Options, base_opacity: float) -> Text | None:
-    """Returns the step for `watermark_text`. Its size is estimated from its letters. Raises InvalidParameter."""
+def text_of(options: Options, base_opacity: float) -> PlacedText | None:
+    """Returns what makes the step for `watermark_text`. Its size is estimated from its letters. Raises InvalidParameter."""
     if not (options.mark_opacity and options.mark_text):
         return None
     if not {*(aligns := _ALIGNS.get(options.mark_position, [Align.TILE]))} <= _FRACTIONS.keys():
         raise InvalidParameter("watermark_text", "can't be repeated; choose one position")
-    lines, offset = options.mark_text.splitlines(), max(*options.mark_offsets, 0)
+    from_edges = (offset for align, offset in zip(aligns, options.mark_offsets, strict=True) if align is not Align.MIDDLE)
+    lines, offset = options.mark_text.splitlines(), max([0, *from_edges])
     extents = _LETTER_WIDTH * max(map(len, lines)), _LINE_HEIGHT * len(lines)
     pixels = min((side / extent for side, extent in zip(options.mark_size, extents, strict=True) if side), default=_TEXT_SIZE)
     if options.mark_scale:
@@ -67,9 +75,17 @@ def text_of(options: Options, base_opacity: float) -> Text | None:
     pad = f"{100 * offset:.3f}p" if 0 < offset < 1 else f"{min(abs(offset) * options.dpr, MAX_SIDE):.3f}"
     colour, at = f"000000{round(255 * options.mark_opacity * base_opacity):02x}", "x".join(str(_FRACTIONS[each]) for each in aligns)
     try:
-        return Text.parse([coded(options.mark_text), f"size={size}", f"pad={pad}", f"color={colour}", f"at={at}"])
+        text = Text.parse([coded(options.mark_text), f"size={size}", f"pad={pad}", f"color={colour}", f"at={at}"])
     except InvalidProcessing as error:
         raise InvalidParameter("watermark_text", error.detail.removesuffix(".")) from None
+    return partial(_moved, text, options)
+
+
+def _moved(text: Text, options: Options, size: Size) -> Text:
+    """Moves the text by its offsets, along each side on which it is centred."""
+    shares = (each * options.dpr / side if abs(each) >= 1 else each for each, side in zip(options.mark_offsets, size, strict=True))
+    x, y = (Decimal(f"{min(max(0.5 + share, 0), 1):.3f}") if 0 < at < 1 else at for at, share in zip(text.at, shares, strict=True))
+    return replace(text, at=(x, y), align=None if x == text.at[0] else text.alignment)
 
 
 def mark_of(options: Options, address: str, base_opacity: float) -> Mark | None:

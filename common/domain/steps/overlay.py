@@ -53,6 +53,10 @@ class Overlay(Step):
         )
 
     @property
+    def is_background(self) -> bool:
+        return self.blend == UNDER and self.degrees is None and self.colour.endswith("ff")
+
+    @property
     def canonical(self) -> str:
         words = [self.name, self.colour]
         if self.degrees is not None:

@@ -7,7 +7,7 @@ from uuid import UUID
 import pytest
 
 from common.config.settings import load
-from common.dialects import Original
+from common.dialects import Original, imgproxy
 from common.dialects.file_at_url import file_at
 from common.dialects.ignored_names import ignored_names
 from common.domain.image import Upload
@@ -84,6 +84,36 @@ def test_a_presets_pipelines_merge_with_the_urls():
         steps("/-/".join(["bl:1"] * 21))
 
 
+@pytest.mark.parametrize(("given", "whole"), [("s3://b/m.png", "s3://b/m.png"), ("m.png", f"{WEB}/m.png")])
+def test_only_a_relative_watermark_or_fallback_gets_the_base(given, whole):
+    options = imgproxy.parse(f"/wm:1/wmu:{coded(given)}/fiu:{coded(given)}/plain/a.jpg", imgproxy.Config(base_url=f"{WEB}/"))
+
+    assert options.marks[0].address == options.fallback == whole
+
+
+@pytest.mark.parametrize("is_signed", [True, False])
+def test_each_pipeline_has_its_own_background(is_signed):
+    found = steps("bg:f00/pd:10/-/bg:00f/pd:10", is_signed=is_signed)
+
+    assert found == "pad:2020x1020|overlay:ff0000ff:under|pad:2040x1040|background:0000ff"
+
+
+@pytest.mark.parametrize(
+    ("place", "end"), [("ce:100:-0.25", "0.7x0.25:pad=0"), ("so:-50:5", "0.4x1:pad=5"), ("ce:9999:25", "1x0.6:pad=0")]
+)
+def test_offsets_move_a_centred_text(place, end):
+    assert steps(f"w:500/wm:1:{place}/wmt:{coded('Hi')}").endswith(f":at={end}:align=center")
+
+
+@pytest.mark.parametrize(("kind", "expected"), [(Format.PDF, "3 None"), (Format.MP4, "None 2.3"), (Format.PNG, "None None")])
+def test_info_describes_the_named_page_or_frame(kind, expected):
+    parser = load(sources={"p": {"origin": WEB, "public": True, "defaults": "face-blur=50"}}).url_parser
+    parsed = parser.parse(f"/imgproxy/info/_/pg:2/vts:2.34/plain/{WEB}/a", "")
+    found = parsed.processing(Original(kind, (90, 90)))
+
+    assert (f"{found.page} {found.second and float(found.second)}", found.hides_faces, parsed.options.page) == (expected, True, 3)
+
+
 def test_output_options():
     moving = Original(Format.GIF, (100, 100), frames=5)
 
@@ -119,6 +149,7 @@ def test_options_that_were_ignored_make_no_url_fail():
         (f"wm:1/wmu:{coded(f'{WEB}/p/1.png')}", []),
         ("wms:1:1", ["default=wm:1"]),
         (f"wmt:{coded('.')}", ["default=wm:1"]),
+        ("/-/".join(["bg:f00", "bg:00f"] * 3), []),
         ("bd:0", ["default=bd:5"]),
         ("pd:100/-/c:50:50:nowe", ["default=wm:1"]),
         ("w:90/-/w:80/-/w:70/-/w:60", []),

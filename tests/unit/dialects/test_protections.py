@@ -95,6 +95,8 @@ def test_signed_url_may_remove_protections():
         ("/s/p/a.pdf?preset=cover&{}", "page=1", "page=2"),
         (f"/imgproxy/_/{{}}/plain/{WEB}a.pdf", "pr:small/pg:1", "pr:cover/pg:1"),
         (f"/imgproxy/_/{{}}/plain/{WEB}a.mp4", "pr:cover", "pr:small/vts:3"),
+        (f"/imgproxy/info/_/{{}}/plain/{WEB}a.pdf", "pr:small/pg:1", "pr:cover/pg:1"),
+        (f"/imgproxy/info/_/{{}}/plain/{WEB}a.mp4", "pr:cover", "pr:small/vts:3"),
         ("/cloudinary/demo/image/upload/{}/a", "t_poster/pg_2", "t_cover/pg_2"),
     ],
 )

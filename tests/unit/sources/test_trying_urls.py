@@ -87,7 +87,7 @@ async def test_a_response_names_ignored_parameters_from_a_fixed_list():
             f"{CAT}?blur-faces=1&pixelate_faces=9&redact=faces&hide-faces=0": "blur-faces, pixelate_faces, redact",
             f"/thumbor/unsafe/filters:blur_faces()/{ORIGIN}cat.jpg": "blur_faces",
             f"{CAT}?palette=json&colors=3": "colors, palette",
-            signed(f"{CAT}?palette=css&rasterize-bypass=1&video-thumbnail=auto"): "palette, rasterize-bypass, video-thumbnail",
+            signed(f"{CAT}?palette=css&rasterize-bypass=1&video-thumbnail=soon"): "palette, rasterize-bypass, video-thumbnail",
             signed(f"{CAT}?w=32&sepia=80"): None,
             f"/imgproxy/unsafe/w:32/br:20/ct:x/plain/{ORIGIN}cat.jpg": "brightness",
             f"/thumbor/unsafe/32x0/filters:equalize():hello()/{ORIGIN}cat.jpg": "equalize",

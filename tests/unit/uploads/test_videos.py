@@ -129,6 +129,18 @@ async def test_a_url_picks_the_frame(url, second):
         assert [each.second and float(each.second) for each in world.asked] == [second]
 
 
+async def test_a_url_gets_the_video_or_a_poster_or_learns_which_kinds_have_one():
+    async with cinema(video=True, files=["mp4", "avi"]) as world:
+        world.origin.files["old.avi"] = MP4
+
+        for url in (f"{FILM}?fm=mp4", f"{FILM}?fm=MP4&w=9", "/s/shop/old.avi?t=3"):
+            assert (await world.http.get(url)).content == MP4
+        poster, refused = await world.http.get(f"{FILM}?video-thumbnail=auto"), await world.http.get("/s/shop/old.avi?w=160")
+
+        assert (poster.status_code, poster.headers.get("Ignored-Parameters"), len(world.asked)) == (200, None, 1)
+        assert (refused.status_code, "MP4" in refused.text) == (415, True)
+
+
 def test_imgproxy_picks_a_videos_frame_and_ignores_that_for_a_picture():
     film = Original(Format.MOV, (640, 360), duration=12.5)
 
@@ -151,3 +163,14 @@ async def test_a_video_over_the_limit_names_the_setting():
         response = await world.http.get(f"{FILM}?w=100")
 
         assert (response.status_code, "MAX_FILE_BYTES" in response.text) == (413, True)
+
+
+async def test_info_has_the_size_of_the_named_page():
+    async with cinema(pdf=True) as world:
+        world.origin.files["a.pdf"] = b"%PDF-1.7\n" + bytes(100)
+        url = "/imgproxy/info/_/pg:{}/plain/http://127.0.0.1:9/media/a.pdf"
+        for page, width in enumerate((600, 800)):
+            world.reply = Measured(width=width, height=700, pages=2)
+
+            assert (await world.http.get(url.format(page))).json()["width"] == width
+        assert (await world.http.get(url.format(2))).status_code == 422
