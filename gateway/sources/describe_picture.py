@@ -36,12 +36,14 @@ async def describe_picture(
 ) -> Variant:
     """Returns the description in place of a picture. Only its small variants are stored. Raises what `Variants.find` does."""
     original = Original.of(upload)
+    used: list[Variant] = []
 
     async def protected(small: Processing, *, for_placeholder: bool = False) -> Variant:
         options = UrlOptions(processing=lambda _: small, rights=Rights(is_preset=True), description=description)
         steps = replace(request, options=options).processing(original)
         wanted = VariantRequest(upload, steps, visitor, is_first=is_first, for_placeholder=for_placeholder)
-        return await variants.find(client, wanted)
+        used.append(variant := await variants.find(client, wanted))
+        return variant
 
     async def tiny(background: str | None) -> bytes:
         return (await protected(replace(_TINY, background=background))).body or b""
@@ -67,4 +69,5 @@ async def describe_picture(
         (written.encode(), "text/plain") if isinstance(written, str) else (json.dumps(written).encode(), "application/json")
     )
     sha256, made_at = hashlib.sha256(body).hexdigest(), datetime.fromtimestamp(time_of(upload.id), UTC)
-    return Variant(key="", content_type=kind, size_bytes=len(body), sha256=sha256, made_at=made_at, body=body)
+    described = Variant(key="", content_type=kind, size_bytes=len(body), sha256=sha256, made_at=made_at, body=body)
+    return replace(described, is_provisional=any(each.is_provisional for each in used))

@@ -86,3 +86,17 @@ async def test_picture_of_an_earlier_worker_only_stands_in(picture):
             assert (await world.http.get(URL)).headers["Cache-Control"] != "public, max-age=60"
         assert [each.leeway for each in world.calls] == [Leeway.NONE, Leeway.ORIGINAL]
         assert world.calls[1].large_key in objects(world)
+
+
+@pytest.mark.parametrize("edition", [0, 1])
+async def test_description_from_a_stand_in_is_cached_briefly(edition):
+    async with watched(photo_jpeg(8, 8)) as world:
+        world.origin.files["a.jpg"], call = photo_jpeg(64, 48), world.ports.renders.call
+
+        async def worker(request):
+            return replace(await call(request), edition=edition)
+
+        with patch.dict(EDITIONS, {1: Edition(lambda _: True)}), patch.object(world.ports.renders, "call", worker):
+            response = await world.http.get(f"{URL}?fm=json")
+
+        assert (response.status_code, response.headers["Cache-Control"] == "public, max-age=60") == (200, edition == 0)
