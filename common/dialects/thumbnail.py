@@ -31,7 +31,7 @@ _CANDIDATES = 32
 _FEWEST_GROUPS = 8
 # A rare colour that is this near to a frequent one is taken for the halo that resizing leaves along edges.
 _HALO_DISTANCE, _HALO_SHARE = 32, 0.25
-_SAME_DISTANCE = 8
+_SAME_DISTANCE, _LEAST_SHARE = 8, 0.002
 MAX_COMPONENTS = 9
 _DIGITS = f"{string.digits}{string.ascii_uppercase}{string.ascii_lowercase}#$%*+,-.:;=?@[]^_{{|}}~"
 _LINEAR = [level / 12.92 if level <= 0.04045 else ((level + 0.055) / 1.055) ** 2.4 for level in (each / 255 for each in range(256))]
@@ -128,7 +128,8 @@ def main_colours(pixels: Sequence[Rgba], count: int) -> list[MainColour]:
         reach = {each: _HALO_DISTANCE if len(group) < _HALO_SHARE * size else _SAME_DISTANCE for each, size in sizes.items()}
         colour = next((each for each in sizes if math.dist(each[:3], own[:3]) < reach[each]), own)
         sizes[colour] = sizes.get(colour, 0) + len(group)
-    return sorted((MainColour(colour, size / len(visible)) for colour, size in sizes.items()), key=lambda each: -each.share)[:count]
+    main = (MainColour(colour, size / len(visible)) for colour, size in sizes.items() if size >= _LEAST_SHARE * len(visible))
+    return sorted(main, key=lambda each: -each.share)[:count]
 
 
 def _typical(group: list[Rgba]) -> Rgba:

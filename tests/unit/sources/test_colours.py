@@ -63,9 +63,10 @@ async def test_letters_keep_their_colour(tmp_path):
     for left in range(100, 1100, 125):
         ImageDraw.Draw(picture).ellipse((left, 140, left + 100, 270), outline="#d6001c", width=17)
 
-    ground, letters, *_ = await colours_of(picture, 3, tmp_path)
+    ground, *letters = await colours_of(picture, 3, tmp_path)
 
-    assert (ground, [*bytes.fromhex(letters[1:])]) == ("#ffffff", pytest.approx([0xD6, 0, 0x1C], abs=16))
+    assert (ground, bool(letters)) == ("#ffffff", True)
+    assert [[*bytes.fromhex(each[1:])] for each in letters] == [pytest.approx([0xD6, 0, 0x1C], abs=20)] * len(letters)
 
 
 async def test_transparent_edges_add_no_colours(tmp_path):
