@@ -19,7 +19,7 @@ from common.domain.step_arguments import Point
 from common.formats import Format, Size
 
 Json = dict[str, object]
-_NO_THUMBNAIL = Thumbnail([], [])
+_NO_THUMBNAIL = Thumbnail([], b"")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,7 +48,7 @@ class Description(NamedTuple):
     write: Callable[[Facts], Json | str]
     needs_placeholder: bool = False
     needs_orientation: bool = False
-    needs_thumbnail: bool = False
+    thumbnail_side: int = 0  # 0 if it needs no pixels
     page: int | None = None  # of a PDF
     second: Decimal | None = None  # of a video
 

@@ -19,6 +19,8 @@ _OF_PICTURES = re.compile(
     """,
     re.VERBOSE,
 )
+# Players add parameters of their own to the parts of a stream.
+_OF_STREAMS = ("m3u8", "m4s", "ts")
 # For a video or a download, `t` is a time, and not imgix's short form of `txt`.
 _TIME = re.compile(r"(?<![^&])t=[^&]*", re.IGNORECASE)
 
@@ -34,7 +36,7 @@ def read_file_options(path: SourcePath, query: str) -> UrlOptions | None:
     if of_pictures and not names_own_format:
         if path.source.can_draw(path.path):
             return None
-        if video_type and Format.MP4.is_taken(path.source.opt_ins):
+        if video_type and extension_of(path.path) not in _OF_STREAMS and Format.MP4.is_taken(path.source.opt_ins):
             raise UnsupportedMedia(
                 "Only MP4, MOV, WebM and MKV videos have posters. "
                 f"Convert this one, or leave out {', '.join(of_pictures)} to get the file."

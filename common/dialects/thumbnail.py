@@ -15,8 +15,8 @@ from operator import mul
 from random import Random
 from typing import NamedTuple, Self
 
-# In pixels. In a smaller copy, the letters of a logo would only have mixed colours.
-SIDE = 256
+# In pixels. Main colours need the larger copy: in the small one, the letters of a logo only have mixed colours.
+SIDE, SIDE_FOR_COLOURS = 48, 256
 # The copy is divided into at most so many cells along each side, which bounds the work.
 _CELLS = 48
 
@@ -40,10 +40,14 @@ _LINEAR = [level / 12.92 if level <= 0.04045 else ((level + 0.055) / 1.055) ** 2
 class Thumbnail(NamedTuple):
     """A tiny copy of a picture, from which its colours and its BlurHash are computed.
 
-    `on_white`: the rows of its cells as a page shows them. `pixels`: a pixel of each cell, with its own colour and opacity."""
+    `means`: the rows of its cells as a page shows them, in RGB. `samples`: a pixel of each cell, in RGBA."""
 
-    on_white: list[list[tuple[int, ...]]]
-    pixels: list[Rgba]
+    means: list[bytes]
+    samples: bytes
+
+    @property
+    def pixels(self) -> list[Rgba]:
+        return list(struct.iter_unpack("4B", self.samples))
 
     @classmethod
     def read(cls, on_white: bytes, on_black: bytes) -> Self:
@@ -53,8 +57,8 @@ class Thumbnail(NamedTuple):
         # The place within the cell varies, or regular stripes could be missed.
         choose = Random(0).choice  # noqa: S311
         places = [_off_edge(white, choose(xs), choose(ys)) for ys in down for xs in across]
-        means = [[_mean_in(white, xs, ys) for xs in across] for ys in down]
-        return cls(means, [_unblended(_pixel(white, *place), _pixel(black, *place)) for place in places])
+        means = [bytes(chain(*(_mean_in(white, xs, ys) for xs in across))) for ys in down]
+        return cls(means, bytes(chain(*(_unblended(_pixel(white, *place), _pixel(black, *place)) for place in places))))
 
 
 def _rows_of(bmp: bytes) -> list[bytes]:
@@ -174,11 +178,11 @@ def blurhash_of(thumbnail: Thumbnail, across: int, down: int) -> str:
     """Returns the BlurHash with so many components along each side. Transparent parts are white in it.
 
     Source: Algorithm.md of github.com/woltapp/blurhash."""
-    rows = thumbnail.on_white
-    along_x, along_y = _cosines(across, len(rows[0])), _cosines(down, len(rows))
+    rows = thumbnail.means
+    along_x, along_y = _cosines(across, len(rows[0]) // 3), _cosines(down, len(rows))
     channels = []
     for channel in range(3):
-        lines = [[_LINEAR[pixel[channel]] for pixel in row] for row in rows]
+        lines = [[_LINEAR[level] for level in row[channel::3]] for row in rows]
         columns = [[sum(map(mul, wave, line)) for line in lines] for wave in along_x]
         channels.append([sum(map(mul, wave, column)) for wave in along_y for column in columns])
     mean, *waves = zip(*channels, strict=True)

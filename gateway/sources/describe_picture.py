@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from common.dialects import Description, Facts, Original, Rights, UrlOptions
-from common.dialects.thumbnail import SIDE, Thumbnail
+from common.dialects.thumbnail import Thumbnail
 from common.dialects.url_parser import ParsedRequest
 from common.domain.ids import time_of
 from common.domain.image import Upload
@@ -15,16 +15,20 @@ from common.domain.processing import Processing, parse
 from common.domain.variant import Variant
 from common.formats import Format
 from common.ports.work_limits import Client
+from common.runtime.cache import Cache
 from gateway.sources.find_variant import VariantRequest, Variants
 from gateway.sources.unsigned_budget import Visitor
 
 # The image's own placeholder may be that of a crop or a marked picture, so a description has a small variant made for it.
 _WHOLE = parse("resize:100x100:down|frame:1|format:png")
-_TINY = parse(f"resize:{SIDE}x{SIDE}:down|frame:1|format:bmp")
+# Reading a copy's pixels takes tens of milliseconds, which no budget pays for. So a gateway keeps the results, of 20 kB each.
+MAX_THUMBNAILS = 512
+Thumbnails = Cache[tuple[str, str], Thumbnail]
 
 
 async def describe_picture(
     variants: Variants,
+    thumbnails: Thumbnails,
     client: Client,
     request: ParsedRequest,
     visitor: Visitor,
@@ -45,9 +49,6 @@ async def describe_picture(
         used.append(variant := await variants.find(client, wanted))
         return variant
 
-    async def tiny(background: str | None) -> bytes:
-        return (await protected(replace(_TINY, background=background))).body or b""
-
     facts = Facts(
         kind=original.kind,
         size=original.size,
@@ -59,10 +60,14 @@ async def describe_picture(
         result_size=lambda: request.processing(original).size_after(original.size),
         orientation=orientation,
     )
-    if description.needs_thumbnail:
-        on_white = await tiny(None)
-        on_black = on_white if original.kind is Format.JPEG else await tiny("000000")
-        written = await asyncio.to_thread(lambda: description.write(replace(facts, thumbnail=Thumbnail.read(on_white, on_black))))
+    if side := description.thumbnail_side:
+        tiny = parse(f"resize:{side}x{side}:down|frame:1|format:bmp")
+        on_white = await protected(tiny)
+        on_black = on_white if original.kind is Format.JPEG else await protected(replace(tiny, background="000000"))
+        if (thumbnail := thumbnails.get(hashes := (on_white.sha256, on_black.sha256))) is None:
+            thumbnail = await asyncio.to_thread(Thumbnail.read, on_white.body or b"", on_black.body or b"")
+            thumbnails.put(hashes, thumbnail)
+        written = await asyncio.to_thread(description.write, replace(facts, thumbnail=thumbnail))
     else:
         written = description.write(facts)
     body, kind = (

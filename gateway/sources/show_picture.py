@@ -24,7 +24,7 @@ from common.ports.work_limits import Client, WorkLimits
 from gateway.images.fetch_content import Content, processing_failed
 from gateway.sources.attempts import Attempt, FileNeeded
 from gateway.sources.choose_processing import choose_leeway, choose_processing
-from gateway.sources.describe_picture import describe_picture
+from gateway.sources.describe_picture import MAX_THUMBNAILS, Thumbnails, describe_picture
 from gateway.sources.earlier_variants import earlier_variant
 from gateway.sources.fetch_copy import keeps_changing
 from gateway.sources.file_facts import FileFacts
@@ -70,6 +70,7 @@ class SourcePictures:
         self._images = PathImages(ports, limits, self.records, policy, fetch_seconds, stopping)
         self._watermarks = Watermarks(ports, limits, self.records, self._images)
         self._variants = Variants(ports, limits, self.facts, self._policy, stopping)
+        self._thumbnails = Thumbnails(MAX_THUMBNAILS, max_age_seconds=3600)
 
     async def show(self, client: Client, url: ParsedRequest, respond: Callable[[ParsedRequest, ShownPicture], Awaitable[T]]) -> T:
         """Calls `respond` with the request that is served and its picture, and returns the result.
@@ -103,7 +104,15 @@ class SourcePictures:
                 orientation = await self.facts.orientation(upload) if description.needs_orientation else 1
                 upload = await self.facts.at_page(upload, description.page or 1, visitor)
                 variant = await describe_picture(
-                    variants, client, request, visitor, upload, description, is_first=is_first, orientation=orientation
+                    variants,
+                    self._thumbnails,
+                    client,
+                    request,
+                    visitor,
+                    upload,
+                    description,
+                    is_first=is_first,
+                    orientation=orientation,
                 )
                 return self._shown(attempt, visitor, file, variant, [])
 

@@ -4,7 +4,7 @@ from functools import partial
 
 from common.dialects import Description, Facts, Json
 from common.dialects.imgix.query import Query
-from common.dialects.thumbnail import blurhash_of, main_colours
+from common.dialects.thumbnail import SIDE, SIDE_FOR_COLOURS, blurhash_of, main_colours
 
 _COUNTS = {str(count): count for count in range(1, 17)}
 
@@ -15,9 +15,9 @@ def read_description(given: Query) -> Description | None:
         return None
     given.text("fm")
     if kind == "blurhash":
-        return Description(_write_blurhash, needs_thumbnail=True)
+        return Description(_write_blurhash, thumbnail_side=SIDE)
     count = _COUNTS[given.text("colors")] if given.rest.get("colors") in _COUNTS else 0
-    return Description(partial(_write, count), needs_placeholder=True, needs_thumbnail=bool(count))
+    return Description(partial(_write, count), needs_placeholder=True, thumbnail_side=SIDE_FOR_COLOURS if count else 0)
 
 
 def _write(count: int, facts: Facts) -> Json:

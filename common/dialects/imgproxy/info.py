@@ -6,7 +6,16 @@ from typing import NamedTuple
 
 from common.dialects import Description, Facts, Json
 from common.dialects.imgproxy.option_syntax import flag, padded, whole
-from common.dialects.thumbnail import MAX_COMPONENTS, Thumbnail, blurhash_of, dominant_colours, main_colours, mean_of
+from common.dialects.thumbnail import (
+    MAX_COMPONENTS,
+    SIDE,
+    SIDE_FOR_COLOURS,
+    Thumbnail,
+    blurhash_of,
+    dominant_colours,
+    main_colours,
+    mean_of,
+)
 from common.errors import InvalidParameter, UnsupportedOptions
 
 INFO = "info/"
@@ -54,9 +63,8 @@ def read_info(options: list[str]) -> Info:
         raise UnsupportedOptions([*dict.fromkeys(lacking)])
     wanted = frozenset(part for part, is_on in parts.items() if is_on)
     computed = {name: compute for name, compute in of_pixels.items() if compute}
-    description = Description(
-        partial(_write, wanted, computed), needs_orientation="dimensions" in wanted, needs_thumbnail=bool(computed)
-    )
+    side = max((SIDE if name in ("blurhash", "average") else SIDE_FOR_COLOURS for name in computed), default=0)
+    description = Description(partial(_write, wanted, computed), needs_orientation="dimensions" in wanted, thumbnail_side=side)
     return Info(description, shared, tuple(dict.fromkeys(ignored)))
 
 

@@ -3,12 +3,14 @@
 from contextlib import asynccontextmanager
 from io import BytesIO
 from pathlib import Path
+from unittest.mock import patch
 
 import blurhash
 import numpy as np
 import pytest
 from PIL import Image, ImageDraw
 
+from common.dialects.thumbnail import Thumbnail
 from tests.support import rendering
 from tests.support.sources import shop
 
@@ -91,3 +93,12 @@ async def test_another_implementation_decodes_the_blurhash_to_the_picture(tmp_pa
     original = np.asarray(picture.convert("RGB"))
     assert np.abs(coarse - expected).mean() < 5
     assert np.abs(sharper - original).mean() < 0.7 * np.abs(coarse - original).mean()
+
+
+async def test_a_copys_pixels_are_read_once(tmp_path):
+    async with showing(flag(), tmp_path) as world:
+        with patch.object(Thumbnail, "read", wraps=Thumbnail.read) as read:
+            for count in (1, 2, 3):
+                assert (await world.http.get(f"/s/shop/a.png?fm=json&colors={count}")).is_success
+
+    assert read.call_count == 1

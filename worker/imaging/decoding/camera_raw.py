@@ -117,7 +117,7 @@ def _embedded_level(embedded: _Source, size: Size) -> float | None:
         # Cutting it to the sensor's shape removes a thumbnail's black bars.
         shape = _SAMPLE_SIDE, max(1, _SAMPLE_SIDE * min(size) // max(size))
         level = _mean_level(ImageOps.fit(image, shape if image.width >= image.height else shape[::-1]))
-        return level if 0 < level < 255 else None
+        return level if 2 < level < 253 else None
     return None
 
 
