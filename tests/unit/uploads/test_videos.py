@@ -130,10 +130,10 @@ async def test_a_url_picks_the_frame(url, second):
 
 
 async def test_a_url_gets_the_video_or_a_poster_or_learns_which_kinds_have_one():
-    async with cinema(video=True, files=["mp4", "avi"]) as world:
-        world.origin.files["old.avi"] = MP4
+    async with cinema(video=True, files=["mp4", "avi", "m4s"]) as world:
+        world.origin.files |= {"old.avi": MP4, "part.m4s": MP4}
 
-        for url in (f"{FILM}?fm=mp4", f"{FILM}?fm=MP4&w=9", "/s/shop/old.avi?t=3"):
+        for url in (f"{FILM}?fm=mp4", f"{FILM}?fm=MP4&w=9", "/s/shop/old.avi?t=3", "/s/shop/part.m4s?h=1"):
             assert (await world.http.get(url)).content == MP4
         poster, refused = await world.http.get(f"{FILM}?video-thumbnail=auto"), await world.http.get("/s/shop/old.avi?w=160")
 

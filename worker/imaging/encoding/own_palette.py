@@ -39,7 +39,7 @@ def with_new_palette(image: Image.Image, effort: Effort) -> bytes | None:
 
 def _chosen(image: Image.Image) -> np.ndarray:
     """Returns the colours of flat areas, and then always the colour that is missed most, until none is or the palette is full."""
-    colours, counts = np.empty(0, "<u4"), np.empty(0)
+    colours, counts = np.empty(0, "<u4"), np.empty(0, np.intp)
     for box in strips(image):
         more, often = np.unique(_packed(image.crop(box)), return_counts=True)
         colours, positions = np.unique(np.concatenate([colours, more]), return_inverse=True)
