@@ -1156,7 +1156,7 @@ metadata:
   labels:
     app.kubernetes.io/name: migrate
     app.kubernetes.io/part-of: image-processor
-  name: migrate-1-7-0
+  name: migrate-1-11-0
   namespace: image-processor-dev
 spec:
   backoffLimit: 20
