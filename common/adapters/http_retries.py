@@ -29,7 +29,9 @@ def pause_seconds(retries: int) -> float:
 
 class HttpRetries:
     def __init__(self, session: ClientSession, busy: Collection[int], hedge_within_seconds: float | None = None) -> None:
-        """`busy`: the statuses to retry. `hedge_within_seconds`: the caller's time limit, if reads are to be hedged."""
+        """Takes over the session's retries.
+
+        `busy`: the statuses to retry. `hedge_within_seconds`: the caller's time limit, if reads are to be hedged."""
         # aiohttp's own retry has no budget, takes another old connection, and has no public switch.
         session._retry_connection = False
         self._session, self._busy, self._hedge_within_seconds = session, busy, hedge_within_seconds

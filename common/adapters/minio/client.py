@@ -54,7 +54,9 @@ class S3Client:
         *,
         is_origin: bool = False,
     ) -> None:
-        """`is_origin`: the caller only reads, and waits no longer than the timeout. So a slow request is hedged, not ended."""
+        """Prepares a client, which connects at its first request.
+
+        `is_origin`: the caller only reads, and waits no longer than the timeout. So a slow request is hedged, not ended."""
         self._is_origin = is_origin
         self._region = region
         self._credentials = credentials

@@ -26,7 +26,7 @@ Command = tuple[tuple[Any, ...], dict[str, Any]]
 
 
 class RedisClient(Redis):
-    """Raises Unavailable for every failure. A round trip may take `timeout_seconds`.
+    """A client that raises Unavailable for every failure. A round trip may take `timeout_seconds`.
 
     The first failure may concern only the old connections. So they are replaced, and REPEATABLE commands are sent once more, with
     half the time.

@@ -26,7 +26,9 @@ def select_erased(since: ColumnElement[datetime]) -> Select[Any]:
 
 
 async def refuse_erased(query: Callable[[dict[str, Any]], Awaitable[Row | None]], due_in: Callable[[timedelta], object]) -> None:
-    """Raises AccountErasing if the running request may not write. `query` executes `select_erased`. `due_in`: as in Database."""
+    """Checks that the running request may write, or raises AccountErasing.
+
+    `query` executes `select_erased`. `due_in`: as in Database."""
     if writer := writer_to_check():
         account, age = writer
         found = await query({"of_account": account, "of_digest": name_digest(account), "due_in": due_in(-age)})

@@ -31,7 +31,9 @@ _BROKEN = (asyncpg.PostgresConnectionError, asyncpg.AdminShutdownError, asyncpg.
 
 
 class _Attempt:
-    """`is_safe`: it can't have changed anything so far. `is_quick`: silence ends it, because another attempt will follow."""
+    """One attempt at a call.
+
+    `is_safe`: it can't have changed anything so far. `is_quick`: silence ends it, because another attempt will follow."""
 
     def __init__(self, *, is_safe: bool = False, is_quick: bool = False) -> None:
         self.is_safe, self.is_quick, self.had_bad_connection = is_safe, is_quick, False
