@@ -99,7 +99,7 @@ def _unblended(on_white: tuple[int, ...], on_black: tuple[int, ...]) -> Rgba:
 
 
 class MainColour(NamedTuple):
-    """`share`: the fraction of the visible pixels that it stands for."""
+    """A frequent colour of a picture. `share`: the fraction of the visible pixels that it stands for."""
 
     rgba: Rgba
     share: float

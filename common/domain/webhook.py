@@ -34,7 +34,9 @@ DISABLE_AFTER = timedelta(days=5)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Webhook:
-    """`owner`: whose events it gets. `secret` signs what is sent. `disabled_reason`: why the service has disabled it, if it has.
+    """An address to which events are sent.
+
+    `owner`: whose events it gets. `secret` signs what is sent. `disabled_reason`: why the service has disabled it, if it has.
 
     `created_by`: the account with which it is erased; None if 1.9.0 or an earlier release made it."""
 

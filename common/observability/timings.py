@@ -8,7 +8,9 @@ from dataclasses import dataclass, field
 
 @dataclass(slots=True)
 class Timings:
-    """`milliseconds`: by stage, for those that ran. `format`: of a picture, or the extension of a file; empty for an error.
+    """What a request by path took, and what it sent.
+
+    `milliseconds`: by stage, for those that ran. `format`: of a picture, or the extension of a file; empty for an error.
 
     `is_public`: scripts of every origin may read the timings."""
 

@@ -52,7 +52,7 @@ class AccountStore(Protocol):
         """Ends the erasure that began at that time. A digest of the name and the time stay, for `check_writer`."""
 
     async def check_writer(self) -> None:
-        """Raises AccountErasing if the running request has overlapped its account's erasure (see `writer_to_check`).
+        """Checks that the running request hasn't overlapped its account's erasure, or raises AccountErasing.
 
         Every write to the database does this by itself. Call it for a write to another service."""
 
