@@ -6,9 +6,8 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from common.domain.job import Job
-from common.observability.telemetry import about, log
 from common.ports import Ports
-from common.usecases.announce import announce
+from common.usecases.retry_jobs import retry_jobs
 
 PAGE = 100
 
@@ -46,28 +45,15 @@ async def find_jobs(ports: Ports, image_id: UUID) -> list[Job]:
 async def find_failed(ports: Ports, criteria: FailedFilter) -> AsyncGenerator[Job, None]:
     """Yields the matching jobs, the newest upload first. Raises Unavailable."""
     now = await ports.upkeep.now()
-    if criteria.ids:
-        for image_id in sorted(criteria.ids, reverse=True):
-            for job in await find_jobs(ports, image_id):
+    for of_id in sorted(criteria.ids, reverse=True) or (None,):
+        before: UUID | None = None
+        while jobs := await ports.catalog.failures(owner=criteria.owner, before=before, limit=PAGE, of_id=of_id):
+            for job in jobs:
                 if criteria.matches(job, now):
                     yield job
-        return
-    before: UUID | None = None
-    while jobs := await ports.catalog.failures(owner=criteria.owner, before=before, limit=PAGE):
-        for job in jobs:
-            if criteria.matches(job, now):
-                yield job
-        before = jobs[-1].id
+            before = jobs[-1].id
 
 
 async def retry_failed(ports: Ports, job_id: UUID) -> bool:
-    """Queues a failed rendition again, with all its attempts. The dispatcher of any worker publishes its message.
-
-    Safe to repeat: returns False, and changes nothing, if it isn't failed any more. Raises Unavailable."""
-    job = await ports.jobs.retry_failed(job_id)
-    if job is None:
-        return False
-    await announce(ports, job)
-    with about(job):
-        log.info("failed image queued again")
-    return True
+    """Does what `retry_jobs` does for one job, and returns whether it was queued."""
+    return bool([job async for job in retry_jobs(ports, [job_id])])

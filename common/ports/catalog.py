@@ -7,7 +7,7 @@ from uuid import UUID
 
 from common.domain.image import Image, Usage
 from common.domain.job import Job
-from common.domain.rendition import ImageStatus
+from common.domain.rendition import FailureCode, ImageStatus
 
 # See `Catalog.page`.
 PAGE_ROWS = 500
@@ -51,8 +51,14 @@ class Catalog(Protocol):
     async def first_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
         """Returns the first job of each of these images that exists, in any order. Give it a few hundred ids at most."""
 
-    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
-        """Returns up to `limit` failed jobs before that one, newest first."""
+    async def images_by_id(self, image_ids: Sequence[UUID]) -> Sequence[Image]:
+        """Returns each of these images that exists, in any order. Give it a hundred ids at most."""
+
+    async def failed_ids(self, *, code: FailureCode | None, before: UUID | None, limit: int) -> Sequence[UUID]:
+        """Returns the ids of up to `limit` failed jobs before that one, newest first."""
+
+    async def failures(self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None) -> Sequence[Job]:
+        """Returns up to `limit` failed jobs before that one, newest first. `of_id`: only this job, or this image's."""
 
     async def usage(self, owner: str) -> Usage: ...
 

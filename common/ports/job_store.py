@@ -86,6 +86,6 @@ class JobStore(Protocol):
     async def finish(self, job_id: UUID, fence: int) -> None:
         """Records that a final job needs nothing more: it is never due again. Does nothing if the job was retried meanwhile."""
 
-    async def retry_failed(self, job_id: UUID) -> Job | None:
-        """Sets a failed job back to `queued`, due now, with 0 attempts, the next fence and `is_retried`. Returns None if the
-        job hasn't failed."""
+    async def retry_failed(self, *job_ids: UUID) -> list[Job]:
+        """Sets failed jobs back to `queued`, due now, with 0 attempts, the next fence and `is_retried`. Returns them in any
+        order, and leaves out those that haven't failed. Give it a few hundred ids at most."""

@@ -1,10 +1,11 @@
 """The port to the renditions that are added to an image after its upload."""
 
-from datetime import timedelta
+from collections.abc import Mapping
+from datetime import datetime, timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.image import Image
+from common.domain.image import Image, Upload
 from common.domain.job import Job
 from common.domain.rendition import Rendition
 
@@ -32,6 +33,13 @@ class RenditionStore(Protocol):
         also for a retry.
 
         A legacy variant counts for neither limit, until this call takes it over."""
+
+    async def retry_renditions(
+        self, upload: Upload, expected_bytes: Mapping[UUID, int], now: datetime, max_stored_bytes: int | None
+    ) -> list[Job]:
+        """Queues those of the upload's jobs in `expected_bytes` that `may_be_retried`, and returns them.
+
+        Queues none if the upload is gone or trashed. Raises QuotaExceeded unless all fit."""
 
     async def remove_name(self, image_id: UUID, name: str, kept: str | None = None) -> Image | None:
         """Removes a rendition's name, and returns the image, with a higher version. Writes no event.

@@ -16,6 +16,10 @@ MAX_ERRORS = 10
 M = TypeVar("M", bound=BaseModel)
 
 
+def has_body(request: Request) -> bool:
+    return request.headers.get("Content-Length", "0") != "0" or "Transfer-Encoding" in request.headers
+
+
 def is_json(request: Request) -> bool:
     media_type = request.headers.get("Content-Type", "").partition(";")[0].strip().lower()
     return media_type == "application/json" or (request.method, media_type) == ("PATCH", "application/merge-patch+json")

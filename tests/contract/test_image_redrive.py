@@ -141,7 +141,7 @@ async def test_a_failed_image_is_sent_again_as_if_it_had_not_been_tried(images: 
     assert (lost.attempts, lost.outages, errors(lost)) == (3, 2, ("The first.", "The third."))
     await images.finish(lost.id, lost.fence)
 
-    sent = await images.retry_failed(lost.id)
+    [sent] = await images.retry_failed(lost.id)
 
     assert sent is not None
     assert (sent.status, sent.failure, sent.version) == (ImageStatus.QUEUED, None, lost.version + 1)
@@ -159,15 +159,15 @@ async def test_a_failed_image_is_sent_again_as_if_it_had_not_been_tried(images: 
 @pytest.mark.parametrize("status", [status for status in ImageStatus if status is not ImageStatus.FAILED])
 async def test_only_a_failed_image_is_sent_again(images: AllStores, status: ImageStatus) -> None:
     row = await EVERY_STATE[status](images)
-    assert await images.retry_failed(row.id) is None
+    assert await images.retry_failed(row.id) == []
     assert await images.job(row.id) == row
 
 
 async def test_what_is_gone_or_deleted_is_not_sent_again(images: AllStores) -> None:
-    assert await images.retry_failed(uuid7()) is None
+    assert await images.retry_failed(uuid7()) == []
     lost = await failed(images)
     [deleted] = await images.mark_deleted(lost.id, None, PAST)
-    assert await images.retry_failed(lost.id) is None
+    assert await images.retry_failed(lost.id) == []
     assert await due(images) == []
     assert await due(images, deleted=True) == [deleted]
 
@@ -189,7 +189,7 @@ async def test_a_worker_of_an_attempt_before_it_writes_nothing(images: AllStores
 
 async def test_a_late_dead_letter_confirmation_does_not_finish_a_retried_job(images: AllStores) -> None:
     lost = await failed(images, PAST)
-    sent = await images.retry_failed(lost.id)
+    [sent] = await images.retry_failed(lost.id)
     await images.finish(lost.id, lost.fence)
     assert await due(images) == [sent]
 
@@ -197,7 +197,7 @@ async def test_a_late_dead_letter_confirmation_does_not_finish_a_retried_job(ima
 async def test_of_concurrent_redrives_one_succeeds(images: AllStores) -> None:
     lost = await failed(images)
     responses = await asyncio.gather(*(images.retry_failed(lost.id) for _ in range(AT_ONCE)))
-    [sent] = [response for response in responses if response is not None]
+    [[sent]] = [response for response in responses if response]
     assert sent.version == lost.version + 1
     assert await images.job(lost.id) == sent
 
@@ -205,7 +205,7 @@ async def test_of_concurrent_redrives_one_succeeds(images: AllStores) -> None:
 async def test_it_may_fail_and_be_sent_again_any_number_of_times(images: AllStores) -> None:
     row = await failed(images)
     for fence in range(2, 10, 2):
-        sent = await images.retry_failed(row.id)
+        [sent] = await images.retry_failed(row.id)
         assert sent is not None
         assert (sent.fence, sent.attempts) == (fence, 0)
         held = await again(images, sent)

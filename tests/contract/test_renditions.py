@@ -278,7 +278,7 @@ async def test_a_failed_rendition_is_retried_alone(images: AllStores) -> None:
     held = await claimed(images, upload.renditions[1])
     await images.fail(held.id, held.fence, FAILURE, HOUR)
 
-    retried = await images.retry_failed(held.id)
+    [retried] = await images.retry_failed(held.id)
 
     assert retried is not None
     assert [row.status for row in (await whole(images, upload)).renditions] == [UPLOADED, QUEUED]

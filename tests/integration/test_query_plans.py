@@ -161,7 +161,6 @@ OF_ONE_IMAGE: dict[str, Call] = {
     "complete": lambda store: store.complete(WAITING, 1, RESULT),
     "requeue": lambda store: store.requeue(WAITING, 1, HOUR, "away", outage=True),
     "fail": lambda store: store.fail(WAITING, 1, FAILURE, HOUR),
-    "retry_failed": lambda store: store.retry_failed(id_of(1000)),
     "finish": lambda store: store.finish(id_of(2000), 1),
     "remove": lambda store: store.remove(id_of(500)),
 }
@@ -175,6 +174,18 @@ async def test_what_concerns_one_image_reads_one_row(large: str, call: Call) -> 
     for found in statements:
         assert "using images_pkey" in found.plan
         assert found.rows_read == 1
+
+
+async def test_a_retry_reads_only_its_page_of_100000_failed_jobs(empty: str) -> None:
+    await execute(empty, _MANY_ROWS.replace("n IN (1000, 2000, 3001)", "true"))
+    await execute(empty, "ANALYZE images")
+
+    [page] = await explained(empty, lambda store: store.failed_ids(code=FAILURE.code, before=id_of(50_000), limit=1001))
+    [retry] = await explained(empty, lambda store: store.retry_failed(*map(id_of, range(1, 101))))
+
+    assert page.rows_read <= 1001, page.plan
+    # Each is locked, read from the locked ones, and changed.
+    assert retry.rows_read <= 300, retry.plan
 
 
 async def test_an_idempotency_key_is_looked_up_by_its_owner_and_text(large: str) -> None:

@@ -20,9 +20,10 @@ from common.adapters.sql.search import has_words, name_contains
 from common.adapters.sql.tables import IMAGES, NOT_COMPLETED, TAGS
 from common.adapters.sql.tags import is_any_rarer, stored_variants, tagged
 from common.adapters.sql.trash_and_versions import IS_EARLIER, counted_tags, trash_page
+from common.domain import sentinels
 from common.domain.image import Image, Usage
 from common.domain.job import Job, image_of
-from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus
 from common.ports.catalog import PAGE_ROWS, ListFilter
 
 _C = IMAGES.c
@@ -124,12 +125,21 @@ class SqlCatalog:
         rows = select(IMAGES).where(_C.id.in_(image_ids), ~_C.deleted, _C.upload_id.is_(None))
         return [to_job(row) for row in (await self._db.scan(rows)).mappings()]
 
-    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
-        rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, NOT_COMPLETED).order_by(_C.id.desc()).limit(limit)
+    async def images_by_id(self, image_ids: Sequence[UUID]) -> Sequence[Image]:
+        firsts = await self.first_jobs(image_ids)
+        async with self._db.scanning() as connection:
+            return await whole_images(connection, firsts)
+
+    async def failed_ids(self, *, code: FailureCode | None, before: UUID | None, limit: int) -> Sequence[UUID]:
+        ids = _failures(before, limit).with_only_columns(_C.id)
+        return (await self._db.scan(ids if code is None else ids.where(_failed_with(code)))).scalars().all()
+
+    async def failures(self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None) -> Sequence[Job]:
+        rows = _failures(before, limit)
+        if of_id is not None:
+            rows = rows.where(or_(_C.id == of_id, _C.upload_id == of_id))
         if owner is not None:
             rows = rows.where(_C.owner == owner)
-        if before is not None:
-            rows = rows.where(_C.id < before)
         return [to_job(row) for row in (await self._db.scan(rows)).mappings()]
 
     async def bytes_under(self, owner: str, key_prefix: str, at_least: int) -> int:
@@ -139,6 +149,17 @@ class SqlCatalog:
     async def usage(self, owner: str) -> Usage:
         async with self._db.scanning() as connection:
             return await usage_of(connection, owner)
+
+
+def _failures(before: UUID | None, limit: int) -> Select[Any]:
+    rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, NOT_COMPLETED).order_by(_C.id.desc()).limit(limit)
+    return rows if before is None else rows.where(_C.id < before)
+
+
+def _failed_with(code: FailureCode) -> ColumnElement[bool]:
+    stored_code, prefix = sentinels.stored_failure(Failure(code=FailureCode.MISSING_FONT, detail=""))
+    lacks_font = (_C.failure_code == stored_code) & _C.failure_detail.startswith(prefix)
+    return lacks_font if code is FailureCode.MISSING_FONT else (_C.failure_code == code) & ~lacks_font
 
 
 async def _whole(connection: AsyncConnection, found: list[Job]) -> list[Image]:

@@ -115,10 +115,11 @@ def failing(db: Database, job_id: UUID, fence: int, failure: Failure, due_in: ti
     )
 
 
-def retrying(db: Database, job_id: UUID) -> Update:
+def retrying(db: Database, chosen: ColumnElement[bool]) -> Update:
     return (
         update(IMAGES)
-        .where(_C.id == job_id, ~_C.deleted, _C.status == ImageStatus.FAILED)
+        # `lower`: as in is_final.
+        .where(chosen, ~_C.deleted, func.lower(_C.status, type_=_C.status.type) == ImageStatus.FAILED)
         .values(
             **now_in(db, ImageStatus.QUEUED),
             due_at=db.current_time(),

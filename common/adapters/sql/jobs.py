@@ -122,8 +122,11 @@ class SqlJobStore:
         final = (_C.id == job_id) & (_C.fence == fence) & _C.status.in_(FINAL) & ~_C.deleted
         await self._db.execute(update(IMAGES).where(final).values(due_at=None))
 
-    async def retry_failed(self, job_id: UUID) -> Job | None:
-        return await self._db.changed(retrying(self._db, job_id))
+    async def retry_failed(self, *job_ids: UUID) -> list[Job]:
+        # Locked in the same order as in lock_claimable.
+        locked = select(_C.id).where(_C.id.in_(job_ids)).order_by(*UPLOAD_FIRST).with_for_update().cte("chosen")
+        changed = await self._db.execute(retrying(self._db, _C.id.in_(select(locked.c.id))).returning(IMAGES))
+        return [to_job(row) for row in changed.mappings()]
 
     @cached_property
     def _claiming(self) -> PreparedStatement:

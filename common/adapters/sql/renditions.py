@@ -1,11 +1,12 @@
 """The RenditionStore: adds jobs to an image, and finds them by their processing."""
 
+from collections.abc import Mapping
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Text, bindparam, func, literal, or_, select, update
+from sqlalchemy import Text, bindparam, case, func, literal, or_, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.conversions import OLD_SUFFIX, names_column, to_job
@@ -17,7 +18,7 @@ from common.adapters.sql.owner_limits import OwnerLimiter, check_quota
 from common.adapters.sql.scheduler import account_name, new_turn
 from common.adapters.sql.tables import IMAGES, LINKED_COPIES, Row
 from common.domain import sentinels
-from common.domain.image import Image
+from common.domain.image import Image, Upload
 from common.domain.job import Account, Job
 from common.domain.rendition import AskedBy, Rendition
 from common.errors import RenditionOfUpload, TooManyRenditions
@@ -78,6 +79,21 @@ class SqlRenditionStore:
                 await connection.execute(_CHANGING, {"of_image": first.id} | changes)
         return job
 
+    async def retry_renditions(
+        self, upload: Upload, expected_bytes: Mapping[UUID, int], now: datetime, max_stored_bytes: int | None
+    ) -> list[Job]:
+        async with self._limiter.slot(upload.owner, max_stored_bytes), self._db.transaction() as connection:
+            if (await connection.execute(self._locking, {"of_image": upload.id})).first() is None:
+                return []
+            locking = select(IMAGES).where(_C.id.in_(list(expected_bytes)), ~_C.deleted).order_by(_C.id).with_for_update()
+            ids = [row["id"] for row in (await connection.execute(locking)).mappings() if to_job(row).may_be_retried(now)]
+            if not ids:
+                return []
+            await check_quota(connection, upload.owner, sum(expected_bytes[each] for each in ids), max_stored_bytes)
+            sizes = func.nullif(case(*((_C.id == each, expected_bytes[each]) for each in ids)), 0)
+            changing = retrying(self._db, _C.id.in_(ids)).values(result_size_bytes=sizes).returning(IMAGES)
+            return [to_job(row) for row in (await connection.execute(changing)).mappings()]
+
     async def remove_name(self, image_id: UUID, name: str, kept: str | None = None) -> Image | None:
         db, is_first = self._db, first_row(image_id, None)
         async with db.transaction() as connection:
@@ -116,7 +132,7 @@ class SqlRenditionStore:
         job = to_job(row)
         if name is not None and job.may_be_retried(new.created_at):
             more_bytes = new.expected_bytes
-            changing = retrying(self._db, job.id).values(result_size_bytes=more_bytes or None)
+            changing = retrying(self._db, _C.id == job.id).values(result_size_bytes=more_bytes or None)
         elif is_legacy_variant(row):
             more_bytes, changing = row["result_size_bytes"] or 0, update(IMAGES).where(_C.id == job.id)
         else:

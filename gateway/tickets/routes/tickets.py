@@ -18,7 +18,7 @@ from common.errors import ImageNotFound, Unavailable
 from common.formats import opt_ins_of
 from common.resources import ImageResource, ImageResult, RenditionResource
 from gateway.auth import Caller
-from gateway.http.json_bodies import describes_json
+from gateway.http.json_bodies import describes_json, has_body
 from gateway.http.multipart import FormFields, ReceivedForm
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import OptionsRequest, read_json
@@ -94,8 +94,7 @@ def tickets_router() -> APIRouter:
 
 async def issue_ticket(caller: Caller, gateway: InGateway, request: Request) -> Response:
     """Get an address at which a browser can upload without a token. What arrives there belongs to you."""
-    has_body = request.headers.get("Content-Length", "0") != "0" or "Transfer-Encoding" in request.headers
-    body = await read_json(request, TicketRequest) if has_body else TicketRequest.model_validate({})
+    body = await read_json(request, TicketRequest) if has_body(request) else TicketRequest.model_validate({})
     options = replace(
         body.checked(caller, gateway.settings), opt_ins=opt_ins_of(svg=body.svg, pdf=body.pdf, video=body.video, raw=body.raw)
     )

@@ -1,0 +1,76 @@
+"""Routes that queue failed renditions again."""
+
+from contextlib import suppress
+from typing import Annotated
+from uuid import UUID
+
+from fastapi import APIRouter, Request, Response
+from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
+
+from common.domain.rendition import FailureCode
+from common.errors import InvalidParameter
+from common.resources import ImageResource
+from gateway.auth import Caller
+from gateway.http.json_bodies import describes_json, has_body, json_body
+from gateway.images.retry_images import check_may_retry_all, retry_all, retry_image
+from gateway.problems import DOCUMENTED
+from gateway.requests.cursors import cursor_of, position_in
+from gateway.requests.parameters import ImageId
+from gateway.responses.reading import IMAGE, NOT_CACHED, image_resource, json_response
+from gateway.state import InGateway
+
+RETRIES = "/api/v1/retries"
+# Written out, because `describes_json` can't refer to another schema.
+Code = Annotated[FailureCode, WithJsonSchema({"type": "string", "enum": [code.value for code in FailureCode]})]
+
+
+class RetriesRequest(BaseModel):
+    model_config = ConfigDict(extra="forbid")
+
+    code: Code | None = Field(None, description="only jobs that failed with this error")
+    cursor: str | None = Field(None, description="the `next_cursor` of the last call; it keeps that call's `code`")
+
+
+class RetriesResource(BaseModel):
+    """`jobs`: how many renditions this call has queued. `next_cursor` is null at the end."""
+
+    jobs: int
+    next_cursor: str | None
+
+
+def retries_router() -> APIRouter:
+    router = APIRouter(tags=["Renditions"], responses=DOCUMENTED)
+    router.post(
+        f"{IMAGE}/retry",
+        status_code=202,
+        response_model=ImageResource,
+        responses={200: {"model": ImageResource, "description": "Nothing was queued"}},
+    )(retry_one_image)
+    body = describes_json(RetriesRequest, is_required=False)
+    router.post(RETRIES, status_code=202, response_model=RetriesResource, openapi_extra=body)(retry_failed_jobs)
+    return router
+
+
+async def retry_one_image(caller: Caller, gateway: InGateway, image_id: ImageId) -> Response:
+    """Queue the image's failed renditions again."""
+    async with gateway.limits.changes.slot(caller.subject):
+        image, is_queued = await retry_image(gateway.ports, caller, image_id, gateway.renditions)
+        return json_response(await image_resource(gateway, image), NOT_CACHED, 202 if is_queued else 200)
+
+
+async def retry_failed_jobs(caller: Caller, gateway: InGateway, request: Request) -> Response:
+    """Queue up to 1,000 failed renditions of all accounts again. Send `cursor` to go on. For admins."""
+    check_may_retry_all(caller)
+    body = await json_body(request, RetriesRequest) if has_body(request) else RetriesRequest.model_validate({})
+    code, before = (body.code, None) if body.cursor is None else _continued(body.cursor, body.code)
+    async with gateway.limits.searches.slot(caller.subject):
+        jobs, last = await retry_all(gateway.ports, code, before)
+    return json_response(RetriesResource(jobs=jobs, next_cursor=cursor_of(last, RETRIES, code) if last else None), status=202)
+
+
+def _continued(cursor: str, code: FailureCode | None) -> tuple[FailureCode | None, UUID]:
+    """Returns the code that the cursor was made for, and its position. Raises InvalidParameter."""
+    for each in [code] if code else [None, *FailureCode]:
+        with suppress(InvalidParameter):
+            return each, position_in(cursor, RETRIES, each)
+    raise InvalidParameter("cursor", "must be the next_cursor of a call with the same code; begin again without a cursor")
