@@ -24,6 +24,7 @@ from image_processor_client.resources import (
     Folder,
     Image,
     Order,
+    Overview,
     Rendition,
     Source,
     Status,
@@ -105,6 +106,23 @@ class Operations(Uploads, Subscriptions, Accounts):
 
         Give either any `url` of the picture, or its `key`."""
         return cast(list[str], (await self._service.request("POST", "/api/v1/purges", json=given(url=url, key=key))).json()["tags"])
+
+    async def retry(self, image_id: str) -> Image:
+        """Queues an image's failed renditions again, and returns the image."""
+        return cast(Image, (await self._service.request("POST", f"{_address(image_id)}/retry")).json())
+
+    async def retry_all(self, code: str | None = None) -> int:
+        """Queues all accounts' failed renditions again, or those with this error code, and returns their number. For admins."""
+        jobs, cursor = 0, None
+        while True:
+            page = (await self._service.request("POST", "/api/v1/retries", json=given(code=code, cursor=cursor))).json()
+            jobs += page["jobs"]
+            if (cursor := page["next_cursor"]) is None:
+                return jobs
+
+    async def overview(self) -> Overview:
+        """Returns the workers, the backlog, the failures and the last hour's figures. For admins."""
+        return cast(Overview, (await self._service.request("GET", "/api/v1/overview")).json())
 
     async def usage(self) -> Usage:
         """Returns your account and role, and how much you have stored and may store."""

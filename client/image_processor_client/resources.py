@@ -211,3 +211,13 @@ class Delivery(TypedDict):
     last_status: int | None
     last_error: str | None
     next_attempt_at: str | None
+
+
+class Overview(TypedDict):
+    """Whether the workers keep up. A job is one rendition. docs/reference/api.md lists the fields of each part."""
+
+    summary: dict[str, Any]
+    workers: list[dict[str, Any]]
+    jobs: dict[str, Any]
+    failures: list[dict[str, Any]]
+    minutes: list[dict[str, Any]]

@@ -203,6 +203,25 @@ export class Client {
     return (await this.read(`${API}/purges`, { method: "POST", json })).tags
   }
 
+  async retry(image) {
+    return this.read(`${pathOf(image)}/retry`, { method: "POST" })
+  }
+
+  async retryAll(code) {
+    let jobs = 0
+    let cursor
+    do {
+      const page = await this.read(`${API}/retries`, { method: "POST", json: { code, cursor } })
+      jobs += page.jobs
+      cursor = page.next_cursor
+    } while (cursor)
+    return jobs
+  }
+
+  async overview() {
+    return this.read(`${API}/overview`)
+  }
+
   async usage() {
     return this.read(`${API}/usage`)
   }

@@ -250,6 +250,12 @@ export class Client {
   sources(): Promise<Source[]>
   /** Makes the next request for a source's picture ask the origin. Takes any of its URLs, or its key. Returns the tags for a CDN. */
   purge(picture: string | URL | { key: string }): Promise<string[]>
+  /** Queues an image's failed renditions again. */
+  retry(image: Id): Promise<Image>
+  /** Does that for all accounts, or only for one error code, and returns the number of renditions. For admins. */
+  retryAll(code?: string): Promise<number>
+  /** Whether the workers keep up. For admins. */
+  overview(): Promise<Overview>
   /** `account` is the `owner` of the images that you upload. */
   usage(): Promise<{ owner: string; account: string; role: "user" | "reader" | "admin"; images: number; stored_bytes: number; max_stored_bytes: number | null }>
   /** Every account that has images. This and the next two need the role admin. */
@@ -263,6 +269,15 @@ export class Client {
   read<T = unknown>(path: string, options?: RequestOptions): Promise<T>
   /** Like `read`, but returns the answer unread. */
   request(path: string, options?: RequestOptions): Promise<Response>
+}
+
+/** A job is one rendition. `busy` is from 0 to 1. `minutes` has the last 60, the oldest first. */
+export interface Overview {
+  summary: { state: "keeping-up" | "busy" | "stalled" | "no-workers"; text: string; advice: string | null }
+  workers: { id: string; host: string; version: string; processes: number; busy: number; is_sandboxed: boolean; started_at: string; seen_at: string }[]
+  jobs: { waiting: number; running: number; delayed: number; failed: number; oldest_wait_seconds: number }
+  failures: { code: string; jobs: number; images: number }[]
+  minutes: { at: string; completed: number; failed: number; variants: number; waiting: number }[]
 }
 
 /** `images` includes the trash. Only a source's own account has `source` and `cached_bytes`. */

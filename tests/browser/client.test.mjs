@@ -76,6 +76,20 @@ test("an admin lists accounts, and erases one", async (t) => {
   assert.equal(await new Client(url, { apiKey: "ipk_any" }).eraseAccount("a/b"), "DELETE /api/v1/accounts/a%2Fb")
 })
 
+test("retrying all follows the cursor", async (t) => {
+  const seen = []
+  const url = await serving(t, (request, response, body) => {
+    seen.push(`${request.method} ${request.url} ${body}`)
+    response.end(JSON.stringify({ jobs: 2, next_cursor: seen.length === 1 ? "c" : null }))
+  })
+  const admin = new Client(url, { apiKey: "ipk_any" })
+  assert.equal(await admin.retryAll("x"), 4)
+  await admin.retry({ id: "a" })
+  await admin.overview()
+  const retries = ['{"code":"x"}', '{"code":"x","cursor":"c"}'].map((body) => `POST /api/v1/retries ${body}`)
+  assert.deepEqual(seen, [...retries, "POST /api/v1/images/a/retry ", "GET /api/v1/overview "])
+})
+
 test("a service without an issuer asks for an API key", async (t) => {
   const url = await serving(t, (_, response) => response.end(JSON.stringify({ paths: { "/api/v1/images": {} } })))
   await assert.rejects(new Client(url, { username: "user", password: "password" }).usage(), /only API keys/)

@@ -353,6 +353,21 @@ async def test_a_purge_is_of_a_url_or_of_a_key(client: Either, server: Server) -
     assert [json.loads(request.content) for request in server.requests] == [{"url": "/s/shop/a.jpg"}, {"key": "shop/a.jpg"}]
 
 
+async def test_retrying_all_follows_the_cursor(client: Either, server: Server) -> None:
+    pages = {"jobs": 1000, "next_cursor": "c"}, {"jobs": 5, "next_cursor": None}
+    server.on("POST", "/api/v1/retries", *(httpx.Response(202, json=page) for page in pages))
+
+    assert await client.retry_all("time-limit") == 1005
+    assert [json.loads(each.content) for each in server.requests] == [{"code": "time-limit"}, {"code": "time-limit", "cursor": "c"}]
+
+
+async def test_a_retry_and_the_overview_return_their_resources(client: Either, server: Server) -> None:
+    server.on("POST", f"/api/v1/images/{ID}/retry", httpx.Response(202, json={"id": ID}))
+    server.on("GET", "/api/v1/overview", httpx.Response(200, json={"workers": []}))
+
+    assert (await client.retry(ID), await client.overview()) == ({"id": ID}, {"workers": []})
+
+
 async def test_an_archive_is_of_ids_or_of_filters(client: Either, server: Server) -> None:
     server.on("POST", "/api/v1/archives", httpx.Response(201, json={"count": 1}))
 
