@@ -9,7 +9,7 @@ from typer.core import TyperCommand, TyperGroup
 
 SECTIONS = {
     "First steps": ("standalone", "push", "sign", "models"),
-    "Run the service": ("serve", "gateway", "worker", "migrate", "doctor"),
+    "Run the service": ("serve", "gateway", "worker", "migrate", "status", "doctor"),
     "Give access": ("keys", "token", "accounts"),
     "Look after pictures": ("failed", "renditions", "purge", "webhooks", "sweep"),
     "Move here from another service": ("import", "check-urls"),
@@ -20,7 +20,7 @@ _RUN = "Run everything in one process with 'serve' (or 'standalone' to try it), 
 _ADVICE = {
     **dict.fromkeys(("server", "start", "run", "up", "dev"), _RUN),
     **dict.fromkeys(("upload", "send", "process", "resize", "convert"), "Send pictures with 'push'."),
-    **dict.fromkeys(("status", "check", "health"), "Check the services with 'doctor'."),
+    **dict.fromkeys(("check", "health"), "Check the services with 'doctor'."),
     "help": "Put --help after any command.",
 }
 

@@ -171,6 +171,19 @@ def migrate() -> None:
 
 
 @app.command()
+def status(
+    data: DATA = None, as_json: Annotated[bool, typer.Option("--json", help="print the JSON of GET /api/v1/overview")] = False
+) -> None:
+    """Show the workers, and whether they keep up.
+
+    It finds the installation as `doctor` does, and needs only its database."""
+    from cli.doctor.command import running_embedded_folder
+    from cli.status import run_status
+
+    run_status(quiet_settings(data or running_embedded_folder()), as_json=as_json)
+
+
+@app.command()
 def doctor(
     data: DATA = None,
     as_json: Annotated[bool, typer.Option("--json", help="one JSON object a line")] = False,

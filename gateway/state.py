@@ -28,6 +28,7 @@ from gateway.images.get_image import get_image
 from gateway.images.variant_files import VariantFiles
 from gateway.limits import GatewayLimits
 from gateway.links.find_picture import LinkedPictures
+from gateway.overview.read_overview import SharedOverview
 from gateway.playground.translate_url import UrlTranslator
 from gateway.previews.preview_image import Previews
 from gateway.sources.send_file import SourceFiles
@@ -72,6 +73,7 @@ class Gateway:
         }
         self.cloud_uploads = {name: self._uploads_to(pictures) for name, pictures in self.cloud_pictures.items()}
         self.selections = Selections(ports)
+        self.overview = SharedOverview(ports, is_one_process=settings.is_one_process)
         keep_for = timedelta(days=settings.event_days)
         self.events = EventFeed(ports, self._describe, keep_for, self.limits.reads, self.stopping)
         for name in settings.named_sources:

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0036, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0037, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -322,6 +322,26 @@ CREATE TABLE webhooks (
 );
 
 CREATE INDEX webhooks_owner ON webhooks USING btree (owner, id);
+
+CREATE TABLE worker_reports (
+    id uuid NOT NULL,
+    minute bigint NOT NULL,
+    host text NOT NULL,
+    version text NOT NULL,
+    started_at timestamp with time zone NOT NULL,
+    seen_at timestamp with time zone NOT NULL,
+    is_sandboxed boolean NOT NULL,
+    has_stopped boolean NOT NULL,
+    busy double precision NOT NULL,
+    jobs_per_second double precision NOT NULL,
+    number bigint NOT NULL,
+    processes bigint NOT NULL,
+    completed bigint NOT NULL,
+    failed bigint NOT NULL,
+    variants bigint NOT NULL,
+    waiting bigint NOT NULL,
+    CONSTRAINT worker_reports_pkey PRIMARY KEY (id, minute)
+);
 
 CREATE OR REPLACE FUNCTION public.images_folders_added()
  RETURNS trigger

@@ -36,6 +36,7 @@ from worker.selftest import check_rendering
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores
 from worker.upkeep.erase_accounts import erase_accounts
 from worker.upkeep.measure_backlog import measure
+from worker.upkeep.send_reports import Reporter
 from worker.upkeep.watch_due_work import DueWatcher
 from worker.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy
 
@@ -90,7 +91,7 @@ async def run_worker(
 
 async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyncio.Event) -> None:
     slots, marks = JobSlots(settings.worker_processes), MarkFiles()
-    async with asyncio.TaskGroup() as tasks:
+    async with Reporter(ports, renderer, slots.renders).reporting(), asyncio.TaskGroup() as tasks:
         requests = RequestRenderer(ports, renderer, slots.renders, marks)
         tasks.create_task(ports.renders.serve(requests.render, settings.worker_processes, stop))
 

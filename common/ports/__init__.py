@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from common.domain.erasure import ErasingAccounts
 from common.domain.new_files import NewFiles
+from common.domain.report import Tally
 from common.domain.source import Source
 from common.ports.account_store import AccountStore
 from common.ports.api_key_store import ApiKeyStore, KnownApiKeys
@@ -26,6 +27,7 @@ from common.ports.origin import Origin
 from common.ports.path_store import PathStore
 from common.ports.render_calls import RenderCalls
 from common.ports.rendition_store import RenditionStore
+from common.ports.report_store import ReportStore
 from common.ports.selection_store import SelectionStore
 from common.ports.status_cache import StatusCache, StatusNotifier
 from common.ports.ticket_store import TicketStore
@@ -59,6 +61,7 @@ class Stores:
     upkeep: Upkeep
     api_keys: ApiKeyStore
     accounts: AccountStore
+    reports: ReportStore
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -77,6 +80,7 @@ class Ports(Stores):
     known_keys: KnownApiKeys | None = None
     erasing: ErasingAccounts = field(default_factory=ErasingAccounts)  # only a gateway keeps it up to date
     new_files: NewFiles = field(default_factory=NewFiles)  # only a gateway has any
+    tally: Tally = field(default_factory=Tally)  # only a worker counts
     shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them
     check_free_space: Callable[[], None] | None = None  # on one server: raises Full if its disk is too full for new pictures
     gauge: QueueGauge | None = None

@@ -28,6 +28,8 @@ class ResultBuffer:
 class Renderer(Protocol):
     """Renders pictures. All code that touches pixels is behind this port."""
 
+    is_sandboxed: bool
+
     async def render(
         self,
         source: Path | bytes,

@@ -26,6 +26,7 @@ def sql_stores(database: Database) -> Stores:
         jobs,
         paths,
         renditions,
+        reports,
         tickets,
         upkeep,
         webhooks,
@@ -50,6 +51,7 @@ def sql_stores(database: Database) -> Stores:
         upkeep=upkeep.SqlUpkeep(database),
         api_keys=api_keys.SqlApiKeyStore(database),
         accounts=accounts.SqlAccountStore(database),
+        reports=reports.SqlReportStore(database),
     )
 
 

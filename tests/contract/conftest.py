@@ -39,6 +39,7 @@ TABLES = [
     "variants",
     "erasures",
     "recent_erasures",
+    "worker_reports",
 ]
 
 

@@ -82,6 +82,7 @@ async def test_up_down_and_up_again(url: str) -> None:
         "fetches",
         "erasures",
         "recent_erasures",
+        "worker_reports",
     }
 
     await on(url, lambda connection: command.downgrade(config_for(connection), "base"))

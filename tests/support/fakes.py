@@ -137,6 +137,8 @@ class FakeBlobStore:
 class FakeRenderer:
     """Writes `content` and calls it a JPEG of 800 × 600; the first renders raise `errors` instead, one each."""
 
+    is_sandboxed = False
+
     def __init__(self, *errors: Exception, content: bytes = b"rendered") -> None:
         self._errors = list(errors)
         self.content = content

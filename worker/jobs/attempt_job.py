@@ -129,6 +129,7 @@ async def _complete(ports: Ports, job: Job, result: Result) -> None:
         await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
         return
     PROCESSED.labels("completed").inc()
+    ports.tally.completed += 1
     record_final(completed.job, is_retried=job.is_retried)
     await announce_images(ports, completed.affected)
     await announce(ports, completed.job)

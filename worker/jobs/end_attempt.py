@@ -30,6 +30,7 @@ async def fail_job(ports: Ports, job: Job, failure: Failure, error: str | None =
         return
     failed = ended.job
     PROCESSED.labels(failure.code).inc()
+    ports.tally.failed += 1
     record_final(failed, is_retried=job.is_retried)
     await announce_images(ports, ended.affected)
     await announce(ports, failed)

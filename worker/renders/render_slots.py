@@ -17,6 +17,12 @@ class RenderSlots:
         self.count = count
         self._holders: list[Account] = []
         self._waiting: dict[Account, deque[asyncio.Event]] = {}
+        self._busy_seconds = self._counted_at = 0.0
+
+    def busy_seconds(self) -> float:
+        """Returns for how long slots have been held in all, including those that are held now. The spare one doesn't count."""
+        self._count_time()
+        return self._busy_seconds
 
     @asynccontextmanager
     async def slot(self, account: Account) -> AsyncIterator[None]:
@@ -29,15 +35,22 @@ class RenderSlots:
             yield
         finally:
             if granted.is_set():
+                self._count_time()
                 self._holders.remove(account)
             else:
                 self._dequeue(account, granted)
             self._grant()
 
+    def _count_time(self) -> None:
+        now = asyncio.get_running_loop().time()
+        self._busy_seconds += min(len(self._holders), self.count) * (now - self._counted_at)
+        self._counted_at = now
+
     def _grant(self) -> None:
         while account := min(filter(self._has_slot_for, self._waiting), key=self._holders.count, default=None):
             # Moves the account to the end, because `min` takes the first of equals.
             queue = self._waiting[account] = self._waiting.pop(account)
+            self._count_time()
             self._holders.append(account)
             queue[0].set()
             self._dequeue(account, queue[0])

@@ -67,6 +67,7 @@ class RequestRenderer:
         else:
             if isinstance(picture, RenderedPicture):
                 PROCESSED.labels("completed").inc()
+                self._ports.tally.variants += 1
             return picture
         if isinstance(request, MeasureRequest):  # the upload is refused, so no picture has failed
             return failure

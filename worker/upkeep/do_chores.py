@@ -56,6 +56,7 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy, pause: Callable[[float],
             while await ports.paths.forget_paths(FETCHES_KEPT, PURGES_KEPT, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
                 pass
             await ports.accounts.forget_erasures(KEEP_ERASURES_FOR)
+            await ports.reports.forget_reports()
             while await ports.tickets.forget_tickets(KEEP_TICKETS_FOR, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
                 pass
         if await ports.upkeep.claim_chore("sweep", policy.sweep_every):

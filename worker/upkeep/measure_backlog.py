@@ -36,6 +36,7 @@ async def measure(ports: Ports) -> int:
             OLDEST_SECONDS.labels(status).set(math.nan)
     else:
         unfinished = sum(backlog.images.values())
+        ports.tally.waiting = unfinished - backlog.images[ImageStatus.PROCESSING]
         DISPATCH_LAG_SECONDS.set(backlog.overdue_seconds)
         UNDELIVERED_SECONDS.set(backlog.undelivered_seconds)
         for status in UNFINISHED:

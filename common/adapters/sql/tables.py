@@ -336,6 +336,29 @@ class RecentErasureRow(SQLModel, table=True):
     erased_at: datetime = Field(sa_type=UtcDateTime)
 
 
+class WorkerReportRow(SQLModel, table=True):
+    """A worker's last `Report` of a minute, with the highest `waiting`. `minute` counts from 1970."""
+
+    __tablename__ = "worker_reports"
+
+    id: UUID = Field(primary_key=True)
+    minute: int = Field(primary_key=True, sa_type=BigInteger)
+    host: str = Field(sa_type=Text)
+    version: str = Field(sa_type=Text)
+    started_at: datetime = Field(sa_type=UtcDateTime)
+    seen_at: datetime = Field(sa_type=UtcDateTime)
+    is_sandboxed: bool
+    has_stopped: bool
+    busy: float
+    jobs_per_second: float
+    number: int = Field(sa_type=BigInteger)
+    processes: int = Field(sa_type=BigInteger)
+    completed: int = Field(sa_type=BigInteger)
+    failed: int = Field(sa_type=BigInteger)
+    variants: int = Field(sa_type=BigInteger)
+    waiting: int = Field(sa_type=BigInteger)
+
+
 METADATA = SQLModel.metadata
 IMAGES: Table = METADATA.tables["images"]
 # The order of an upload's rows. A rendition has the lower id if its gateway's clock is behind.
@@ -357,3 +380,4 @@ WEBHOOKS: Table = METADATA.tables["webhooks"]
 DELIVERIES: Table = METADATA.tables["deliveries"]
 ERASURES: Table = METADATA.tables["erasures"]
 RECENT_ERASURES: Table = METADATA.tables["recent_erasures"]
+WORKER_REPORTS: Table = METADATA.tables["worker_reports"]

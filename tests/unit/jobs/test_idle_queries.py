@@ -17,7 +17,7 @@ from worker.app import run_worker
 SECONDS = 120
 
 
-@pytest.mark.parametrize(("slow_jobs", "per_second"), [(0, 2.6), (1, 2.7), (10, 5.6)])
+@pytest.mark.parametrize(("slow_jobs", "per_second"), [(0, 2.8), (1, 2.9), (10, 5.8)])
 @in_virtual_time
 async def test_a_waiting_worker_makes_few_queries(tmp_path, slow_jobs, per_second):
     world, stop = World(tmp_path), asyncio.Event()

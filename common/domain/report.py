@@ -1,0 +1,42 @@
+"""What a worker reports about itself, for the overview."""
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from uuid import UUID
+
+REPORT_EVERY = timedelta(seconds=5)
+MINUTES_SHOWN = 60
+# Longer than they are shown, because a minute's figures are the difference from the report before.
+KEEP_REPORTS_FOR = timedelta(minutes=MINUTES_SHOWN + 5)
+
+
+@dataclass(slots=True)
+class Tally:
+    """Counts a worker's jobs and variants since its start. `waiting`: the backlog, if it was measured since the last report."""
+
+    completed: int = 0
+    failed: int = 0
+    variants: int = 0
+    waiting: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Report:
+    """A worker's state, with its `Tally`. The counts are totals, so a lost or repeated report changes no sum.
+
+    `number` grows with each report. `busy` and `jobs_per_second` describe the last seconds."""
+
+    id: UUID
+    number: int
+    host: str
+    version: str
+    processes: int
+    is_sandboxed: bool
+    started_at: datetime
+    has_stopped: bool
+    busy: float
+    jobs_per_second: float
+    completed: int
+    failed: int
+    variants: int
+    waiting: int

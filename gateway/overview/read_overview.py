@@ -1,0 +1,77 @@
+"""Read the overview, for the API and for `image-processor status`. Its names and types are part of the contract."""
+
+from dataclasses import asdict
+from datetime import datetime
+from uuid import UUID
+
+from pydantic import BaseModel
+
+from common.domain.principal import Principal
+from common.errors import Forbidden
+from common.ports import Ports
+from common.ports.report_store import FailureCount, JobCounts, Minute
+from common.runtime.cache import Cache
+from common.runtime.coalescer import Coalescer
+from gateway.overview.summarize import Summary, running_workers, summarize
+
+# At least the page's pause between two requests, so that more pages cause no more queries.
+CACHE_SECONDS = 5.0
+
+
+class WorkerResource(BaseModel):
+    """A running worker. `busy` is the share of the last seconds that its processes spent rendering."""
+
+    id: UUID
+    host: str
+    version: str
+    processes: int
+    busy: float
+    is_sandboxed: bool
+    started_at: datetime
+    seen_at: datetime
+
+
+class Overview(BaseModel):
+    """The workers and their jobs. A job is one rendition. `minutes` has the last 60, and ends with the running one."""
+
+    summary: Summary
+    workers: list[WorkerResource]
+    jobs: JobCounts
+    failures: list[FailureCount]
+    minutes: list[Minute]
+
+
+async def read_overview(ports: Ports, *, is_one_process: bool) -> Overview:
+    """Reads the overview from the database. Raises Unavailable."""
+    figures = await ports.reports.figures()
+    return Overview(
+        summary=summarize(figures, is_one_process=is_one_process),
+        workers=[WorkerResource(**asdict(report), seen_at=at) for report, at in running_workers(figures).items()],
+        jobs=figures.jobs,
+        failures=figures.failures,
+        minutes=figures.minutes,
+    )
+
+
+class SharedOverview:
+    """Lets all of a gateway's requests share one read every few seconds."""
+
+    def __init__(self, ports: Ports, *, is_one_process: bool) -> None:
+        self._ports, self._is_one_process = ports, is_one_process
+        self._cache: Cache[int, Overview] = Cache(1, CACHE_SECONDS)
+        self._reads, self._generation = Coalescer(self._read), 0
+
+    async def get(self, caller: Principal) -> Overview:
+        """Returns the overview. Raises Forbidden unless the caller is an admin."""
+        if not caller.is_admin:
+            raise Forbidden("Only the role admin may see the overview. `GET /api/v1/usage` describes your own account.")
+        return self._cache.get(self._generation) or await self._reads.run(self._generation)
+
+    def invalidate(self) -> None:
+        """Makes the next request read again, so that an admin sees the effect of a retry."""
+        self._generation += 1
+
+    async def _read(self, generation: int) -> Overview:
+        overview = await read_overview(self._ports, is_one_process=self._is_one_process)
+        self._cache.put(generation, overview)
+        return overview

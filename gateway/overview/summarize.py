@@ -1,0 +1,89 @@
+"""Decide which workers run, and say in one sentence whether they keep up."""
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Literal
+
+from common.domain.report import REPORT_EVERY, Report
+from common.ports.report_store import Figures
+
+# A worker that has missed three reports counts as killed.
+GONE_AFTER = 3.5 * REPORT_EVERY
+# Jobs are a backlog if one has waited so long, or if there are so many for each process.
+BACKLOG_SECONDS, BACKLOG_PER_PROCESS = 5, 10
+# `busy` needs two reports to show new work, so a shorter wait says nothing about idle workers.
+STALLED_AFTER = 4 * REPORT_EVERY
+IDLE_BELOW = 0.3
+# For so long, an ended job shows that work goes on.
+RECENT = timedelta(minutes=1)
+
+_DOCTOR = "Check the services with `image-processor doctor`, and read the log."
+# By whether everything runs in one process.
+_START = {
+    False: "Start one, as with `docker compose up -d worker`. If one runs, read its log. Idle workers of 1.7.0 are not seen.",
+    True: "The worker is part of `image-processor serve` or `standalone`. Start that, or read its log if it runs.",
+}
+_ADD = {
+    False: "The workers are busy. Add some, as with `docker compose up -d --scale worker={}`.",
+    True: "The server is busy. Raise WORKER_PROCESSES if it has idle cores, or give it more cores.",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """Says whether the workers keep up. `text` and `advice` are for people, and may change."""
+
+    state: Literal["keeping-up", "busy", "stalled", "no-workers"]
+    text: str
+    advice: str | None
+
+
+def running_workers(figures: Figures) -> dict[Report, datetime]:
+    """Returns the last reports of the workers that have neither stopped nor gone silent."""
+    return {each: at for each, at in figures.reports.items() if not each.has_stopped and abs(figures.now - at) < GONE_AFTER}
+
+
+def summarize(figures: Figures, *, is_one_process: bool) -> Summary:
+    """Tells busy workers from idle ones and from none, with advice that suits the installation."""
+    jobs, workers = figures.jobs, running_workers(figures)
+    if not workers and not _has_unlisted_worker(figures):
+        return Summary("no-workers", "No worker is running", _START[is_one_process])
+    processes = sum(each.processes for each in workers) or 1
+    is_busy = sum(each.busy * each.processes for each in workers) / processes >= IDLE_BELOW
+    is_idle = bool(workers) and not is_busy and all(at - each.started_at >= 2 * REPORT_EVERY for each, at in workers.items())
+    if is_idle and jobs.oldest_wait_seconds >= STALLED_AFTER.total_seconds():
+        return Summary("stalled", f"{jobs.waiting:,} waiting, although the workers are mostly idle", _DOCTOR)
+    rate = sum(each.jobs_per_second for each in workers)
+    if is_idle and not rate and figures.delayed_since and figures.now - figures.delayed_since >= STALLED_AFTER:
+        return Summary("stalled", f"{jobs.delayed:,} delayed by errors, and the workers are idle", _DOCTOR)
+    advice = None if workers else "Jobs are being done by workers that don't report, such as those of an older version."
+    if jobs.oldest_wait_seconds < BACKLOG_SECONDS and jobs.waiting <= BACKLOG_PER_PROCESS * processes:
+        return Summary("keeping-up", "Keeping up", advice)
+    if not is_busy:
+        return Summary("busy", f"{jobs.waiting:,} waiting", advice)
+    rate = rate or figures.minutes[-2].completed / 60  # slow jobs don't end every few seconds
+    forecast = f", done in {_roughly(jobs.waiting / rate)}" if rate else ""
+    return Summary("busy", f"{jobs.waiting:,} waiting{forecast}", _ADD[is_one_process].format(2 * len(workers)))
+
+
+def _has_unlisted_worker(figures: Figures) -> bool:
+    """Returns whether there is recent work that no stopped or killed worker can have done. Workers of 1.7.0 don't report."""
+    # A killed worker went on after its last report, and has left its jobs running.
+    killed = [(each.started_at, at + 2 * REPORT_EVERY) for each, at in figures.reports.items() if not each.has_stopped]
+    stopped = [(each.started_at, at) for each, at in figures.reports.items() if each.has_stopped and each.completed + each.failed]
+
+    def is_outside(time: datetime, lives: list[tuple[datetime, datetime]]) -> bool:
+        # A worker's first job may begin before its first report.
+        return not any(start - REPORT_EVERY <= time <= end for start, end in lives)
+
+    claim_at, outcome_at = figures.last_claim_at, figures.last_outcome_at
+    if claim_at and is_outside(claim_at, killed):
+        return True
+    return outcome_at is not None and figures.now - outcome_at < RECENT and is_outside(outcome_at, killed + stopped)
+
+
+def _roughly(seconds: float) -> str:
+    for unit, length in (("days", 86400), ("hours", 3600), ("minutes", 60)):
+        if (count := round(seconds / length)) >= 2:
+            return f"about {count:,} {unit}"
+    return "about a minute" if seconds >= 45 else "less than a minute"

@@ -1,0 +1,24 @@
+"""`image-processor status`, on a data folder."""
+
+import asyncio
+import json
+
+from tests.support.commands import run_command
+from tests.support.databases import opened, sqlite_database
+from tests.support.fake_reports import a_report
+from tests.support.image_stores import failed
+
+
+def test_status_shows_workers_and_failures(tmp_path):
+    async def fill():
+        async with opened(sqlite_database(tmp_path)) as store:
+            await failed(store)
+            await store.save_report(a_report(busy=0.93))
+
+    asyncio.run(fill())
+
+    text = run_command("status", "--data", str(tmp_path)).stdout
+    assert text.startswith("Keeping up\n")
+    assert "worker-1   93%" in text
+    assert "corrupt-image: 1 rendition of 1 image" in text
+    assert json.loads(run_command("status", "--data", str(tmp_path), "--json").stdout)["jobs"]["failed"] == 1

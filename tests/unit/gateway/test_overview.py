@@ -1,0 +1,53 @@
+"""The overview's sentence, and who may read it at what cost."""
+
+import asyncio
+
+import pytest
+
+from gateway.overview.summarize import summarize
+from tests.support.fake_reports import a_report, ago, figures_of
+from tests.support.gateway import ADMIN, ALICE, running
+
+IDLE, BUSY = {a_report(): ago(2)}, {a_report(busy=0.9, jobs_per_second=3.5): ago(2)}
+JOINED = {a_report(started_at=ago(6)): ago(1)}
+KILLED, STOPPED = {a_report(): ago(20)}, {a_report(has_stopped=True, completed=9): ago(2)}
+CASES = {
+    "nothing waits": (figures_of(IDLE), "keeping-up"),
+    "a short wait": (figures_of(BUSY, 3, 1), "keeping-up"),
+    "a backlog begins": (figures_of(IDLE, 412, 3), "busy"),
+    "a worker joins": (figures_of(JOINED, 412, 300), "busy"),
+    "idle beside a backlog": (figures_of(IDLE, 412, 38), "stalled"),
+    "one error": (figures_of(IDLE, delayed=1, delayed_since=ago(3)), "keeping-up"),
+    "an outage": (figures_of(IDLE, delayed=40, delayed_since=ago(60)), "stalled"),
+    "no report": (figures_of(), "no-workers"),
+    "stopped": (figures_of(STOPPED, last_outcome_at=ago(3)), "no-workers"),
+    "killed": (figures_of(KILLED, last_outcome_at=ago(16), last_claim_at=ago(16)), "no-workers"),
+    "an old worker": (figures_of({}, 412, 38, last_outcome_at=ago(9)), "busy"),
+    "an old worker has gone": (figures_of(last_outcome_at=ago(90)), "no-workers"),
+    "an old worker renders": (figures_of(STOPPED, last_claim_at=ago(90)), "keeping-up"),
+    "an old worker remains": (figures_of(KILLED | STOPPED, last_outcome_at=ago(1)), "keeping-up"),
+}
+
+
+@pytest.mark.parametrize(("figures", "state"), CASES.values(), ids=CASES)
+def test_state(figures, state):
+    assert summarize(figures, is_one_process=False).state == state
+
+
+@pytest.mark.parametrize(("is_one_process", "advice"), [(False, "--scale worker=2"), (True, "WORKER_PROCESSES")])
+def test_busy_workers_get_a_forecast_and_advice(is_one_process, advice):
+    summary = summarize(figures_of(BUSY, 412, 38), is_one_process=is_one_process)
+
+    assert (summary.state, summary.text) == ("busy", "412 waiting, done in about 2 minutes")
+    assert advice in summary.advice
+
+
+async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
+    monkeypatch.setattr("gateway.overview.read_overview.CACHE_SECONDS", 3600)
+    async with running() as world:
+        for headers, status in ((ADMIN, 200), (ALICE, 403), (ADMIN, 200)):
+            responses = await asyncio.gather(*(world.http.get("/api/v1/overview", headers=headers) for _ in range(5)))
+            assert {each.status_code for each in responses} == {status}
+
+        assert set(responses[0].json()) == {"summary", "workers", "jobs", "failures", "minutes"}
+        assert world.ports.reports.reads == 1
