@@ -77,12 +77,15 @@ class SqlReportStore:
         """Counts the jobs by their state, and by the minute in which it began. Minutes that aren't shown count as 0."""
         state = case((may_be_claimed(self._db), "waiting"), (_C.status == ImageStatus.PROCESSING, "running"), else_="delayed")
         minute = case((_C.updated_at > self._db.after(-KEEP_REPORTS_FOR), self._minute_of(_C.updated_at)), else_=0)
+        unfinished = select(state.label("state"), minute.label("minute"), _C.updated_at, _C.first_error_at).where(
+            text("status IN ('uploaded', 'queued', 'processing')"), NOT_COMPLETED, ~_C.deleted
+        )
+        # Without the offset, PostgreSQL expects a group for each time, and sorts the rows on disk.
+        rows = unfinished.offset(0).subquery().c
         return (
-            select(state.label("state"), minute.label("minute"), func.count().label("jobs"))
-            .add_columns(func.min(_C.updated_at).label("earliest"), func.max(_C.updated_at).label("latest"))
-            .add_columns(func.min(_C.first_error_at).label("first_error_at"))
-            .where(text("status IN ('uploaded', 'queued', 'processing')"), NOT_COMPLETED, ~_C.deleted)
-            .group_by(text("1, 2"))
+            select(rows.state, rows.minute, func.count().label("jobs"), func.min(rows.first_error_at).label("first_error_at"))
+            .add_columns(func.min(rows.updated_at).label("earliest"), func.max(rows.updated_at).label("latest"))
+            .group_by(rows.state, rows.minute)
         )
 
     def _select_minutes(self) -> Select[Any]:

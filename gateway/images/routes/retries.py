@@ -65,6 +65,7 @@ async def retry_failed_jobs(caller: Caller, gateway: InGateway, request: Request
     code, before = (body.code, None) if body.cursor is None else _continued(body.cursor, body.code)
     async with gateway.limits.searches.slot(caller.subject):
         jobs, last = await retry_all(gateway.ports, code, before)
+    gateway.overview.invalidate()
     return json_response(RetriesResource(jobs=jobs, next_cursor=cursor_of(last, RETRIES, code) if last else None), status=202)
 
 

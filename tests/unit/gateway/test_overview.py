@@ -51,3 +51,7 @@ async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
 
         assert set(responses[0].json()) == {"summary", "workers", "jobs", "failures", "minutes"}
         assert world.ports.reports.reads == 1
+
+        await world.http.post("/api/v1/retries", json={}, headers=ADMIN)
+        await world.http.get("/api/v1/overview", headers=ADMIN)
+        assert world.ports.reports.reads == 2
