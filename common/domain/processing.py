@@ -254,6 +254,8 @@ def _with_step(found: Processing, text: str, before: list[str], *, keeps_unknown
     name, *arguments = words_of(text)
     if _takes_raw(name):
         arguments = [word.strip() for word in text.split(":")[1:]]
+    if name in ("blur", "pixelate") and arguments[:1] in (["face"], ["faces"]):
+        raise InvalidProcessing(f"changes the whole picture. To hide only faces, use redact:faces:{name}.")
     if name in STEPS:
         return replace(found, steps=(*found.steps, STEPS[name].parse(arguments)))
     if name in OUTPUT:
@@ -268,6 +270,8 @@ def _with_step(found: Processing, text: str, before: list[str], *, keeps_unknown
         raise InvalidProcessing("is an argument of resize, as in resize:400x300:fill:auto.")
     if keeps_unknown and re.fullmatch(r"[\w:.+=~-]+", text, re.ASCII):  # only a canonical form can be stored
         return replace(found, steps=(*found.steps, AbsentStep(text=text)))
+    if name == "gradient":
+        raise InvalidProcessing("unknown step; overlay draws a gradient, as in overlay:000000cc:down.")
     raise InvalidProcessing(f"unknown step; the steps are {', '.join((*STEPS, *OUTPUT))}.")
 
 

@@ -163,6 +163,8 @@ def test_equivalent_texts_have_one_canonical_form(text: str, canonical: str) -> 
     ("text", "said"),
     [
         ("explode", "explode: unknown step"),
+        ("gradient:black", "gradient:black: unknown step; overlay draws a gradient"),
+        ("blur:faces", "blur:faces: changes the whole picture. To hide only faces, use redact:faces"),
         ("grayscale|", "step 2: is empty"),
         ("|grayscale", "step 1: is empty"),
         ("flip| Explode ", "Explode: unknown step"),
