@@ -21,6 +21,16 @@ DOCS = "/docs"
 OPENAPI = "/openapi.json"
 REDIRECT = f"{DOCS}/oauth2-redirect"
 ASSETS = f"{DOCS}/assets"
+# To resolve the references in one part of the description, Swagger UI converts all of it, which blocks the page for seconds. This
+# plugin leaves out the other paths. No reference leads into a path, and the security schemes have none.
+_PLUGINS = b"""plugins: [({ fn: { resolveSubtree } }) => ({ fn: {
+    resolveSubtree(spec, part, options) {
+        const [section, name] = part
+        const paths = section === "paths" ? { [name]: spec.paths[name] } : {}
+        const components = name === "securitySchemes" ? { [name]: spec.components[name] } : spec.components
+        return resolveSubtree({ ...spec, paths, components }, part, options)
+    },
+} })],"""
 
 
 def realm_scheme(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
@@ -61,7 +71,7 @@ def add_docs(app: FastAPI, settings: Settings) -> None:
         return Response(encoded(await endpoints_of(request, settings)), media_type="application/json")
 
     async def docs() -> Response:
-        return get_swagger_ui_html(
+        page = get_swagger_ui_html(
             openapi_url=OPENAPI,
             title=app.title,
             swagger_js_url=f"{ASSETS}/swagger-ui-bundle.js",
@@ -69,7 +79,10 @@ def add_docs(app: FastAPI, settings: Settings) -> None:
             swagger_favicon_url="data:,",
             oauth2_redirect_url=REDIRECT,
             init_oauth=_authorize_button(settings) if settings.has_issuer else None,
+            swagger_ui_parameters={"defaultModelsExpandDepth": 0},  # the list of schemas is resolved when it is opened
         )
+        # FastAPI takes only options that are JSON.
+        return Response(bytes(page.body).replace(b"presets:", _PLUGINS + b"presets:"), media_type=page.media_type)
 
     async def redirect() -> Response:
         return get_swagger_ui_oauth2_redirect_html()

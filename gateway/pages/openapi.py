@@ -84,8 +84,17 @@ OF_STATUS = {
     "503": ["Retry-After"],
 }
 # Generators of TypeScript join an operation's successful responses into one type, and have no field of "resource or string". So
-# beside JSON, other media types get a schema that no JSON value matches, which is `never` in TypeScript.
-NO_JSON = {"type": "string", "format": "binary", "enum": [], "description": "Not JSON. Read the body as bytes or as a stream."}
+# beside JSON, other media types get a schema that no JSON value matches, which is `never` in TypeScript. An empty `enum` would
+# do that too, but openapi-python-client refuses it.
+BINARY = {"type": "string", "format": "binary"}
+NO_JSON = {"allOf": [BINARY, {"type": "null"}], "description": "Not JSON. Read the body as bytes or as a stream."}
+
+# What /docs begins with: the method, the path, the summary and the aliases.
+FIRST_STEPS = (
+    ("post", "/api/v1/images", "Upload a picture", ("/api/v1/upload", "/upload")),
+    ("get", "/api/v1/images/{id}/status", "Read its status", ("/status/{id}",)),
+    ("get", "/api/v1/images/{id}/content", "Download the result", ("/image/{id}",)),
+)
 
 
 class Health(BaseModel):
@@ -124,7 +133,30 @@ class DescribedApi(FastAPI):
         for operations in paths.values():
             for operation in operations.values():
                 _leave_json_the_only_value(operation)
+                _mark_downloads(operation)
+        _arrange(document)
         return document
+
+
+def _arrange(document: Json) -> None:
+    """Puts the first steps first, and their aliases last."""
+    paths = document["paths"]
+    tags = dict.fromkeys(tag for operations in paths.values() for each in operations.values() for tag in each.get("tags", ()))
+    for method, path, summary, aliases in FIRST_STEPS:
+        # It keeps its first tag, after which generators name modules and classes.
+        paths[path][method] |= {"summary": summary, "tags": [*paths[path][method]["tags"], "First steps"]}
+        for alias in aliases:
+            paths[alias][method] |= {"summary": f"Alias of {path}", "tags": ["Aliases"]}
+    document["paths"] = {path: paths[path] for _, path, _, _ in FIRST_STEPS} | paths
+    document["tags"] = [{"name": name} for name in dict.fromkeys(("First steps", "Uploads", "Images", *tags, "Aliases"))]
+
+
+def _mark_downloads(operation: Json) -> None:
+    """Adds the only media type that openapi-python-client reads as a file."""
+    for response in operation["responses"].values():
+        content = response.get("content")
+        if content and not any(kind.startswith("text/") or kind.endswith("json") for kind in content):
+            content["application/octet-stream"] = {"schema": BINARY}
 
 
 def _leave_json_the_only_value(operation: Json) -> None:

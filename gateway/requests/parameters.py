@@ -20,8 +20,9 @@ Limit = Annotated[int, Query(ge=1, le=100, description="items per page")]
 # Without control characters, which no subject and no file name has, and PostgreSQL refuses NUL.
 PRINTABLE = StringConstraints(min_length=1, max_length=255, pattern=r"^[^\x00-\x1f\x7f]+$")
 Cursor = Annotated[str | None, Query(max_length=600, description="`next_cursor` of the previous page")]
+EXAMPLES = ["resize:800|format:webp", "resize:400x300:fill", "grayscale|blur:2"]
 # For the API's description. common.domain.processing has the exact rules.
-DESCRIBED: dict[str, Any] = {"maxLength": processing.MAX_WITH_TEXTS}
+DESCRIBED: dict[str, Any] = {"maxLength": processing.MAX_WITH_TEXTS, "examples": EXAMPLES}
 
 
 def only_known_parameters(request: Request) -> None:

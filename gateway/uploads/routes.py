@@ -12,7 +12,7 @@ from gateway.auth import Caller
 from gateway.http.json_bodies import is_json
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import REPLACE, ImportRequest, read_json
-from gateway.requests.parameters import DESCRIBED
+from gateway.requests.parameters import DESCRIBED, EXAMPLES
 from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, options_of, received_form
 from gateway.responses.uploads import accepted
 from gateway.state import gateway_of
@@ -62,18 +62,21 @@ def _form_documentation() -> dict[str, Any]:
             "type": "string",
             "default": "",
             **DESCRIBED,
-            "description": "Steps, separated by |, a preset, or `none` for no rendition. Empty: the operator's DEFAULT_PROCESSING.",
+            "description": "Steps, separated by |, a preset, or `none` for no rendition. Empty: the operator's DEFAULT_PROCESSING. "
+            f"Examples: `{'`, `'.join(EXAMPLES)}`.",
         },
         "rendition": {
             "type": "array",
             "items": {"type": "string", "pattern": r"^[a-z][a-z0-9_-]{0,31}(=[\s\S]*)?$"},
             "maxItems": FIELDS.texts["rendition"],
+            "examples": [["thumb=resize:200x200:fill"]],
             "description": "Further pictures to make, as NAME=STEPS, or a preset by its name. Repeat the field for each.",
         },
         "priority": {"type": "string", "enum": list(Priority), "default": Priority.NORMAL},
         "tag": {
             "type": "array",
             "items": {"type": "string", "minLength": 1},
+            "examples": [["example"]],
             "description": f"Up to {labels.MAX_TAGS} tags of up to {labels.LONGEST_TAG} characters. Repeat the field for each.",
         },
         "metadata": {"type": "string", "default": "{}", "description": "A JSON object of up to 4 KiB, which is only kept."},

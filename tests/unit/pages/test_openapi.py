@@ -6,6 +6,8 @@ from unittest.mock import patch
 import pytest
 from fastapi import FastAPI
 
+from common.domain.processing import parse
+from gateway.pages.openapi import NO_JSON
 from tests.support.gateway import CONTENTS, ORIGINAL, RESOURCES, World
 
 IMAGES = "/api/v1/images"
@@ -75,7 +77,7 @@ async def test_json_is_the_only_value_of_an_operation_that_has_it(world: World) 
                 body.get("schema", {}) for content in successes for kind, body in content.items() if kind != "application/json"
             ]
             has_json = any("application/json" in content for content in successes)
-            assert all((schema.get("enum") == []) == has_json for schema in others), path
+            assert all((schema == NO_JSON) == has_json for schema in others), path
             if has_json and others:
                 assert all("application/json" in content for content in successes), path
                 mixed.add(path)
@@ -88,3 +90,17 @@ async def test_the_description_is_encoded_once(world: World) -> None:
 
     assert first.json() == second.json() == world.app.openapi()
     assert describing.call_count <= 1
+
+
+async def test_the_examples_of_processing_are_valid(world: World) -> None:
+    form = (await operation(world, IMAGES, "post"))["requestBody"]["content"]["multipart/form-data"]["schema"]
+
+    assert {bool(parse(example).steps) for example in form["properties"]["processing"]["examples"]} == {True}
+
+
+async def test_the_aliases_are_the_last_group(world: World) -> None:
+    document = world.app.openapi()
+
+    last = [document["tags"][-1]["name"]]
+    grouped = {path for path, operations in document["paths"].items() for each in operations.values() if each["tags"] == last}
+    assert grouped == {"/api/v1/upload", "/upload", "/status/{id}", "/image/{id}"}

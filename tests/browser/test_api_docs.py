@@ -1,0 +1,47 @@
+"""/docs in a real browser."""
+
+import io
+
+import pytest
+from PIL import Image
+from playwright.sync_api import expect
+
+from tests.browser.actions import file
+
+
+@pytest.mark.timeout(400)
+def test_the_docs_begin_with_an_upload_whose_examples_work(page, stack):
+    page.set_default_timeout(120_000)  # drawing an operation takes Swagger UI two seconds of CPU
+    page.set_extra_http_headers(stack.as_user())
+    page.goto(f"{stack.url}/docs")
+    first = page.locator(".opblock-tag-section").first
+    expect(first.locator(".opblock-summary-description")).to_have_text(
+        ["Upload a picture", "Read its status", "Download the result"]
+    )
+
+    first.get_by_text("Upload a picture").click()
+    first.get_by_role("button", name="Try it out").click()
+    first.locator("input[type=file]").set_input_files(file("cat.jpg"))
+    with page.expect_response(f"{stack.url}/api/v1/images") as upload:
+        first.get_by_role("button", name="Execute").click()
+
+    assert upload.value.status == 202, upload.value.text()
+    image_id = upload.value.json()["id"]
+    stack.final(stack.as_user(), image_id)
+    result = stack.http.get(f"/api/v1/images/{image_id}/content", headers=stack.as_user())
+    assert Image.open(io.BytesIO(result.content)).format == "WEBP"
+
+
+def test_the_docs_resolve_an_operation_without_reading_the_others(page, stack):
+    """Reading them all blocks the page for seconds, just when *Authorize* appears."""
+    page.goto(f"{stack.url}/docs")
+    resolve = """async () => {
+        const spec = await (await fetch("/openapi.json")).json()
+        let reads = 0
+        spec.paths["/other"] = { get summary() { reads++; return "Other" } }
+        await ui.fn.resolveSubtree(spec, ["components", "securitySchemes"])
+        const health = await ui.fn.resolveSubtree(spec, ["paths", "/health", "get"])
+        return [reads, health.spec.responses[200].content["application/json"].schema.required]
+    }"""
+
+    assert page.evaluate(resolve) == [0, ["status"]]
