@@ -29,8 +29,10 @@ from gateway.http.router_bypass import RouterBypass
 from gateway.images.routes.image import images_router
 from gateway.images.routes.listing import listing_router
 from gateway.images.routes.renditions import renditions_router
+from gateway.images.routes.retries import retries_router
 from gateway.links.routes import links_router, show_picture, shown_router
 from gateway.middleware import RequestRecord, middleware
+from gateway.overview.routes import overview_router
 from gateway.pages.api_docs import add_docs
 from gateway.pages.openapi import DescribedApi
 from gateway.pages.web_page import add_page
@@ -67,7 +69,9 @@ ROUTERS = (
     events_router,
     webhooks_router,
     archives_router,
+    retries_router,
     accounts_router,
+    overview_router,
     sources_router,
     purges_router,
     cloudinary_router,

@@ -31,6 +31,7 @@ from common.ports.path_store import Committed, PathState
 from common.ports.rendition_store import DELETION_GRACE
 from common.ports.upkeep import Backlog, DueWork
 from common.ports.variant_store import Freed, Recorded
+from tests.support.fake_reports import FakeReportStore
 from tests.support.stores import AllStores
 
 KEY_LIFE = timedelta(hours=24)
@@ -415,6 +416,14 @@ class FakeRenditionStore:
             self._db.put_version(upload, replace(changed, version=changed.version + 1))
         return found or new
 
+    async def retry_renditions(self, upload, expected_bytes, now, max_stored_bytes):
+        first = self._db.seen(upload.id)
+        ids = [each for each in expected_bytes if (row := self._db.seen(each)) and row.job.may_be_retried(now)]
+        if first is None or first.job.upload.is_trashed or not ids:
+            return []
+        await self._db.check_quota(upload.owner, sum(expected_bytes[each] for each in ids), max_stored_bytes)
+        return [self._db.retry(each, expected_bytes[each]) for each in ids]
+
     async def remove_name(self, image_id, name, kept=None):
         first = self._db.seen(image_id)
         if first is None or not first.job.is_first or first.job.upload.is_trashed:
@@ -618,8 +627,16 @@ class FakeCatalog:
     async def first_jobs(self, image_ids):
         return [row.job for row in map(self._db.seen, image_ids) if row and row.job.is_first]
 
-    async def failures(self, *, owner: str | None, before: UUID | None, limit: int) -> Sequence[Job]:
+    async def images_by_id(self, image_ids):
+        return [self._db.whole(job) for job in await self.first_jobs(image_ids)]
+
+    async def failed_ids(self, *, code, before, limit):
+        jobs = await self.failures(owner=None, before=before, limit=len(self._db.rows))
+        return [job.id for job in jobs if code in (None, job.failure.code)][:limit]
+
+    async def failures(self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None) -> Sequence[Job]:
         seen = [row.job for row in self._db.rows.values() if row.job.status is ImageStatus.FAILED and not row.job.deleted]
+        seen = [job for job in seen if of_id in (None, job.id, job.image_id)]
         found = [image for image in seen if owner in (None, image.owner) and (before is None or image.id < before)]
         return sorted(found, key=lambda image: image.id, reverse=True)[:limit]
 
@@ -769,8 +786,8 @@ class FakeJobStore:
         if row and row.job.status.is_final and row.job.fence == fence:
             row.due = None
 
-    async def retry_failed(self, job_id: UUID) -> Job | None:
-        return self._db.retry(job_id)
+    async def retry_failed(self, *job_ids: UUID) -> list[Job]:
+        return [job for job_id in job_ids if (job := self._db.retry(job_id))]
 
 
 class FakeDispatchStore:
@@ -970,4 +987,5 @@ class FakeStores(AllStores):
             tickets=FakeTicketStore(database),
             upkeep=FakeUpkeep(database),
             accounts=FakeAccountStore(),
+            reports=FakeReportStore(),
         )
