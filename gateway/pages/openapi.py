@@ -36,6 +36,7 @@ OWN = {
     "read_content_": _UNMADE,
     "read_rendition_": _UNMADE,
     "make_rendition_": _ONE_MORE,
+    "retry_one_image_": "invalid-processing quota-exceeded",
     "remove_rendition_": "rendition-of-upload",
     "make_link_": "invalid-processing",
     "check_processing_": "invalid-processing not-found invalid-link link-expired unsupported-media-type too-large origin-failed",

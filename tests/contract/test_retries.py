@@ -9,6 +9,7 @@ import pytest
 from cli.failed.retry_failed import FailedFilter, find_failed
 from common.domain.rendition import AskedBy, Failure, FailureCode
 from common.errors import QuotaExceeded
+from gateway.overview import read_overview
 from tests.support.builders import rendition_of, several
 from tests.support.gateway import ADMIN, ALICE, BOB, running, slug
 from tests.support.image_stores import HOUR, RESULT
@@ -151,3 +152,13 @@ async def test_a_refusal_says_what_is_right(who, body, status, words):
 
     assert slug(response)[0] == status
     assert words in response.json()["detail"]
+
+
+async def test_the_overview_shows_a_retry_at_once(monkeypatch):
+    async with running() as world:
+        monkeypatch.setattr(read_overview, "read_overview", read := AsyncMock(wraps=read_overview.read_overview))
+        for _ in range(2):
+            await world.http.get("/api/v1/overview", headers=ADMIN)
+            await world.http.post(RETRIES, headers=ADMIN)
+
+    assert read.await_count == 2
