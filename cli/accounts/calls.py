@@ -50,7 +50,15 @@ async def print_accounts(client: AsyncClient) -> None:
 
 
 async def erase_and_wait(client: AsyncClient, name: str, *, asks: bool) -> None:
-    account = await client.get_account(name)
+    try:
+        account = await client.get_account(name)
+    except Refused as error:
+        if error.slug != "not-found":
+            raise
+        raise RequestFailed(
+            f"Nothing was erased: found no account {printable(name)}. An account is the `sub` of a user's token, often a UUID, "
+            "and not the login name. Find it with `image-processor accounts list`, or as the user's id at your identity provider."
+        ) from None
     images = f"{counted(account['images'], 'image')} ({readable_size(account['stored_bytes'])})"
     typer.echo(f"This deletes all of {printable(name)} for good: {images}, and its tickets, webhooks, API keys and events.")
     await _print_unattributed_webhooks(client)

@@ -95,7 +95,7 @@ def _of_mode(settings: Settings) -> tuple[list[tuple[str, Examination]], list[st
     if settings.mode == "distributed":
         return [*issuers, ("encryption", partial(examine_encryption, settings))], without, {}
     if settings.mode == "embedded":
-        return [], [], {}
+        return [], ["queue"], {}
     more: list[tuple[str, Examination]] = [
         ("server", partial(examine_server, settings)),
         ("link key", partial(examine_link_key, settings)),

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 _AGE = re.compile(r"([0-9]{1,6})([smhdw])")
 _UNITS = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
+_ROW = "{:<36}  {:<20}  {:<18}  {:>8}  {:<36}  {}"
+HEADER = _ROW.format("IMAGE", "FAILED AT", "CODE", "ATTEMPTS", "OWNER", "FILE")
 
 app = Commands("List failed images, show why they failed, and retry them.")
 
@@ -53,24 +55,29 @@ def list_(
     as_json: Annotated[bool, typer.Option("--json", help="print JSON lines on a terminal, too")] = False,
     data: DATA = None,
 ) -> None:
-    """List failed images, the newest upload first.
+    """List failed renditions, the newest first.
 
-    Prints a table on a terminal, and otherwise one JSON object a line with every field of the image."""
+    Prints a table on a terminal, and otherwise one JSON object a line. There, `id` is the rendition's, and the API takes
+    `image_id`."""
     from cli.failed.retry_failed import FailedFilter, find_failed
 
     criteria = FailedFilter(codes=frozenset(code or ()), owner=owner, newer_than=newer_than)
-    write = to_json if as_json or not sys.stdout.isatty() else to_row
+    is_table = sys.stdout.isatty() and not as_json
+    image_ids: list[UUID] = []
 
     async def read(ports: "Ports") -> None:
-        async with aclosing(find_failed(ports, criteria)) as images:
-            count = 0
-            async for image in images:
-                typer.echo(write(image))
-                count += 1
-                if count == limit:
+        async with aclosing(find_failed(ports, criteria)) as jobs:
+            async for job in jobs:
+                if is_table and not image_ids:
+                    typer.echo(HEADER)
+                typer.echo(to_row(job) if is_table else to_json(job))
+                image_ids.append(job.image_id)
+                if len(image_ids) == limit:
                     return
 
     run_with_ports(quiet_settings(data), read, only_reads=True)
+    if is_table:
+        typer.echo(f"{tally(image_ids, 'failed ')} listed.")
 
 
 @app.command()
@@ -91,7 +98,7 @@ def show(
 
 @app.command()
 def retry(
-    image_ids: Annotated[list[UUID] | None, typer.Argument(metavar="[ID]...", help="the images")] = None,
+    image_ids: Annotated[list[UUID] | None, typer.Argument(metavar="[ID]...", help="images, or single renditions")] = None,
     code: CODES = None,
     owner: OWNER = None,
     newer_than: NEWER = None,
@@ -102,9 +109,10 @@ def retry(
 ) -> None:
     """Process failed images again.
 
-    Each image gets as many attempts as a new one. An image that isn't failed any more is left alone, so you can repeat the
+    Each rendition gets as many attempts as a new one. One that isn't failed any more is left alone, so you can repeat the
     command, even while somebody else runs it."""
-    from cli.failed.retry_failed import FailedFilter, find_failed, retry_failed
+    from cli.failed.retry_failed import FailedFilter, find_failed
+    from common.usecases.retry_jobs import retry_jobs
 
     criteria = FailedFilter(ids=frozenset(image_ids or ()), codes=frozenset(code or ()), owner=owner, newer_than=newer_than)
     if criteria == FailedFilter() and not every:
@@ -113,27 +121,33 @@ def retry(
         raise WrongUsage("There is no terminal to ask on: add --yes, or --dry-run to see which images would be retried.")
     settings = quiet_settings(data)
 
-    async def find(ports: "Ports") -> dict[UUID, str]:
-        async with aclosing(find_failed(ports, criteria)) as images:
-            return {image.id: image.failure.code async for image in images if image.failure is not None}
+    async def find(ports: "Ports") -> dict[UUID, tuple[UUID, str]]:
+        async with aclosing(find_failed(ports, criteria)) as jobs:
+            return {job.id: (job.image_id, job.failure.code) async for job in jobs if job.failure is not None}
 
     found = run_with_ports(settings, find)
-    codes = ", ".join(f"{count} {name}" for name, count in Counter(found.values()).most_common())
-    typer.echo(f"{counted(len(found), 'failed image')} to retry{f' ({codes})' if found else ''}.")
+    codes = ", ".join(f"{count} {name}" for name, count in Counter(name for _, name in found.values()).most_common())
+    typer.echo(f"{tally([image_id for image_id, _ in found.values()], 'failed ')} to retry{f' ({codes})' if found else ''}.")
     if not found or dry_run or not (yes or typer.confirm("Retry?")):
         return
-    retried = 0
+    retried: list[UUID] = []
 
     async def retry_all(ports: "Ports") -> None:
-        nonlocal retried
-        for image_id in found:
-            retried += await retry_failed(ports, image_id)
+        async for job in retry_jobs(ports, list(found)):
+            retried.append(job.image_id)
 
     try:
         run_with_ports(settings, retry_all)
     finally:
         # After an error, too: the same command retries the rest.
-        typer.echo(f"{counted(retried, 'image')} queued again.")
+        typer.echo(f"{tally(retried)} queued again.")
+
+
+def tally(image_ids: list[UUID], adjective: str = "") -> str:
+    """Returns `3 images`, or `5 renditions of 3 images` if the numbers differ. `image_ids` has an entry for each rendition."""
+    if (images := len(set(image_ids))) == len(image_ids):
+        return counted(images, f"{adjective}image")
+    return f"{counted(len(image_ids), f'{adjective}rendition')} of {counted(images, 'image')}"
 
 
 def to_json(job: Job, *further: Job, indent: int | None = None) -> str:
@@ -166,7 +180,8 @@ def _flat(job: Job) -> dict[str, Any]:
     }
 
 
-def to_row(image: Job) -> str:
-    """Returns the image as a row of a table: its id, when and why it failed, and after how many attempts."""
-    code, detail = (image.failure.code, image.failure.detail) if image.failure else ("", "")
-    return printable(f"{image.id}  {image.updated_at:%Y-%m-%d %H:%M:%SZ}  {code:<18}  {image.attempts:>3}  {detail}")
+def to_row(job: Job) -> str:
+    """Returns a failed rendition as a row under HEADER, with its processing and the error's text on a second line."""
+    code, detail = (job.failure.code, job.failure.detail) if job.failure else ("", "")
+    row = _ROW.format(str(job.image_id), f"{job.updated_at:%Y-%m-%d %H:%M:%SZ}", code, job.attempts, job.owner, job.filename)
+    return f"{printable(row)}\n    {printable(job.processing)}  {printable(detail)}"

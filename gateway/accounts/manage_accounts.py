@@ -35,7 +35,10 @@ async def get_account(ports: Ports, caller: Principal, account: str) -> AccountS
     erasing = account in await ports.accounts.erasures()
     # The owner of the webhooks for everybody's events isn't an account.
     if not (erasing or (is_subject(account) and account != EVERYBODY and await ports.accounts.has_data(account))):
-        raise AccountNotFound("Nothing belongs to this account. `GET /api/v1/accounts` lists those that have images.")
+        raise AccountNotFound(
+            "Found no such account. An account is a token's `sub`, not a login name. "
+            "`GET /api/v1/accounts` lists those that have images."
+        )
     return await _summary(ports, account, erasing=erasing)
 
 

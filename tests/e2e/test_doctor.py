@@ -166,7 +166,7 @@ def test_an_embedded_service(own_stack: Stack) -> None:
 
     for status, found, said in (doctor({}, "--data", data), doctor({"DATA_DIR": data})):
         assert (status, levels(found)) == (0, {}), said
-        assert not {"issuer", "encryption"} & set(found)
+        assert not {"issuer", "encryption", "queue"} & set(found)
     assert f"Checking the standalone service at {own_stack.url}" in said
 
 

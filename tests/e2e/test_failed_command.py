@@ -170,7 +170,7 @@ def test_on_a_terminal_it_prints_a_table_and_asks(operator: Operator) -> None:
     image = operator.upload_corrupt()
 
     table = operator.on_a_terminal("list", "--limit", "1")
-    assert table.startswith(image["id"])
+    assert [line.split()[0] for line in table.splitlines()[:2]] == ["IMAGE", image["id"]]
     assert "corrupt-image" in table
 
     refused = operator.on_a_terminal("retry", image["id"], types="n\n")

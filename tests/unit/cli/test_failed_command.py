@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.failed.command import to_json, to_row
+from cli.failed.command import tally, to_json, to_row
 from common.domain.rendition import Failure, FailureCode
 from tests.support.builders import failed_image, rendition_of
 from tests.support.failed_images import failed
@@ -50,9 +50,24 @@ def test_the_json_has_the_released_names_for_an_image_and_each_of_its_jobs():
 
 def test_no_text_of_a_user_reaches_the_terminal_as_a_command() -> None:
     evil = "\x1b]0;owned\x07\x1b[2J[bold red]no markup[/]\n\u202e"
-    image = failed_image(filename=evil, failure=Failure(code=FailureCode.CORRUPT_IMAGE, detail=evil))
+    image = failed_image(filename=evil, owner=evil, failure=Failure(code=FailureCode.CORRUPT_IMAGE, detail=evil))
 
     shown = to_row(image) + to_json(image)
 
     assert not {"\x1b", "\x07", "\u202e"} & set(shown)
     assert "[bold red]no markup[/]" in shown
+
+
+def test_a_row_names_the_image_of_a_further_rendition():
+    first = failed_image(owner="alice", filename="cat.jpg")
+
+    words = to_row(rendition_of(first, "flip")).split()
+
+    assert (words[0], words[-3:]) == (str(first.id), ["alice", "cat.jpg", "flip"])
+
+
+def test_renditions_are_not_counted_as_images():
+    one, other = failed_image().id, failed_image().id
+
+    assert tally([one, one, other], "failed ") == "3 failed renditions of 2 images"
+    assert tally([one, other]) == "2 images"
