@@ -1,5 +1,8 @@
 // The address of an opened picture is `#ID`, and that of its playground is `#ID/playground?steps=…`.
 
+// Going to the view "Workers" or back loads the page anew.
+export const isWorkersView = new URLSearchParams(location.search).get("view") === "workers"
+
 /**
  * `steps` is null outside the playground, and empty if the address names none.
  * @returns {{ id: string, steps: string | null }}

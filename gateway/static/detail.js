@@ -6,7 +6,7 @@ import "./detail-labels.js"
 import "./detail-sizes.js"
 import "./playground.js"
 import { addressOf, addressed as address } from "./address.js"
-import { IMAGES, askedAs, service } from "./api.js"
+import { IMAGES, service } from "./api.js"
 import { dropPicture, isDamaged } from "./detail-picture.js"
 import { refreshButton, refreshed } from "./detail-refresh.js"
 import { restoreButton, whyNotReplaced } from "./detail-replace.js"
@@ -150,10 +150,8 @@ function showState() {
   box.replaceChildren(...[text && make("p", {}, text), retry, restoreButton(image), refreshButton(image)].filter(Boolean))
 }
 
-async function tryAgain({ id, renditions }) {
-  for (const [name, { status, processing }] of Object.entries(renditions)) {
-    if (status === "failed") await service.addRendition(id, name, (await askedAs(processing)) ?? processing)
-  }
+async function tryAgain({ id }) {
+  await service.retry(id)
   await refresh(id)
 }
 

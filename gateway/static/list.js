@@ -1,6 +1,6 @@
 // The list of pictures: pages that come as one scrolls, uploads on top, and changes as events tell of them.
 
-import { askedAs, patient, service, sleep } from "./api.js"
+import { patient, service, sleep } from "./api.js"
 import { find, make, sayError } from "./dom.js"
 import { filter, isFiltered, offerFolders, recount, showTags } from "./filter.js"
 import { explainGray } from "./gray-note.js"
@@ -263,10 +263,7 @@ function insert(image) {
 
 async function retry({ image }) {
   try {
-    for (const [name, { status, processing }] of Object.entries(image.renditions)) {
-      if (status === "failed") await service.addRendition(image.id, name, (await askedAs(processing)) ?? processing)
-    }
-    update(await service.get(image))
+    update(await service.retry(image))
   } catch (error) {
     sayError(error)
   }

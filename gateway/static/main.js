@@ -1,3 +1,4 @@
+import { isWorkersView } from "./address.js"
 import { service, sleep } from "./api.js"
 import { hasUnsent, tell as tellBatch } from "./batch.js"
 import { isWorking } from "./bulk.js"
@@ -18,7 +19,8 @@ import { narrowSelection, watchSelection } from "./selection.js"
 import { DEMO_USERS, become, logOut, login, returned, setAccount, settings, token, user } from "./session.js"
 import { showSizes } from "./sizes.js"
 import { isSending } from "./uploads.js"
-import { showLibrary, watchWelcome } from "./welcome.js"
+import { showView, watchWelcome } from "./welcome.js"
+import { watchWorkers } from "./workers.js"
 
 const CONNECTION = {
   live: "",
@@ -42,7 +44,8 @@ function watchLogin() {
 
 function showUser() {
   viewer = user()
-  const { name, isReader } = viewer
+  const { name, isAdmin, isReader } = viewer
+  find("open-workers").hidden = !isAdmin
   document.body.classList.toggle("reader", isReader)
   if (settings.embedded) {
     const names = DEMO_USERS.map((each) => make("option", { selected: each === name }, each))
@@ -55,7 +58,6 @@ function showUser() {
 function watchFrame() {
   find("open-sizes").onclick = () => find("sizes-dialog").showModal()
   find("skip").onclick = () => find("pictures").querySelector(".name[tabindex='0']")?.focus()
-  find("options").onclick = ({ target, currentTarget }) => target.closest("button") && currentTarget.hidePopover()
   addEventListener("click", ({ target }) => target.closest("[data-does=close]")?.closest("dialog").close())
   onbeforeunload = () => hasUnsent() || isSending() || isWorking() || null
 }
@@ -108,13 +110,19 @@ const showConnection = (state) => (find("connection").textContent = CONNECTION[s
 
 async function start() {
   find("open-help").onclick = () => find("help").showModal()
+  find("options").onclick = ({ target, currentTarget }) => target.closest("button") && currentTarget.hidePopover()
   watchLogin()
   if (!(await reached(returned))) return
   await reached(token)
   showUser()
+  if (isWorkersView) {
+    showConnection("live")
+    showView(true)
+    return watchWorkers()
+  }
   const [{ account }] = await Promise.all([reached(() => service.usage()), reached(showSizes)])
   setAccount(account)
-  showLibrary(true)
+  showView(true)
   if (!viewer.isReader) takeFiles()
   if (!viewer.isReader) watchDragging()
   watchFolderMenu()

@@ -71,7 +71,7 @@ export class Row {
     this.#name.textContent = this.#name.title = image.filename
     Object.assign(this.#pick, { disabled: false, value: image.id, ariaLabel: `Select ${image.filename}` })
     this.#thumb.show(image)
-    this.#facts.replaceChildren(...(image.trashed ? trashFacts(image) : facts(image)))
+    this.#facts.replaceChildren(...(image.trashed ? trashFacts(image) : image.status === "failed" ? failureFacts(image) : facts(image)))
     const { isReader } = user()
     const remove = !isReader && ["Delete", () => this.does.remove([this.image])]
     if (image.trashed) {
@@ -115,6 +115,11 @@ function trashFacts(image) {
   const folder = folderOf(image.trashed_key ?? "").slice(0, -1)
   const place = isEarlier(image) ? "Was an earlier version" : `Was in ${folder || "All pictures"}`
   return [make("bdi", {}, place), make("bdi", { className: "more" }, `Will be deleted on ${when({ created_at: image.purge_at })}`)]
+}
+
+function failureFacts(image) {
+  const time = make("time", { dateTime: image.created_at }, when(image))
+  return user().isAdmin ? [time, make("bdi", {}, `Owner: ${image.owner}`)] : [time]
 }
 
 // Is it large enough, where is it, and how is it described? The grid has no room for those with the class "more".

@@ -2,6 +2,8 @@
 // In the embedded mode, the demo user needs no login page.
 // A request that needs a token waits in `token()` until somebody has logged in, so nothing is lost when a session ends.
 
+import { isWorkersView } from "./address.js"
+
 // The gateway writes these into the page.
 export const settings = JSON.parse(document.querySelector("meta[name=settings]").content)
 export const DEMO_USERS = ["user", "other", "admin-user"]
@@ -210,5 +212,5 @@ function leaveIssuer() {
 export function become(name) {
   sessionStorage.clear()
   sessionStorage.setItem("user", name)
-  location.assign(location.pathname)
+  location.assign(location.pathname + (isWorkersView ? location.search : ""))
 }

@@ -1,5 +1,6 @@
 // Asks who is there: by the issuer's login page if the service has one, and by a form for an API key.
 
+import { isWorkersView } from "./address.js"
 import { hasIssuer, logIn, login, settings, useKey } from "./session.js"
 
 /** @param {string} id */
@@ -32,14 +33,14 @@ export function watchWelcome(isInUse) {
   login.addEventListener("done", () => {
     refusal.remove()
     part("session-over").hidden = part("welcome").hidden = true
-    if (isInUse()) showLibrary(true)
+    if (isInUse()) showView(true)
   })
 }
 
 /** @param {boolean} isShown */
-export function showLibrary(isShown) {
-  part("page").hidden = part("user").hidden = !isShown
-  document.body.classList.toggle("logged-in", isShown)
+export function showView(isShown) {
+  part(isWorkersView ? "workers" : "page").hidden = part("user").hidden = !isShown
+  document.body.classList.toggle("logged-in", isShown && !isWorkersView)
 }
 
 /** @param {string} id */
@@ -49,7 +50,7 @@ function show(id) {
 
 function showWelcome() {
   for (const dialog of document.querySelectorAll("dialog")) dialog.close()
-  showLibrary(false)
+  showView(false)
   show("welcome")
   field.focus()
 }

@@ -250,14 +250,14 @@ def test_a_copy_is_refreshed_by_the_page_and_by_the_command(page, tmp_path):
         assert Image.open(io.BytesIO(stack.http.get(path).content)).size == (200, 100)
 
 
-def test_with_presets_only_the_list_retries_by_the_presets_name(page, strict):
+def test_with_presets_only_the_list_retries(page, strict):
     image = stored(strict, "failed.jpg", "@thumb")
     image |= {"status": "failed", "error": {"code": "attempts-exhausted", "detail": "Every worker died."}}
     image["renditions"][image["rendition"]] |= {"status": "failed", "result": None}
     page.route("**/api/v1/images?*", lambda route: route.fulfill(json=route.fetch().json() | {"items": [image]}))
     page.goto(strict.url)
 
-    with page.expect_response(lambda response: response.request.method == "PUT") as retried:
+    with page.expect_response("**/retry") as retried:
         page.get_by_role("button", name="Try again").click()
 
     assert retried.value.status == 200

@@ -188,9 +188,9 @@ def test_an_admin_sees_everybodys_pictures_and_retries(opened: Page, stack: Stac
 
     picture = row(opened, "of-a-user.jpg")
     expect(picture).to_contain_text("Every worker died.")
-    with opened.expect_request(lambda request: request.method == "PUT") as asked:
+    with opened.expect_response(f"**/{image_id}/retry") as retried:
         picture.get_by_role("button", name="Try again").click()
-    assert asked.value.url.endswith(f"{image_id}/renditions/default")
+    assert retried.value.ok
     expect_done(opened, "of-a-user.jpg")
 
 

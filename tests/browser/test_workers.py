@@ -1,0 +1,83 @@
+"""The view Workers."""
+
+from contextlib import closing
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.browser.accessibility import assert_accessible
+from tests.browser.actions import CUT_OFF, LARGE, PHOTO, row
+from tests.support.stack import OneServer
+
+MARKUP = "<img src=x>" + "long" * 20
+
+
+@pytest.fixture
+def server(tmp_path):
+    with closing(OneServer(tmp_path, {"MAX_RESULT_BYTES": "20000"})) as stack:
+        stack.start()
+        yield stack
+
+
+def test_an_admins_key_shows_the_worker_and_retries_what_can_succeed(page, server):
+    user = server.as_user("shop")
+    for name, content in {"good.jpg": PHOTO, "cut.jpg": CUT_OFF, "large.jpg": LARGE}.items():
+        server.final(user, server.upload(user, content, name, processing="resize:1000:down|quality:70").json()["id"])
+    page.set_viewport_size({"width": 320, "height": 660})
+    page.goto(server.url)
+    page.get_by_label("API key").fill(server.token("admin-user"))
+    page.keyboard.press("Enter")
+    expect(row(page, "cut.jpg").get_by_text("Owner: shop")).to_be_visible()
+    expect(row(page, "cut.jpg").locator("time")).to_be_visible()
+
+    page.get_by_role("link", name="Workers").click()
+
+    expect(page.get_by_role("heading", name="Keeping up")).to_be_visible()
+    expect(page.locator("#worker-list li")).to_contain_text(["% busy"])
+    expect(page.locator("#made-chart rect.completed")).to_be_visible()
+    expect(page.locator("[data-name=corrupt-image]")).to_contain_text("Damaged file 1 rendition of 1 picture")
+    expect(page.get_by_role("button", name="Retry")).to_have_accessible_name("Retry: Exceeded a limit")
+    assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    assert_accessible(page)
+    page.get_by_role("button", name="Retry").click()
+    expect(page.locator("#said")).to_have_text("1 rendition queued again.")
+
+
+def test_the_demo_user_learns_how_to_see_it(page, stack):
+    page.goto(stack.url)
+    expect(page.locator("#page")).to_be_visible()
+    expect(page.locator("#open-workers")).to_be_hidden()
+
+    page.get_by_role("button", name="Help").click()
+    page.get_by_role("link", name="Workers").click()
+    page.get_by_role("button", name="Switch to admin-user").click()
+
+    expect(page.get_by_role("heading", name="1 worker")).to_be_visible()
+
+
+def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
+    """Forty workers and a thousand failures are made up."""
+    worker = {"host": MARKUP, "version": "1.12.0", "processes": 2, "busy": 0.5}
+    overview = stack.http.get("/api/v1/overview", headers=stack.as_user("admin-user")).json() | {
+        "workers": [worker | {"id": str(number), "is_sandboxed": number > 0} for number in range(40)],
+        "failures": [{"code": "time-limit", "jobs": 1005, "images": 400}],
+    }
+    steps = {None: {"jobs": 1000, "next_cursor": "more"}, "more": {"jobs": 5, "next_cursor": None}}
+    page.route("**/api/v1/overview", lambda route: route.fulfill(json=overview))
+    page.route("**/api/v1/retries", lambda route: route.fulfill(json=steps[route.request.post_data_json.get("cursor")]))
+    page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
+    page.goto(f"{stack.url}/?view=workers")
+    expect(page.locator("#worker-list strong")).to_have_text([MARKUP] * 40)
+    expect(page.locator(".unsandboxed:visible")).to_have_count(1)
+    retry = page.get_by_role("button", name="Retry")
+    retry.press("Enter")
+    expect(page.locator("#said")).to_have_text("1,005 renditions queued again.")
+
+    page.route("**/api/v1/overview*", lambda route: route.abort())
+    expect(page.get_by_role("heading", name="Not updated since")).to_be_visible()
+    overview["workers"] = overview["workers"][:0:-1]
+    page.unroute("**/api/v1/overview*")
+
+    expect(page.get_by_role("heading", name="39 workers")).to_be_visible()
+    expect(page.locator("#worker-list li").first).to_have_attribute("data-name", "1")
+    expect(retry).to_be_focused()
