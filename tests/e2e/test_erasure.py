@@ -49,7 +49,7 @@ def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_
 
     assert account in accounts("list").stdout
     assert len(on_ports(stack, objects)) == 2
-    assert "not the login name" in accounts("erase", "other", "--yes").stderr
+    assert "not the login name" in accounts("erase", f"login-of-{account}", "--yes").stderr
     assert "add --yes" in accounts("erase", account).stderr
 
     older = webhook(owner="*", enabled=False)
