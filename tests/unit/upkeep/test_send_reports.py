@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from common.config.settings import load
+from tests.support.sources import CAT, shop, shown
 from tests.support.virtual_time import in_virtual_time, now
 from tests.support.world import World
 from worker.app import run_worker
@@ -50,3 +51,11 @@ async def test_a_faulty_report_delays_neither_jobs_nor_the_stop(tmp_path, fault)
     assert world.ports.tally.completed == 1
     assert saving.call_count > 2
     assert now() < 28.5
+
+
+async def test_a_variant_counts_once_and_not_as_a_job():
+    async with shop() as world:
+        for width in (10, 20, 20):
+            await shown(world, f"{CAT}?w={width}")
+
+        assert (world.ports.tally.variants, world.ports.tally.completed) == (2, 0)
