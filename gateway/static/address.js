@@ -1,7 +1,7 @@
 // The address of an opened picture is `#ID`, and that of its playground is `#ID/playground?steps=…`.
 
-// Going to the view "Workers" or back loads the page anew.
-export const isWorkersView = new URLSearchParams(location.search).get("view") === "workers"
+// Going to the view "Workers" or back loads the page anew. After a login, the address is restored only later.
+export const isWorkersView = () => new URLSearchParams(location.search).get("view") === "workers"
 
 /**
  * `steps` is null outside the playground, and empty if the address names none.

@@ -115,7 +115,7 @@ async function start() {
   if (!(await reached(returned))) return
   await reached(token)
   showUser()
-  if (isWorkersView) {
+  if (isWorkersView()) {
     showConnection("live")
     showView(true)
     return watchWorkers()

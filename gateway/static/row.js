@@ -118,7 +118,7 @@ function trashFacts(image) {
 }
 
 function failureFacts(image) {
-  const time = make("time", { dateTime: image.created_at }, when(image))
+  const time = make("time", { dateTime: image.created_at }, `Uploaded ${when(image)}`)
   return user().isAdmin ? [time, make("bdi", {}, `Owner: ${image.owner}`)] : [time]
 }
 

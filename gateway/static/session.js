@@ -212,5 +212,5 @@ function leaveIssuer() {
 export function become(name) {
   sessionStorage.clear()
   sessionStorage.setItem("user", name)
-  location.assign(location.pathname + (isWorkersView ? location.search : ""))
+  location.assign(location.pathname + (isWorkersView() ? location.search : ""))
 }

@@ -39,8 +39,8 @@ export function watchWelcome(isInUse) {
 
 /** @param {boolean} isShown */
 export function showView(isShown) {
-  part(isWorkersView ? "workers" : "page").hidden = part("user").hidden = !isShown
-  document.body.classList.toggle("logged-in", isShown && !isWorkersView)
+  part(isWorkersView() ? "workers" : "page").hidden = part("user").hidden = !isShown
+  document.body.classList.toggle("logged-in", isShown && !isWorkersView())
 }
 
 /** @param {string} id */

@@ -49,6 +49,12 @@ def test_the_page_shows_a_refusal_then_logs_in_uploads_and_logs_out(page, gatewa
     assert "id_token_hint" in issuer.asked["/leave"]
 
 
+def test_a_login_comes_back_to_the_workers(page, gateway):
+    page.goto(f"{gateway.url}/?view=workers")
+    page.get_by_role("button", name="Log in").click()
+    expect(page.locator("#workers")).to_be_visible()
+
+
 @pytest.mark.parametrize(("grants", "is_admin"), [({"2019": "shop.example.com"}, True), (False, False)])
 def test_the_page_reads_roles_that_are_keys(page, gateway, grants, is_admin):
     tokens = {"access": mint({"sub": "1", ROLES: {"admin": grants}}), "until": 2**53}
