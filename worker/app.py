@@ -122,8 +122,8 @@ async def _do_due_work(settings: Settings, ports: Ports, stop: asyncio.Event) ->
 
     async def dispatch() -> None:
         # At once, to give up a picture that kills workers before its old message makes this one claim it.
-        await dispatch_due(ports, policy)
-        await whenever(DueWork.JOBS, lambda: dispatch_due(ports, policy))
+        await dispatch_due(ports, policy, stop.is_set)
+        await whenever(DueWork.JOBS, lambda: dispatch_due(ports, policy, stop.is_set))
 
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(whenever(DueWork.WAITING, lambda: notice_lost_messages(ports)))

@@ -8,7 +8,7 @@ is sent again, and then whenever the image has waited for twice as long, up to a
 messages. If the queues are empty, there is no backlog to wait behind, and messages are sent again after two seconds.
 """
 
-from collections.abc import AsyncIterator, Hashable
+from collections.abc import AsyncIterator, Callable, Hashable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -40,11 +40,13 @@ class DispatchPolicy:
     retry: RetryPolicy
 
 
-async def dispatch_due(ports: Ports, policy: DispatchPolicy) -> None:
-    """Dispatches until nothing is due, or until a service is unavailable. What could not be dispatched is due again after HOLD."""
+async def dispatch_due(ports: Ports, policy: DispatchPolicy, is_stopping: Callable[[], bool] = lambda: False) -> None:
+    """Dispatches until nothing is due, a service is unavailable, or the worker stops.
+
+    An image that could not be dispatched is due again after HOLD."""
     try:
         async for taken in _due_batches(ports):
-            if not await _dispatch_all(ports, policy, taken, await ports.upkeep.now()):
+            if not await _dispatch_all(ports, policy, taken, await ports.upkeep.now()) or is_stopping():
                 return
     except Unavailable as error:
         DISPATCHED.labels("unavailable").inc()

@@ -193,3 +193,12 @@ async def test_what_a_full_queue_refuses_is_not_claimed_for_anothers_message(wor
     claimed = await world.images.claim_next(LEASE)
     assert claimed is not None
     assert claimed.id == waiting.id
+
+
+async def test_a_worker_that_stops_leaves_the_next_batches_to_others(world):
+    await submitted(world, MANY)
+    world.let_pass(STALE)
+
+    await dispatch_due(world.ports, DISPATCH, is_stopping=lambda: True)
+
+    assert len(await world.ports.dispatch.take_due(BATCH, HOLD)) == MANY - BATCH
