@@ -116,7 +116,7 @@ class Operations(Uploads, Subscriptions, Accounts):
         jobs, cursor = 0, None
         while True:
             page = (await self._service.request("POST", "/api/v1/retries", json=given(code=code, cursor=cursor))).json()
-            jobs += page["jobs"]
+            jobs += int(page["jobs"])
             if (cursor := page["next_cursor"]) is None:
                 return jobs
 

@@ -7,7 +7,7 @@ from common.domain.image import Image
 from common.domain.principal import Principal
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode, ImageStatus
-from common.errors import Forbidden, ImageTrashed
+from common.errors import Forbidden, ImageTrashed, InvalidProcessing
 from common.ports import Ports
 from common.usecases.publish_job import publish
 from common.usecases.retry_jobs import retry_jobs
@@ -22,15 +22,22 @@ MAX_JOBS = 1000
 async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: RenditionPolicy) -> tuple[Image, bool]:
     """Queues the image's failed renditions again. Returns the image, and whether any was queued.
 
-    Raises what `add_named_rendition` does, and then queues none."""
+    Leaves out those that can't be made any more, as without their watermark. Raises what `add_named_rendition` does if that
+    leaves none, or if the others exceed the quota."""
     image = await _uncached(ports, caller, image_id)
     if image.is_trashed:
         raise ImageTrashed
     failed = {each.id: parse(each.processing) for each in image.renditions if each.status is ImageStatus.FAILED}
-    for steps in failed.values():
-        check_models(steps, policy)
-    marks = sizes_of(await check_marks(ports, image.owner, failed.values()))
-    expected_bytes = {job_id: expected_bytes_of(image, steps, policy, marks) for job_id, steps in failed.items()}
+    expected_bytes: dict[UUID, int] = {}
+    for job_id, steps in list(failed.items()):
+        try:
+            check_models(steps, policy)
+            marks = sizes_of(await check_marks(ports, image.owner, [steps]))
+            expected_bytes[job_id] = expected_bytes_of(image, steps, policy, marks)
+        except InvalidProcessing:
+            del failed[job_id]
+            if not failed:
+                raise
     # A replacement without renditions has a job, too.
     if image.first is None and image.status is ImageStatus.FAILED:
         expected_bytes[image.id] = 0

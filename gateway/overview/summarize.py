@@ -20,7 +20,7 @@ RECENT = timedelta(minutes=1)
 _DOCTOR = "Check the services with `image-processor doctor`, and read the log."
 # By whether everything runs in one process.
 _START = {
-    False: "Start one, as with `docker compose up -d worker`. If one runs, read its log. Idle workers of 1.7.0 are not seen.",
+    False: "Start one, as with `docker compose up -d worker`. If one runs, read its log. Versions before 1.12.0 don't report.",
     True: "The worker is part of `image-processor serve` or `standalone`. Start that, or read its log if it runs.",
 }
 _ADD = {

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 from unittest.mock import AsyncMock
+from uuid import uuid4
 
 import pytest
 
@@ -162,3 +163,14 @@ async def test_the_overview_shows_a_retry_at_once(monkeypatch):
             await world.http.post(RETRIES, headers=ADMIN)
 
     assert read.await_count == 2
+
+
+async def test_a_rendition_whose_watermark_is_gone_does_not_block_the_others(world, images):
+    image = several("flip", f"watermark:{uuid4()}", owner="alice")
+    await images.add(image, HOUR)
+    for rendition in image.renditions:
+        await end(images, rendition.id, "attempts-exhausted")
+
+    assert (await retry(world, image)).status_code == 202
+    assert await statuses(world, image) == ["queued", "failed"]
+    assert (await retry(world, image)).status_code == 422

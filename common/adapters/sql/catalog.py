@@ -135,9 +135,7 @@ class SqlCatalog:
         return (await self._db.scan(ids if code is None else ids.where(_failed_with(code)))).scalars().all()
 
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None) -> Sequence[Job]:
-        rows = _failures(before, limit)
-        if of_id is not None:
-            rows = rows.where(or_(_C.id == of_id, _C.upload_id == of_id))
+        rows = _failures(before, limit, of_id)
         if owner is not None:
             rows = rows.where(_C.owner == owner)
         return [to_job(row) for row in (await self._db.scan(rows)).mappings()]
@@ -151,8 +149,10 @@ class SqlCatalog:
             return await usage_of(connection, owner)
 
 
-def _failures(before: UUID | None, limit: int) -> Select[Any]:
-    rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, NOT_COMPLETED).order_by(_C.id.desc()).limit(limit)
+def _failures(before: UUID | None, limit: int, of_id: UUID | None = None) -> Select[Any]:
+    # With NOT_COMPLETED, SQLite would read all failed rows to find one image's.
+    indexed = NOT_COMPLETED if of_id is None else or_(_C.id == of_id, _C.upload_id == of_id)
+    rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, indexed).order_by(_C.id.desc()).limit(limit)
     return rows if before is None else rows.where(_C.id < before)
 
 

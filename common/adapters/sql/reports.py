@@ -47,7 +47,8 @@ class SqlReportStore:
         scan = self._db.scan
         groups = (await scan(self._select_unfinished())).all()
         failures = [FailureCount(**row) for row in (await scan(_select_failures())).mappings()]
-        now, last_outcome_at = (await scan(select(type_coerce(self._db.current_time(), UtcDateTime()), _last_outcome()))).one()
+        times = await scan(select(type_coerce(self._db.current_time(), UtcDateTime()), _last_outcome()))
+        now, last_outcome_at = list(times.one())
         reports = (await scan(_select_last_reports())).mappings()
         waiting, running, delayed = ([row for row in groups if row.state == state] for state in ("waiting", "running", "delayed"))
         return Figures(
