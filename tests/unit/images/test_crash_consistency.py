@@ -39,6 +39,7 @@ from gateway.images.add_rendition import add_rendition
 from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.get_image import get_image
+from gateway.images.retry_images import retry_image
 from gateway.limits import GatewayLimits as GatewayLimits
 from tests.support.builders import rendition_of
 from tests.support.disturbed import Disturbed, Down, Dying, Failing, Killed, Stopped
@@ -347,6 +348,11 @@ async def retry_all(life: Life, ports: Ports) -> None:
         await retry_failed(ports, image.id)
 
 
+async def retry_one(life, ports):
+    life.promises.is_redriven = True
+    await retry_image(ports, ALICE, life.image.id, RENDITIONS)
+
+
 # ---- Upkeep
 
 
@@ -475,6 +481,11 @@ DEEDS = {
     "retry failed ones": Deed(
         one_that_failed, retry_all, "upkeep.now catalog.failures jobs.retry_failed cache.put catalog.failures"
     ),
+    "retry an image": Deed(
+        one_that_failed,
+        retry_one,
+        f"cache.get {SHOWN} renditions.retry_renditions cache.get {SHOWN} queue.publish dispatch.mark_queued",
+    ),
     "sweep": Deed(litter, clean, f"upkeep.scan upkeep.scan_variants {WALKED} upkeep.forget_expired_keys {REMOVED} {REMOVED}"),
     "expire": Deed(
         one_that_was_kept_for_long,
@@ -595,6 +606,8 @@ READ_ONLY = {
         "catalog.tag_counts",
         "catalog.folders",
         "catalog.first_jobs",
+        "catalog.failed_ids",
+        "catalog.images_by_id",
         "jobs.next_accounts",
         "keys.by_key",
         "keys.versions",
