@@ -25,6 +25,7 @@ nav:
       - The web page: guides/page.md
       - An example shop: guides/shop.md
       - Run it on one server: guides/one-server.md
+      - Run it without a disk: guides/platforms.md
   - Get pictures in:
       - Tickets, direct uploads and URLs: guides/uploads.md
       - Upload widgets: guides/widgets.md
@@ -37,8 +38,7 @@ nav:
       - Private pictures: guides/private.md
       - Erase an account or a user: guides/erase.md
       - Put a title on a picture: guides/text.md
-      - Show a document's pages: guides/pdf.md
-      - Show videos and camera raw files: guides/video.md
+      - PDFs, videos and camera raw files: guides/video.md
       - Move from imgproxy, thumbor or imgix: guides/move.md
       - Move from Cloudinary: guides/cloudinary.md
       - A step of your own: guides/plugins.md
@@ -68,7 +68,6 @@ nav:
       - reference/performance.md
       - Benchmarks: repository/bench/README.md
       - reference/compatibility.md
-      - reference/glossary.md
   - Operations:
       - operations/deployment.md
       - operations/kubernetes.md
