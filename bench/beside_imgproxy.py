@@ -105,8 +105,8 @@ def _report(console: Console, out: Path, found: dict[Origin, dict[Row, Turns]], 
     findings = list[Table | str]()
     out.mkdir(parents=True, exist_ok=True)
     for origin, own in found.items():
-        # A stored picture would flatter the mean, because imgproxy renders it anew.
-        new = {CASES[row].title: turns for row, turns in own.items() if row is not Row.STORED}
+        # Our cache hits would flatter the mean, because imgproxy does all the work again.
+        new = {CASES[row].title: turns for row, turns in own.items() if row not in (Row.STORED, Row.HEIC_AGAIN)}
         ratios = {name: {title: _ratio(turns, name) for title, turns in new.items()} for name in names}
         if new:
             findings.append(_summary(origin, ratios))
@@ -241,14 +241,12 @@ def _medians(turns: list[Turn]) -> dict[str, float]:
 
 
 def _summary(origin: Origin, ratios: dict[str, dict[str, float]]) -> Table:
-    headings = "geometric mean", "without a HEIC's second size", "lowest", "highest", "clear wins", "clear losses"
+    headings = "geometric mean", "lowest", "highest", "clear wins", "clear losses"
     columns = (Column(each, justify="right") for each in headings)
     table = Table("", *columns, title=f"CPU time of new pictures from {origin.label}, to imgproxy's", title_justify="left")
     for name, own in ratios.items():
         values = [*own.values()]
-        # That row finds the HEIC decoded in a cache.
-        decoded = [value for title, value in own.items() if title != CASES[Row.HEIC_AGAIN].title] or values
-        figures = statistics.geometric_mean(values), statistics.geometric_mean(decoded), min(values), max(values)
+        figures = statistics.geometric_mean(values), min(values), max(values)
         counts = sum(value < 1 - NOISE for value in values), sum(value > 1 + NOISE for value in values)
         table.add_row(PILLOWS[name], *(f"{each:.2f}" for each in figures), *(f"{each} of {len(values)}" for each in counts))
     return table

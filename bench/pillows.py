@@ -7,10 +7,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from rich.console import Console
+from rich.table import Column, Table
 
 from bench.installed import OURS, ROOT
 from bench.results import show, write_results
-from bench.steps import STEPS, TURNS, compared, comparison_table, make_jpegs
+from bench.steps import STEPS, TURNS, compared, make_jpegs
 
 
 def install_stock(folder: Path) -> Path:
@@ -27,6 +28,11 @@ def run(out: Path, *, quick: bool) -> None:
         peers = [replace(OURS, name="pillow-simd"), replace(OURS, name="stock", environment={"PYTHONPATH": f"{stock}:{ROOT}"})]
         pictures = make_jpegs(Path(folder), quick=quick)
         found = [compared(peers, picture, steps, 1 if quick else TURNS) for picture in pictures for steps in STEPS]
-    show(console, out, "pillows", [comparison_table(found, "pillow-simd", "stock")])
+    # Only ratios, because `steps` shows pillow-simd's times.
+    columns = (Column(simd["picture"], justify="right") for simd, _ in found[:: len(STEPS)])
+    table = Table("processing", *columns, title="Stock Pillow's CPU time, divided by pillow-simd's", title_justify="left")
+    for number, steps in enumerate(STEPS):
+        table.add_row(f"`{steps}`", *(f"{other['ratio']:.2f}" for _, other in found[number :: len(STEPS)]))
+    show(console, out, "pillows", [table])
     rows = [row for case in found for row in case]
     console.print(f"Written: {write_results(out, 'pillows', rows, x='case', y='cpu_ms', by='contender')}")

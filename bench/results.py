@@ -56,8 +56,9 @@ def fill(page: Path, out: Path) -> list[str]:
         if not (out / f"{name}.md").exists():
             return place[0]
         filled.append(name)
-        at = json.loads((out / f"{name}.json").read_text(encoding="utf-8"))["at"]
-        return f"{name} -->\n{(out / f'{name}.md').read_text(encoding='utf-8')}\nMeasured {at[:16]}Z.\n<!-- end -->"
+        about = json.loads((out / f"{name}.json").read_text(encoding="utf-8"))
+        tables = (out / f"{name}.md").read_text(encoding="utf-8")
+        return f"{name} -->\n{tables}\nMeasured {about['at'][:10]} on {about['machine'].replace('(R)', '')}.\n<!-- end -->"
 
     page.write_text(PLACE.sub(found, page.read_text(encoding="utf-8")), encoding="utf-8")
     return filled
