@@ -20,7 +20,7 @@ from common.observability.log_output import configure_logging, log_loop_error
 from common.observability.telemetry import log
 from common.observability.tracing import exporting
 from common.runtime.connections import is_loopback
-from common.runtime.http_server import allow_open_files, copies_of, listen, server_config, watching_process
+from common.runtime.http_server import allow_open_files, copies_of, listen, server_config, warn_of_platform_port, watching_process
 from common.runtime.plugins import load_plugins, plugin_names
 from common.usecases.guard_database import MAKE_KEY, DatabaseGuard
 from common.wiring import open_ports
@@ -43,6 +43,7 @@ def run_gateway(settings: Settings) -> None:
     if plugins := plugin_names():
         log.info("plugins loaded", steps=plugins)
     allow_open_files()
+    warn_of_platform_port(settings.gateway_port, "GATEWAY_PORT")
     # Compose's DNS names a container before it is ready. A proxy that is refused asks another gateway, instead of waiting for this.
     listener = listen(settings.gateway_host, settings.gateway_port, "GATEWAY_PORT", once_served=True)
     # Both refuse wrong settings here, in one line, instead of in each process.

@@ -37,6 +37,7 @@ from common.errors import Full, Unavailable, WrongConfiguration
 from common.observability.log_output import configure_logging
 from common.observability.telemetry import log
 from common.ports import Ports
+from common.runtime.http_server import warn_of_platform_port
 from common.wiring import migrate_with_copy
 
 
@@ -54,6 +55,7 @@ def run_serve(
     configure_logging(configured.log_level, configured.log_format)
     settings = server_settings(configured)
     warn_of_overridden(configured, settings, "in `serve`")
+    warn_of_platform_port(settings.gateway_port, "--port" if port else "GATEWAY_PORT")
     if "minio_endpoint" not in settings.model_fields_set and any(each.bucket and not each.endpoint for each in sources.values()):
         log.warning(f"Buckets are read from {settings.minio_endpoint}. For AWS, set AWS_REGION; for others, MINIO_ENDPOINT.")
     with only_user_of(settings.data_dir, address_of(settings), mode=0o700):
@@ -96,6 +98,11 @@ def _prepare_folder(configured: Settings, settings: Settings) -> Settings:
             log.warning(
                 "LINK_KEYS isn't set, and the folder has no link key, so a new one is made. Earlier links work again once you set "
                 f"LINK_KEYS, or restore {LINK_KEY} from a backup."
+            )
+        else:
+            log.warning(
+                f"Making a new link key in {data / LINK_KEY}. Signed URLs work only on servers that have this key. "
+                "If this folder is temporary, or you run several servers, set the same LINK_KEYS for all: openssl rand -hex 32"
             )
         make_link_key(data)
     elif key and key.lower() not in settings.link_keys.get_secret_value().lower():

@@ -20,7 +20,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS, Renderer
 from common.ports.upkeep import DueWork
-from common.runtime.http_server import listen, serve
+from common.runtime.http_server import listen, serve, warn_of_platform_port
 from common.usecases.check_dependencies import Dependencies
 from common.usecases.fetch_file import MarkFiles
 from common.usecases.finish_deletion import finish_due_deletions
@@ -77,6 +77,7 @@ async def run_worker(
     drained = asyncio.Event()
     async with asyncio.TaskGroup() as tasks:
         if with_health:
+            warn_of_platform_port(settings.worker_port, "WORKER_PORT")
             listener = listen(settings.worker_host, settings.worker_port, "WORKER_PORT")
             tasks.create_task(serve(create_health_app(ports), listener, drained, 1))
         try:

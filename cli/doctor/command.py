@@ -4,7 +4,7 @@ import asyncio
 import json
 import os
 import stat
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import partial
@@ -16,7 +16,7 @@ import typer
 
 from cli.api_client import is_service
 from cli.doctor.examine import Examination, Finding, Grade, advice_on, examine
-from cli.doctor.examine_machine import examine_packages, examine_sandbox
+from cli.doctor.examine_machine import examine_packages, examine_sandbox, extras_here
 from cli.doctor.examine_origin import examine_origin
 from cli.doctor.examine_uploads import examine_upload_link
 from cli.embedded.served_folder import LINK_KEY
@@ -105,13 +105,21 @@ def _of_mode(settings: Settings) -> tuple[list[tuple[str, Examination]], list[st
 
 
 async def examine_source(settings: Settings, name: str, origin: Origin) -> Finding:
-    """Checks that a source's origin is available. In a worker, a folder that fails the check doesn't count."""
+    """Checks that a source's origin and extras are available. In a worker, a folder that fails the check doesn't count."""
     folder = settings.sources[name].folder
     # It ends before the common time limit, so that it can give its own advice.
     found = await examine_origin(settings.named_sources[name], origin, SECONDS - 1)
     if folder and found.level is Grade.FAILED and await asyncio.to_thread(_is_worker, settings):
-        return Finding(detail=f"{folder} isn't checked, because a worker doesn't need it; run `doctor` in a gateway too")
-    return found
+        found = Finding(detail=f"{folder} isn't checked, because a worker doesn't need it; run `doctor` in a gateway too")
+    needed = settings.named_sources[name].opt_ins
+    missing = [extra for extra, is_installed in extras_here().items() if extra in needed and not is_installed]
+    if not missing or found.level is Grade.FAILED:
+        return found
+    if not settings.is_one_process and await asyncio.to_thread(_is_gateway, settings):
+        return replace(found, detail=f"{found.detail}; to check its extras, run `doctor` in a worker too")
+    detail = "; ".join([found.detail, *(f"it has `{each}: true`, but the extra `{each}` isn't installed here" for each in missing)])
+    advice = f"{found.advice} Install each missing extra where pictures are rendered: see docs/guides/video.md."
+    return Finding(level=Grade.WARNING, detail=detail, advice=advice.lstrip())
 
 
 def _is_worker(settings: Settings) -> bool:

@@ -13,11 +13,15 @@ from worker.selftest import INSTALL_PACKAGES, missing_packages
 _TRIAL = "from worker.pool.sandbox import try_sandbox; try_sandbox()"
 
 
+def extras_here() -> dict[str, bool]:
+    """Returns whether each extra is installed, by the name that it shares with a source's option."""
+    return {str(kind.traits.opt_in): bool(find_spec(kind.traits.optional_package or "")) for kind in Format if kind.needs_extra}
+
+
 async def examine_packages() -> Finding:
     if missing := missing_packages():
         return Finding(level=Grade.WARNING, detail="; ".join(missing), advice=INSTALL_PACKAGES)
-    extras = {kind.traits.opt_in: find_spec(kind.traits.optional_package or "") for kind in Format if kind.needs_extra}
-    states = "".join(f"; extra {name}: {'yes' if found else 'no'}" for name, found in extras.items())
+    states = "".join(f"; extra {name}: {'yes' if found else 'no'}" for name, found in extras_here().items())
     return Finding(detail=f"those for SVG, text and PDF are installed{states}")
 
 

@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import os
+import re
 import resource
 import socket
 import sys
@@ -11,7 +13,7 @@ from typing import Any, Literal
 import uvicorn
 
 from common.errors import WrongConfiguration
-from common.observability.telemetry import LOOP_LAG_SECONDS
+from common.observability.telemetry import LOOP_LAG_SECONDS, log
 from common.runtime.freed_memory import release_when_idle
 
 # uvicorn's own, or "MODULE:CLASS".
@@ -59,6 +61,16 @@ def listen(host: str, port: int, variable: str, *, once_served: bool = False) ->
         listener.close()
         raise WrongConfiguration(variable, f"cannot listen on {host}:{port}: {error.strerror or error}") from None
     return listener
+
+
+def warn_of_platform_port(port: int, variable: str) -> None:
+    """Warns if PORT, which hosting platforms set, names another port. Obeying it could move an existing installation's port."""
+    value = os.getenv("PORT", "").strip()
+    if re.fullmatch("[0-9]{1,5}", value) and 0 < int(value) <= 65_535 and int(value) != port:
+        log.warning(
+            f"PORT is {value}, but this program ignores it and listens on {port or 'a free port'}. "
+            f"If your platform expects it on {value}, set {variable}={value}."
+        )
 
 
 def copies_of(listener: socket.socket) -> list[socket.socket]:

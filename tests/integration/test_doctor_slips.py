@@ -106,3 +106,28 @@ async def test_the_development_key(tmp_path, settings, is_transferred, level):
         await ports.upkeep.claim_chore("transferred 00", timedelta(0))
 
     assert (await examine_link_keys(Settings(_env_file=None, **settings), ports)).level == level
+
+
+@pytest.mark.parametrize(
+    ("option", "port", "folder", "installed", "level", "words"),
+    [
+        ("video", 3001, ".", "rawpy", "warning", "the extra `video` isn't installed"),
+        ("raw", 3001, "missing", "av", "warning", "the extra `raw` isn't installed"),
+        ("video", 3001, ".", "av", "ok", ""),
+        ("pdf", 3001, ".", None, "ok", ""),
+        ("video", 3000, ".", None, "ok", "in a worker"),
+        ("video", None, "missing", None, "failed", ""),
+    ],
+)
+async def test_source_needs_its_extra_on_workers(tmp_path, monkeypatch, option, port, folder, installed, level, words):
+    monkeypatch.setattr("cli.doctor.command.is_service", lambda address: address.endswith(f":{port}"))
+    monkeypatch.setattr("cli.doctor.examine_machine.find_spec", lambda package: package == installed)
+    (tmp_path / "a.jpg").touch()
+    settings = Settings(_env_file=None, sources={"shop": {"origin": str(tmp_path / folder), option: True}})
+    origin = FolderOrigin(tmp_path / folder, 5, [])
+    try:
+        found = await examine_source(settings, "shop", origin)
+    finally:
+        await origin.close()
+    assert found.level == level
+    assert words in found.detail

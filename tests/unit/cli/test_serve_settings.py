@@ -6,6 +6,7 @@ import tempfile
 from contextlib import closing
 
 import pytest
+from structlog.testing import capture_logs
 
 from cli import serve
 from cli.embedded.settings import folder_settings
@@ -125,3 +126,15 @@ def test_copy_aside_has_what_is_still_in_the_write_ahead_log(tmp_path):
         database.executescript("PRAGMA journal_mode = WAL; CREATE TABLE alembic_version AS SELECT '0026' AS version_num")
         copy = copy_aside(tmp_path / "images.db", "0026")
     assert (copy.name, revision_of(copy)) == ("images-0026.db", "0026")
+
+
+def test_only_a_start_that_makes_a_key_says_so(start, tmp_path):
+    with capture_logs() as first:
+        key = start().link_keys.get_secret_value()
+    with capture_logs() as later:
+        start()
+        (tmp_path / "data").rename(tmp_path / "earlier")
+        start(LINK_KEYS=key)
+    assert ["LINK_KEYS" in line["event"] for line in first if "new link key" in line["event"]] == [True]
+    assert key not in str(first)
+    assert "link key" not in str(later)

@@ -1,0 +1,44 @@
+"""Platforms name a port in PORT. The programs keep their own, and warn if it is another."""
+
+import asyncio
+from unittest.mock import Mock
+
+import pytest
+from structlog.testing import capture_logs
+
+from cli import gateway, serve
+from common.config.settings import load
+from common.runtime.http_server import warn_of_platform_port
+from worker.app import run_worker
+
+
+@pytest.mark.parametrize("value", ["3000", " 03000 ", "", "0", "-1", "65536", "²", "tcp://a:80", "9" * 5000], ids=lambda v: v[:10])
+def test_the_same_port_or_junk_is_not_mentioned(monkeypatch, value):
+    monkeypatch.setenv("PORT", value)
+    with capture_logs() as lines:
+        warn_of_platform_port(3000, "GATEWAY_PORT")
+    assert not lines
+
+
+def test_each_program_keeps_its_port_and_names_its_setting(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PORT", "8080")
+    for name in ("gateway.configure_logging", "gateway.signal", "gateway.allow_open_files", "serve.configure_logging"):
+        monkeypatch.setattr(f"cli.{name}", Mock())
+    listen, run = Mock(side_effect=InterruptedError), Mock()
+    monkeypatch.setattr("cli.gateway.listen", listen)
+    monkeypatch.setattr("worker.app.listen", listen)
+    monkeypatch.setattr("cli.serve.run", run)
+
+    with capture_logs() as lines:
+        with pytest.raises(InterruptedError):
+            gateway.run_gateway(load(gateway_port=3000))
+        with pytest.raises(ExceptionGroup):
+            asyncio.run(run_worker(load(worker_port=3001), Mock(), Mock(), asyncio.Event()))
+        for port in (None, 4000):
+            serve.run_serve(tmp_path / "data", "https://img.example.com", None, port, [], [])
+
+    remedies = [line["event"].split()[-1] for line in lines if line["event"].startswith("PORT is 8080")]
+    assert remedies == ["GATEWAY_PORT=8080.", "WORKER_PORT=8080.", "GATEWAY_PORT=8080.", "--port=8080."]
+    assert [call.args[1] for call in listen.call_args_list] == [3000, 3001]
+    assert [call.args[1].gateway_port for call in run.call_args_list] == [3000, 4000]
