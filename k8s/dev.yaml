@@ -406,7 +406,7 @@ spec:
         envFrom:
         - configMapRef:
             name: settings-g5564h2t6c
-        image: image-processor-api:1.12.0
+        image: image-processor-api:1.13.0
         lifecycle:
           preStop:
             exec:
@@ -527,7 +527,7 @@ spec:
         envFrom:
         - configMapRef:
             name: settings-g5564h2t6c
-        image: image-processor-worker:1.12.0
+        image: image-processor-worker:1.13.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -1156,7 +1156,7 @@ metadata:
   labels:
     app.kubernetes.io/name: migrate
     app.kubernetes.io/part-of: image-processor
-  name: migrate-1-12-0
+  name: migrate-1-13-0
   namespace: image-processor-dev
 spec:
   backoffLimit: 20
@@ -1173,7 +1173,7 @@ spec:
         env:
         - name: POSTGRES_URL_FILE
           value: /run/secrets/image-processor-migrate/postgres_url
-        image: image-processor-api:1.12.0
+        image: image-processor-api:1.13.0
         name: migrate
         resources:
           limits:
