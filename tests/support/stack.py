@@ -27,10 +27,13 @@ class Process:
 
     def __init__(self, arguments: list[str], environment: dict[str, str], log: Path, program: Sequence[str] = (PROGRAM,)) -> None:
         self.log = log
+        inherited = dict(os.environ)
+        if "serve" in arguments:
+            inherited.pop("POSTGRES_URL", None)  # it names the tests' own server, and `serve` refuses it
         with log.open("ab") as output:
             self._process = subprocess.Popen(
                 [*program, *arguments],
-                env=os.environ | environment,
+                env=inherited | environment,
                 stdout=output,
                 stderr=output,
                 cwd=log.parent,

@@ -23,6 +23,7 @@ def start(monkeypatch, tmp_path):
     """Returns the settings with which the server would run. The variables hold for this start only."""
     monkeypatch.chdir(tmp_path)
     started = []
+    monkeypatch.delenv("POSTGRES_URL", raising=False)
     monkeypatch.setattr(serve, "run", lambda name, settings, program: started.append(settings))
     monkeypatch.setattr(serve, "configure_logging", lambda *_: None)
     warn_once.cache_clear()
