@@ -59,6 +59,9 @@
 ## addresses and networks of your proxies, whose X-Forwarded-For the gateway believes; the word private means all private networks; default: none
 # gateway_proxies:
 
+## refuse /metrics and /health/ready to requests that a proxy forwards, as `serve` always does
+# hide_metrics: false
+
 ## web origins whose pages may call the API; * allows all
 # cors_origins:
 

@@ -66,13 +66,14 @@ def middleware(settings: Settings) -> list[Middleware]:
     is_embedded, is_server = settings.mode == "embedded", settings.mode == "server"
     cors = [Middleware(Cors, **_cors(settings.cors_origins, is_embedded))] if settings.cors_origins else []
     hosts = settings.url_parser.hosts
+    hidden = PRIVATE if is_server or settings.hide_metrics else ()
     return [
         Middleware(RequestRecord, settings.imgproxy.path_prefix),
         *([Middleware(HostRoots, hosts, "/health")] if hosts else []),
         *([Middleware(SharedRoot, IMGPROXY, settings.url_parser.imgproxy_shape)] if is_server and settings.sources else []),
         Middleware(AnyOrigin, TICKET_PREFIX, API_PREFIX, read_only=PICTURES),
         *cors,
-        Middleware(Guard, loopback_only=is_embedded, picture_hosts=hosts, not_forwarded=PRIVATE if is_server else ()),
+        Middleware(Guard, loopback_only=is_embedded, picture_hosts=hosts, not_forwarded=hidden),
     ]
 
 

@@ -59,6 +59,9 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
         description="addresses and networks of your proxies, whose X-Forwarded-For the gateway believes; the word private means "
         "all private networks; default: none",
     )
+    hide_metrics: bool = Field(
+        default=False, description="refuse /metrics and /health/ready to requests that a proxy forwards, as `serve` always does"
+    )
     cors_origins: list[str] = Field([], description="web origins whose pages may call the API; * allows all")
     import_hosts: list[str] = Field(
         [],

@@ -197,3 +197,11 @@ async def test_the_documentation_needs_nothing_from_elsewhere(world: World) -> N
         response = await world.http.get(address)
         assert response.status_code == 200
         assert len(response.content) > 1000
+
+
+@pytest.mark.parametrize(("hide_metrics", "status"), [(True, 404), (False, 200)])
+async def test_a_gateway_can_hide_its_metrics_from_forwarded_requests(hide_metrics, status):
+    async with running(hide_metrics=hide_metrics) as world:
+        for path in ("/metrics", "/health/ready"):
+            assert (await world.http.get(path, headers={"X-Forwarded-For": "192.0.2.1"})).status_code == status
+            assert (await world.http.get(path)).status_code == 200
