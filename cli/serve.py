@@ -101,7 +101,7 @@ def _prepare_folder(configured: Settings, settings: Settings) -> Settings:
             )
         else:
             log.warning(
-                f"Making a new link key in {data / LINK_KEY}. Signed URLs work only on servers that have this key. "
+                f"Making a new signing key in {data / LINK_KEY}. Signed URLs work only on servers that have this key. "
                 "If this folder is temporary, or you run several servers, set the same LINK_KEYS for all: openssl rand -hex 32"
             )
         make_link_key(data)

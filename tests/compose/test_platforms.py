@@ -81,7 +81,7 @@ def stop_cleanly(container, signal):
     docker("kill", f"--signal={signal}", container)
     assert docker("wait", container).strip() == "0"
     log = subprocess.check_output(["docker", "logs", container], stderr=subprocess.STDOUT, text=True)
-    assert not re.search("PORT is|new link key|has no effect|Traceback", log), log
+    assert not re.search("PORT is|new signing key|has no effect|Traceback", log), log
 
 
 def width_of(response):

@@ -136,6 +136,6 @@ def test_only_a_start_that_makes_a_key_says_so(start, tmp_path):
         start()
         (tmp_path / "data").rename(tmp_path / "earlier")
         start(LINK_KEYS=key)
-    assert ["LINK_KEYS" in line["event"] for line in first if "new link key" in line["event"]] == [True]
+    assert ["LINK_KEYS" in line["event"] for line in first if "new signing key" in line["event"]] == [True]
     assert key not in str(first)
     assert "link key" not in str(later)
