@@ -96,7 +96,7 @@ def run_jxl(out: Path, photos: Path, max_count: int) -> None:
     try:
         jxl.codec()
     except PictureRefused:
-        raise SystemExit("This needs the extra `jxl`: pip install '.[jxl]'") from None
+        raise SystemExit("This needs the extra `jxl`: run scripts/setup --dev") from None
     _install(installed.SSIMULACRA2)
     found = [_format_points(_shrunk(path)) for path in paths]
     columns = "", "quality", "score", "JPEG XL's bytes ÷ this format's", "JPEG XL's CPU time ÷ this format's"

@@ -74,8 +74,7 @@ def run(out: Path, *, quick: bool) -> None:
         for visit, name in track([(visit, name) for visit in VISITS for name in PICTURES], "first requests", console=console):
             effort = replace(visit, warm_turns=0, turns=1) if quick else visit
             found[f"{visit.name}, from {name}"] = _measure(contenders, Path(folder, "pictures"), originals[name], effort)
-    tables = _table("CPU time", found, lambda own: [own.cpu_ms]), _table("Waiting time", found, lambda own: own.ms)
-    show(console, out, "path-first", list(tables))
+    show(console, out, "path-first", [_table(found)])
     rows = [
         {"case": case, "contender": each, "ms": statistics.median(own.ms), "cpu_ms": own.cpu_ms}
         for case, figures in found.items()
@@ -138,11 +137,12 @@ def _take_turn(contender: Contender, pictures: Path, original: bytes, visit: Vis
     return ms
 
 
-def _table(title: str, found: dict[str, Figures], measure: Callable[[Measured], list[float]]) -> Table:
-    columns = (Column(each, justify="right") for each in next(iter(found.values())))
-    table = Table("", *columns, title=f"{title} in ms, and in brackets divided by thumbor's", title_justify="left")
+def _table(found: dict[str, Figures]) -> Table:
+    ours = [each for each in next(iter(found.values())) if each != THUMBOR]
+    columns = (Column(f"{each}, {what}", justify="right") for each in ours for what in ("CPU", "waiting"))
+    table = Table("", *columns, title="CPU time and waiting time, divided by thumbor's", title_justify="left")
     for case, figures in found.items():
-        values = {each: measure(own) for each, own in figures.items()}
-        ratios = {each: f" ({median_ratio(own, values[THUMBOR]):.2f} ×)" for each, own in values.items() if each != THUMBOR}
-        table.add_row(case, *(f"{statistics.median(own):,.0f}{ratios.get(each, '')}" for each, own in values.items()))
+        theirs = figures[THUMBOR]
+        pairs = ((figures[each].cpu_ms / theirs.cpu_ms, median_ratio(figures[each].ms, theirs.ms)) for each in ours)
+        table.add_row(case, *(f"{ratio:.2f}" for pair in pairs for ratio in pair))
     return table

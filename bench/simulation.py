@@ -96,7 +96,6 @@ def saturation(cpu_ms: dict[str, float]) -> list[tuple[str, float]]:
 def run(out: Path, rates: list[float], picture: str, seed: int, *, count: int = 100_000) -> None:
     console = Console()
     cpu_ms, source = costs(out / "pipeline.json", picture)
-    each = ", ".join(f"{part} {cost:.1f}" for part, cost in cpu_ms.items())
     rows, table = [], _table("images a second", *PARTS, "network MB/s", "disk MB/s", "needs more cores than it can use")
     for rate in rates:
         need = needs(rate, cpu_ms)
@@ -115,7 +114,7 @@ def run(out: Path, rates: list[float], picture: str, seed: int, *, count: int = 
         console,
         out,
         "simulation",
-        [f"CPU ms an image: {each}, from {source}; seed {seed}", table, f"Saturate first: {first}", waiting],
+        [f"The CPU times are from {source}, and the seed is {seed}.", table, f"Saturate first: {first}", waiting],
     )
     console.print(f"Written: {write_results(out, 'simulation', rows, x='rate', y='wait_p99_ms', by='load')}")
 
