@@ -53,7 +53,7 @@ async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: R
 
 
 def check_may_retry_all(caller: Principal) -> None:
-    """Raises Forbidden unless the caller is an admin."""
+    """Checks that the caller is an admin. Raises Forbidden."""
     if not caller.is_admin:
         raise Forbidden("Only the role admin may retry for all accounts. `POST /api/v1/images/{id}/retry` retries one image.")
 

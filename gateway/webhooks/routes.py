@@ -55,7 +55,7 @@ class WebhookChanges(BaseModel):
 
 
 class WebhookResource(BaseModel):
-    """`disabled_reason`: why the service has disabled it; null if it has not. `created_by`: an account; null if unknown."""
+    """A webhook. `disabled_reason` is null unless the service has disabled it. `created_by` is an account, if it is known."""
 
     id: UUID
     owner: str

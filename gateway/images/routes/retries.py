@@ -32,7 +32,7 @@ class RetriesRequest(BaseModel):
 
 
 class RetriesResource(BaseModel):
-    """`jobs`: how many renditions this call has queued. `next_cursor` is null at the end."""
+    """Says how many `jobs` this call has queued. `next_cursor` is null at the end."""
 
     jobs: int
     next_cursor: str | None

@@ -27,7 +27,9 @@ _READ_AHEAD_BYTES = 8
 
 
 def bare_jpeg(data: bytes, header: JpegHeader) -> bytes:
-    """Raises NotReusable for CMYK, and for scans or edge blocks that hold more than the picture needs."""
+    """Returns the file without its metadata.
+
+    Raises NotReusable for CMYK, and for scans or edge blocks that hold more than the picture needs."""
     require(len(header.samplings) in (1, 3))
     jfif, adobe, pieces = b"", b"", []
     sent: set[tuple[int, int, int]] = set()

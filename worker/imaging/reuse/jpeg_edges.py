@@ -27,7 +27,7 @@ _ROUNDING_LEVELS, _NOISE_PER_STEP, _NOISE_PER_CONTRAST = 6, 2.5, 1.5
 
 
 def check_edges(pieces: list[Piece], header: JpegHeader) -> None:
-    """Raises NotReusable unless all that lies beyond the picture's edges is flat, or repeats the edge."""
+    """Checks that all that lies beyond the picture's edges is flat, or repeats the edge. Raises NotReusable."""
     samplings = header.samplings if len(header.samplings) > 1 else dict.fromkeys(header.samplings, (1, 1))
     across, down = map(max, zip(*samplings.values(), strict=True))
     scales = {name: (across // own[0], down // own[1]) for name, own in samplings.items()}
