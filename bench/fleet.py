@@ -20,7 +20,7 @@ from tests.support import wire
 from tests.support.pictures import jpeg, photo
 
 SIZES = (1, 4, 16, 40)
-BACKLOG_PER_WORKER, IDLE_SECONDS, TIMEOUT_SECONDS = 5, 6, 120
+BACKLOG_PER_WORKER, IDLE_SECONDS, TIMEOUT_SECONDS, MAX_BATCHES = 5, 6, 120, 12
 PLUGIN = """import time
 from image_processor_plugin import Integer, Step
 
@@ -88,11 +88,12 @@ async def _measure(system: Running, sizes: list[int], render_seconds: float, con
 async def _upload_backlog(system: Running, database: Any) -> None:
     picture = jpeg(photo(64, 48))
     async with OurSystem(system).clients() as clients:
-        missing = wanted = BACKLOG_PER_WORKER * len(system.workers)
-        # Workers complete some images meanwhile, so the backlog may never be exactly full.
-        while missing > wanted / 10:
-            await asyncio.gather(*(clients.upload(picture + os.urandom(8)) for _ in range(min(missing, 32))))
-            missing = wanted - await database.fetchval(UNFINISHED)
+        wanted = BACKLOG_PER_WORKER * len(system.workers)
+        # Workers complete images meanwhile, so uploading only what is missing would never fill the backlog.
+        for _ in range(MAX_BATCHES):
+            await asyncio.gather(*(clients.upload(picture + os.urandom(8)) for _ in range(min(wanted, 64))))
+            if await database.fetchval(UNFINISHED) >= 0.8 * wanted:
+                return
 
 
 async def _watch_backlog(system: Running, database: Any, render_seconds: float) -> dict[str, Any]:
