@@ -18,6 +18,16 @@ pytestmark = pytest.mark.slow
 ROOT = Path(__file__).parents[2]
 
 
+def get_when_made(client, url):
+    """Hiding faces takes seconds of CPU time. On a busy machine, that outlasts one request's wait, and the render goes on."""
+
+    def answer():
+        response = client.get(url)
+        return None if response.status_code == 503 and "still being made" in response.text else response
+
+    return wait_until(answer, url, 120)
+
+
 def test_every_url_of_the_recipes_works_as_printed(tmp_path):
     page, port = (ROOT / "docs/recipes.md").read_text(), free_port()
     urls = dict.fromkeys(re.findall(r"http://localhost:3000(/s/[^\s>\"]+)", page))
@@ -32,7 +42,7 @@ def test_every_url_of_the_recipes_works_as_printed(tmp_path):
         wait_until(lambda: "Ctrl-C" in service.log.read_text() or not service.is_running(), "the service", 60)
         with httpx.Client(base_url=f"http://localhost:{port}", timeout=60, trust_env=False) as client:
             for url in urls:
-                response = client.get(url)
+                response = get_when_made(client, url)
 
                 assert response.status_code == 200, (url, response.text)
                 assert "Ignored-Parameters" not in response.headers, url
