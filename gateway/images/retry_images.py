@@ -52,16 +52,13 @@ async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: R
     return image, bool(jobs)
 
 
-def check_may_retry_all(caller: Principal) -> None:
-    """Checks that the caller is an admin. Raises Forbidden."""
-    if not caller.is_admin:
-        raise Forbidden("Only the role admin may retry for all accounts. `POST /api/v1/images/{id}/retry` retries one image.")
-
-
-async def retry_all(ports: Ports, code: FailureCode | None, before: UUID | None) -> tuple[int, UUID | None]:
+async def retry_all(ports: Ports, caller: Principal, code: FailureCode | None, before: UUID | None) -> tuple[int, UUID | None]:
     """Queues up to MAX_JOBS failed jobs again. Returns their number, and the next call's `before` if more follow.
 
-    A pass goes from the newest id to the oldest, so it ends, and never meets a job twice. Call `check_may_retry_all` first."""
+    A pass goes from the newest id to the oldest, so it ends, and never meets a job twice.
+    Raises Forbidden unless the caller is an admin."""
+    if not caller.is_admin:
+        raise Forbidden("Only the role admin may retry for all accounts. `POST /api/v1/images/{id}/retry` retries one image.")
     ids = await ports.catalog.failed_ids(code=code, before=before, limit=MAX_JOBS + 1)
     retried = [job.id async for job in retry_jobs(ports, ids[:MAX_JOBS])]
     return len(retried), ids[MAX_JOBS - 1] if len(ids) > MAX_JOBS else None

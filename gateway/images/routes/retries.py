@@ -12,7 +12,7 @@ from common.errors import InvalidParameter
 from common.resources import ImageResource
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, has_body, json_body
-from gateway.images.retry_images import check_may_retry_all, retry_all, retry_image
+from gateway.images.retry_images import retry_all, retry_image
 from gateway.problems import DOCUMENTED
 from gateway.requests.cursors import cursor_of, position_in
 from gateway.requests.parameters import ImageId
@@ -60,11 +60,10 @@ async def retry_one_image(caller: Caller, gateway: InGateway, image_id: ImageId)
 
 async def retry_failed_jobs(caller: Caller, gateway: InGateway, request: Request) -> Response:
     """Queue up to 1,000 failed renditions of all accounts again. Send `cursor` to go on. For admins."""
-    check_may_retry_all(caller)
     body = await json_body(request, RetriesRequest) if has_body(request) else RetriesRequest.model_validate({})
     code, before = (body.code, None) if body.cursor is None else _continued(body.cursor, body.code)
     async with gateway.limits.searches.slot(caller.subject):
-        jobs, last = await retry_all(gateway.ports, code, before)
+        jobs, last = await retry_all(gateway.ports, caller, code, before)
     gateway.overview.invalidate()
     return json_response(RetriesResource(jobs=jobs, next_cursor=cursor_of(last, RETRIES, code) if last else None), status=202)
 
