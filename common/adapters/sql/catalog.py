@@ -13,6 +13,7 @@ from common.adapters.sql.conversions import to_job
 from common.adapters.sql.database import Database
 from common.adapters.sql.folders import Matches, bytes_under, folders_in, ids_in_folder, matches
 from common.adapters.sql.image_rows import whole_images
+from common.adapters.sql.job_states import lacks_font
 from common.adapters.sql.mark_queued import PublishedBatch
 from common.adapters.sql.owner_limits import usage_of
 from common.adapters.sql.paging import Paging, written_out
@@ -20,10 +21,9 @@ from common.adapters.sql.search import has_words, name_contains
 from common.adapters.sql.tables import IMAGES, NOT_COMPLETED, TAGS
 from common.adapters.sql.tags import is_any_rarer, stored_variants, tagged
 from common.adapters.sql.trash_and_versions import IS_EARLIER, counted_tags, trash_page
-from common.domain import sentinels
 from common.domain.image import Image, Usage
 from common.domain.job import Job, image_of
-from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus
+from common.domain.rendition import AskedBy, FailureCode, ImageStatus
 from common.ports.catalog import PAGE_ROWS, ListFilter
 
 _C = IMAGES.c
@@ -157,9 +157,7 @@ def _failures(before: UUID | None, limit: int, of_id: UUID | None = None) -> Sel
 
 
 def _failed_with(code: FailureCode) -> ColumnElement[bool]:
-    stored_code, prefix = sentinels.stored_failure(Failure(code=FailureCode.MISSING_FONT, detail=""))
-    lacks_font = (_C.failure_code == stored_code) & _C.failure_detail.startswith(prefix)
-    return lacks_font if code is FailureCode.MISSING_FONT else (_C.failure_code == code) & ~lacks_font
+    return lacks_font() if code is FailureCode.MISSING_FONT else (_C.failure_code == code) & ~lacks_font()
 
 
 async def _whole(connection: AsyncConnection, found: list[Job]) -> list[Image]:

@@ -25,7 +25,7 @@ from common.adapters.sql.database import Database
 from common.adapters.sql.tables import IMAGES, UPLOAD_FIRST
 from common.domain import sentinels
 from common.domain.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED
-from common.domain.rendition import FINAL, Failure, ImageStatus
+from common.domain.rendition import FINAL, Failure, FailureCode, ImageStatus
 
 _C = IMAGES.c
 # Parameters of statements that are built once.
@@ -43,6 +43,12 @@ def fenced(job_id: UUID | BindParameter[UUID], fence: int | BindParameter[int]) 
 def is_final() -> ColumnElement[bool]:
     # `lower` only keeps PostgreSQL from `images_status`. With old statistics, it would read all of that for one image.
     return or_(*(func.lower(_C.status, type_=_C.status.type) == status for status in FINAL))
+
+
+def lacks_font() -> ColumnElement[bool]:
+    """Matches the failure `missing-font`, which is stored under another code (see common/domain/sentinels.py)."""
+    stored_code, prefix = sentinels.stored_failure(Failure(code=FailureCode.MISSING_FONT, detail=""))
+    return (_C.failure_code == stored_code) & _C.failure_detail.startswith(prefix)
 
 
 def may_be_claimed(db: Database) -> ColumnElement[bool]:

@@ -9,13 +9,12 @@ from typing import Any
 from sqlalchemy import BigInteger, ColumnElement, Row, Select, case, cast, delete, extract, func, select, text, type_coerce
 
 from common.adapters.sql.database import Database
-from common.adapters.sql.job_states import may_be_claimed
+from common.adapters.sql.job_states import lacks_font, may_be_claimed
 from common.adapters.sql.prepared import PreparedStatement
 from common.adapters.sql.tables import EVENTS, IMAGES, NOT_COMPLETED, WORKER_REPORTS, UtcDateTime
 from common.domain.event import EventType
-from common.domain.rendition import Failure, FailureCode, ImageStatus
+from common.domain.rendition import FailureCode, ImageStatus
 from common.domain.report import KEEP_REPORTS_FOR, MINUTES_SHOWN, Report
-from common.domain.sentinels import stored_failure
 from common.ports.report_store import FailureCount, Figures, JobCounts, Minute
 
 _C, _R = IMAGES.c, WORKER_REPORTS.c
@@ -120,9 +119,7 @@ def _select_last_reports() -> Select[Any]:
 
 
 def _select_failures() -> Select[Any]:
-    stored_code, prefix = stored_failure(Failure(code=FailureCode.MISSING_FONT, detail=""))
-    lacks_font = (_C.failure_code == stored_code) & _C.failure_detail.startswith(prefix)
-    code = case((lacks_font, FailureCode.MISSING_FONT.value), else_=_C.failure_code)
+    code = case((lacks_font(), FailureCode.MISSING_FONT.value), else_=_C.failure_code)
     images = func.count(func.coalesce(_C.upload_id, _C.id).distinct())
     return (
         select(code.label("code"), func.count().label("jobs"), images.label("images"))
