@@ -49,7 +49,7 @@ def copy_database(source: Path, target: Path) -> None:
     It leaves out the variants, which would count towards `max_bytes` without their objects."""
     with (
         _translated(),
-        closing(sqlite3.connect(f"{source.absolute().as_uri()}?mode=ro", _LOCK_SECONDS, uri=True)) as original,
+        closing(sqlite3.connect(f"{source.absolute().as_uri()}?mode=ro", timeout=_LOCK_SECONDS, uri=True)) as original,
         closing(sqlite3.connect(target)) as copy,
     ):
         copy.execute("PRAGMA journal_mode = OFF")
