@@ -4,7 +4,6 @@ import re
 import secrets
 import string
 from dataclasses import dataclass, field
-from pathlib import PurePosixPath
 
 from common.domain.cloudinary import Cloud, UploadPreset
 from common.domain.filenames import safe_name
@@ -114,7 +113,9 @@ def _name(fields: Fields, filename: str | None) -> tuple[str, bool]:
     """Returns the public id without its folder, and whether the sender has chosen all of it."""
     if fields.text("public_id").strip().strip("/"):
         return fields.text("public_id"), True
-    stem = re.sub(r"[^\w.-]+", "_", PurePosixPath(safe_name(filename, "")).stem).strip("_.")[:200] if filename else ""
+    name = safe_name(filename, "") if filename else ""
+    # Not pathlib's `stem`, which treats leading dots differently from Python 3.14 on.
+    stem = re.sub(r"[^\w.-]+", "_", name.rpartition(".")[0] or name).strip("_.")[:200]
     if not (stem and fields.is_on("use_filename")):
         return _random(20), False
     return (f"{stem}_{_random(6)}", False) if fields.is_on("unique_filename", default=True) else (stem, True)
