@@ -93,7 +93,7 @@ def test_a_gateway_and_a_worker_in_use(stack: Stack, findings: Path) -> None:
 
 CULPRITS = {
     "sleeping": ("time.sleep(0.001)", "blocking time.sleep"),
-    "reading a file": ("Path(os.__file__).read_bytes()", "blocking open"),
+    "reading a file": ("Path(os.devnull).read_bytes()", "blocking open"),
     "asking another with a client that blocks": ("urlopen(os.environ['ASKED']).read()", "blocking socket.connect"),
     "the hash of 50 MB, twice": ("hashlib.sha256(BYTES); hashlib.sha256(BYTES)", "computing culprit"),
 }

@@ -79,7 +79,7 @@ async def test_a_render_cannot_change_the_source_or_shared_pixels_of_the_next():
     assert second.content.startswith(source + b"RGB")
 
 
-@on_linux
+@pytest.mark.skipif(not hasattr(os, "memfd_create"), reason="this Python has no memfd_create, so all files go to disk")
 async def test_only_large_shared_pixels_go_to_disk(tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     source, on_disk = photo_jpeg(2000, 1500), []

@@ -66,12 +66,13 @@ def video(
     file = io.BytesIO()
     with av.open(file, "w", format=container, container_options=options or {}) as output:
         stream = output.add_stream(codec, rate=rate, options=_OPTIONS.get(codec, {}) | (codec_options or {}))
-        (stream.width, stream.height), stream.pix_fmt, stream.thread_count = frames[0].size, pixel_format, 1
+        encoder = stream.codec_context
+        (encoder.width, encoder.height), encoder.pix_fmt, encoder.thread_count = frames[0].size, pixel_format, 1
         marks = {"colorspace": 2, "color_range": 2 if is_full_range else 0} | (marks or {})
         for name, value in marks.items():
-            setattr(stream.codec_context, name, value)
+            setattr(encoder, name, value)
         if pixel_aspect:
-            stream.codec_context.sample_aspect_ratio = pixel_aspect
+            encoder.sample_aspect_ratio = pixel_aspect
         if rotation or is_mirrored:
             stream.set_display_rotation(rotation, hflip=is_mirrored)
         if has_sound:
@@ -117,7 +118,8 @@ def sound(*, has_cover=False):
         packets = _silence(output, "aac")
         if has_cover:
             cover = output.add_stream("mjpeg")
-            cover.width, cover.height, cover.pix_fmt = 96, 64, "yuvj420p"
+            encoder = cover.codec_context
+            encoder.width, encoder.height, encoder.pix_fmt = 96, 64, "yuvj420p"
             cover.disposition = av.stream.Disposition.attached_pic
             packets += cover.encode(av.VideoFrame.from_image(quarters())) + cover.encode()
         output.mux(packets)

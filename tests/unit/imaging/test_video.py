@@ -193,7 +193,7 @@ def test_bright_hdr_colours_keep_hue_and_saturation(curve, white):
     [("mp4", "libx265"), ("matroska", "libx265"), ("mp4", "libx264"), ("webm", "libvpx-vp9"), ("webm", "libvpx")],
 )
 def test_recording_that_begins_between_key_frames_starts_at_the_next(container, codec):
-    options = {"g": "10", "keyint_min": "10", "sc_threshold": "0"}
+    options = {"g": "10", "keyint_min": "10"} | ({"sc_threshold": "0"} if codec == "libx264" else {})
     data = video(container, codec=codec, frames=COUNTING, codec_options=options, lost_packets=3)
 
     assert [number_in(poster(data, second)) for second in (0, 0.3, None, 9)] == [10, 13, 20, 39]
@@ -212,7 +212,9 @@ def test_transparency_is_kept(container, codec, pixel_format, curve):
     hidden, partly, opaque = (quarters().convert("RGBA") for _ in range(3))
     hidden.putalpha(0)
     partly.putalpha(Image.frombytes("L", (2, 2), bytes([0, 128, 255, 255])).resize(partly.size, Image.Resampling.NEAREST))
-    more = {"matrix": "ITU709", "marks": {"colorspace": 1, "color_trc": curve}, "codec_options": {"auto-alt-ref": "0"}}
+    more = {"matrix": "ITU709", "marks": {"colorspace": 1, "color_trc": curve}}
+    if codec.startswith("libvpx"):
+        more["codec_options"] = {"auto-alt-ref": "0"}
     if codec == "libvpx":  # VP8 has only BT.601
         more |= {"matrix": "ITU601", "marks": {}}
     data = video(container, codec=codec, pixel_format=pixel_format, frames=[opaque, hidden, partly], rate=1, **more)
