@@ -76,7 +76,8 @@ NOT_LINUX = """
 import asyncio, multiprocessing.util, os, socket, subprocess, sys, sysconfig, urllib.request, zoneinfo
 import pypdfium2_raw
 sysconfig.get_config_vars()
-del os.memfd_create, os.sched_getaffinity, os.posix_fallocate, socket.TCP_NOTSENT_LOWAT
+vars(os).pop("memfd_create", None)  # some builds for Linux lack it too
+del os.sched_getaffinity, os.posix_fallocate, socket.TCP_NOTSENT_LOWAT
 sys.platform = "darwin"
 """
 
