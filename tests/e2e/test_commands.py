@@ -76,8 +76,12 @@ NOT_LINUX = """
 import asyncio, multiprocessing.util, os, socket, subprocess, sys, sysconfig, urllib.request, zoneinfo
 import pypdfium2_raw
 sysconfig.get_config_vars()
-vars(os).pop("memfd_create", None)  # some builds for Linux lack it too
-del os.sched_getaffinity, os.posix_fallocate, socket.TCP_NOTSENT_LOWAT
+# Some builds for Linux lack these two already.
+vars(os).pop("memfd_create", None)
+vars(socket).pop("TCP_NOTSENT_LOWAT", None)
+del os.sched_getaffinity, os.posix_fallocate
+if hasattr(os, "process_cpu_count"):  # as Python defines it without sched_getaffinity
+    os.process_cpu_count = os.cpu_count
 sys.platform = "darwin"
 """
 
