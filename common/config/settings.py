@@ -43,6 +43,7 @@ from common.dialects.url_parser import UrlParser
 from common.domain.link import link_path
 from common.domain.principal import subject_of
 from common.errors import WrongConfiguration
+from common.runtime.amqp_urls import node_urls
 from common.runtime.plugins import load_plugins
 
 # The last was the key in an example for Kubernetes.
@@ -122,7 +123,7 @@ class Settings(
             unused += ("postgres_url", "redis_url", "rabbitmq_url")
         for name, schemes in (
             ("postgres_url", ("postgresql://", "postgres://")),
-            ("redis_url", ("redis://", "rediss://")),
+            ("redis_url", ("redis://", "rediss://", "redis+sentinel://", "rediss+sentinel://")),
             ("rabbitmq_url", ("amqp://", "amqps://")),
         ):
             if name in unused:
@@ -130,7 +131,8 @@ class Settings(
             value: str = getattr(self, name).get_secret_value()
             if self.mode == "distributed" and not value.startswith(schemes):
                 raise WrongConfiguration(name.upper(), f"must begin with {' or '.join(schemes)}")
-            check_authority(name.upper(), value)
+            for url in node_urls(value) if name == "rabbitmq_url" else [value]:
+                check_authority(name.upper(), url)
         if self.environment == "production" and not _is_draft.get():
             if self.mode == "embedded":
                 raise WrongConfiguration("ENVIRONMENT", "`standalone` is for development; in production, run `serve`")

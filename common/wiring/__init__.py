@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
@@ -42,7 +43,7 @@ __all__ = [
 async def open_ports(
     settings: Settings, issuer: DevIssuer | None = None, *, shares_keys: bool = False, for_worker: bool = False
 ) -> AsyncIterator[Ports]:
-    """Opens all ports, and closes them at the end. Connects to nothing yet, so this works while services are unavailable.
+    """Opens all ports, and closes them at the end. Waits for no connection, so this works while services are unavailable.
 
     `issuer`: the embedded mode's token issuer, if it is open already. `shares_keys`: the issuer's keys are stored in the
     database, and read from there if the issuer is unavailable. That is for gateways: `doctor` must notice the outage.
@@ -107,6 +108,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
 def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, for_worker: bool) -> Ports:
     with without_extras("redis"):
         from common.adapters.redis import RedisClient, RedisSelectionStore, RedisStatusCache, RedisStatusNotifier
+    from common.adapters.redis.cluster_mode import warn_of_cluster_mode
     from common.adapters.redis.render_queue import RedisCallQueue
     from common.adapters.render_calls.gateway_side import RemoteRenderCalls
     from common.adapters.sql.accounts.issuer_keys import SqlIssuerKeyStore
@@ -122,6 +124,11 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
     stack.push_async_callback(redis.aclose, close_connection_pool=True)
     redis_for_files = RedisClient(settings.redis_url.get_secret_value(), min(limit, 1.0), ca_file)
     stack.push_async_callback(redis_for_files.aclose, close_connection_pool=True)
+    if shares_keys or for_worker:
+        # A gateway or a worker is starting.
+        warning = asyncio.create_task(warn_of_cluster_mode(settings.redis_url.get_secret_value(), limit, ca_file))
+        stack.push_async_callback(asyncio.wait, [warning])
+        stack.callback(warning.cancel)
     notifier = RedisStatusNotifier(redis)
     stack.push_async_callback(notifier.close)
     blobs = _blobs(settings, stack)

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 import trustme
-from redis.asyncio import Connection
 
 from common.adapters.rabbitmq.connection import broker_at
 from common.adapters.redis import RedisClient
@@ -59,12 +58,12 @@ async def test_redis_verifies_the_certificate_and_its_name(ca_file: Path) -> Non
         assert connection.ssl_context.get().check_hostname is True
         await client.aclose(close_connection_pool=True)
     plain = RedisClient("redis://cache.internal/0", 1, ca_file)
-    assert plain.connection_pool.connection_class is Connection
+    assert plain.connection_pool.make_connection().ssl_context is None
     await plain.aclose(close_connection_pool=True)
 
 
 def test_rabbitmq_is_told_the_file_unless_its_url_names_one(ca_file: Path) -> None:
-    assert broker_at("amqps://u:p@queue.internal/", ca_file).url.query["cafile"] == str(ca_file)
-    assert broker_at("amqps://u:p@queue.internal/?cafile=/own.pem", ca_file).url.query["cafile"] == "/own.pem"
-    assert "cafile" not in broker_at("amqps://u:p@queue.internal/?capath=/own", ca_file).url.query
-    assert "cafile" not in broker_at("amqp://u:p@queue.internal/", ca_file).url.query
+    assert broker_at("amqps://u:p@queue.internal/", ca_file).urls[0].query["cafile"] == str(ca_file)
+    assert broker_at("amqps://u:p@queue.internal/?cafile=/own.pem", ca_file).urls[0].query["cafile"] == "/own.pem"
+    assert "cafile" not in broker_at("amqps://u:p@queue.internal/?capath=/own", ca_file).urls[0].query
+    assert "cafile" not in broker_at("amqp://u:p@queue.internal/", ca_file).urls[0].query

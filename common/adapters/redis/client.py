@@ -6,14 +6,14 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from redis.asyncio import BlockingConnectionPool, Connection, Redis
+from redis.asyncio import Connection, Redis
 from redis.exceptions import MasterDownError, NoScriptError, ReadOnlyError, RedisError, ResponseError
 
-from common.adapters.redis.url import usable_url
-from common.errors import Unavailable, WrongConfiguration
+from common.adapters.redis.cluster_mode import CLUSTER_MODE, shows_cluster_mode
+from common.adapters.redis.connections import RedisServers
+from common.errors import Unavailable
 
 SERVICE = "cache"
-CONNECTIONS = 32
 # A command waits this many iterations of the event loop for others. On an idle loop, an iteration takes microseconds.
 BATCH_ITERATIONS = 2
 # How long no command is sent after Redis could not be reached.
@@ -21,7 +21,7 @@ PAUSE_SECONDS = 1.0
 # OSError includes TimeoutError. uvloop raises RuntimeError when something is written to a connection that was closed a moment ago.
 CONNECTION_ERRORS = (RedisError, OSError, RuntimeError)
 # Running these twice is harmless. A script may count, or take something from a queue.
-REPEATABLE = {"GET", "GETRANGE", "SET", "PUBLISH", "XADD", "XGROUP CREATE"}
+REPEATABLE = {"EXISTS", "GET", "GETRANGE", "SET", "PUBLISH", "XADD", "XGROUP CREATE"}
 # A command's words, and the options for parsing its response.
 Command = tuple[tuple[Any, ...], dict[str, Any]]
 
@@ -35,12 +35,12 @@ class RedisClient(Redis):
     After any other failure it raises at once for a while, so that requests don't each wait for a Redis that is unavailable.
 
     A failover turns the primary into a replica, and leaves its connections open. So when a server responds as a replica, the client
-    closes all connections. New ones look up the address again."""
+    closes all connections. New ones look up the address again. It does the same when the sentinels name another primary."""
 
     def __init__(self, url: str, timeout_seconds: float, ca_file: Path | None = None, *, service: str = SERVICE) -> None:
         """Connects with the first command. Raises WrongConfiguration. `ca_file`: see common/runtime/connections.py. `service`:
         the role that errors name."""
-        super().__init__(connection_pool=_pool(url, ca_file))
+        super().__init__(connection_pool=RedisServers("REDIS_URL", url, ca_file).primary(self._drop_connections))
         self._service = service
         self._timeout_seconds = timeout_seconds
         # On the event loop's clock; 0 while Redis responds.
@@ -56,7 +56,7 @@ class RedisClient(Redis):
 
     @asynccontextmanager
     async def until_failover(self) -> AsyncIterator[None]:
-        """Ends the block with TimeoutError when a command finds a replica. A subscription gets no error that would tell it."""
+        """Ends the block with TimeoutError when the client notices a failover. A subscription gets no error that would tell it."""
         async with asyncio.timeout(None) as limit:
             self._ended_by_failover.add(limit)
             try:
@@ -79,7 +79,8 @@ class RedisClient(Redis):
             # The SDK handles this one: it loads the script.
             raise response
         if isinstance(response, Exception):
-            raise Unavailable(self._service, f"{type(response).__name__}: {str(response) or 'no response in time'}") from response
+            reason = f"{type(response).__name__}: {str(response) or 'no response in time'}"
+            raise Unavailable(self._service, CLUSTER_MODE if shows_cluster_mode(response) else reason) from response
         return response
 
     async def _send(self) -> list[Any]:
@@ -159,18 +160,3 @@ class RedisClient(Redis):
                 if cached:
                     await self.connection_pool.release(cached)
                 await self.connection_pool.disconnect(inuse_connections=False)
-
-
-def _pool(url: str, ca_file: Path | None) -> BlockingConnectionPool:
-    url = usable_url("REDIS_URL", url)
-    trust = {"ssl_ca_certs": str(ca_file)} if ca_file is not None and url.startswith("rediss:") else {}
-    try:
-        # With version 3 of the protocol, the SDK doesn't notice that a cached connection is dead.
-        # It would also tell the server its own name, with a command that the programs' accounts may not use.
-        # Its own time limit would cost a task for each write and a timer for each response. Callers limit whole round trips.
-        return BlockingConnectionPool.from_url(
-            url, max_connections=CONNECTIONS, protocol=2, driver_info=None, socket_timeout=None, **trust
-        )
-    except ValueError:
-        # Its text could contain the password.
-        raise WrongConfiguration("REDIS_URL", "must be redis://[[USER]:PASSWORD@]HOST:PORT/DATABASE") from None

@@ -9,6 +9,7 @@ from uuid import UUID
 from pydantic import TypeAdapter, ValidationError
 
 from common.adapters.redis.client import RedisClient
+from common.adapters.redis.cluster_mode import KEYS_OF_TWO_SLOTS
 from common.domain.image import Image
 from common.ports.status_cache import CACHED_SECONDS
 
@@ -47,3 +48,4 @@ class RedisStatusCache:
     async def check(self) -> None:
         # A replica, or a server whose memory is full, responds to a ping but can't store anything.
         await self._redis.set("image-processor:check", 1, px=1000)
+        await self._redis.exists(*KEYS_OF_TWO_SLOTS)
