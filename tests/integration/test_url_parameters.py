@@ -31,7 +31,7 @@ def test_the_admins_redis_url_is_read_alike(redis_url):
     with capture_logs() as logs:
         accounts = RedisAccounts(str(URL(redis_url).update_query(family=0)), "redis://app:secret@localhost", 10, None)
 
-    assert accounts._acl("WHOAMI")
+    assert accounts.apply("nobody") == "there is no nobody"
     assert [line["event"] for line in logs] == ["a parameter of REDIS_ADMIN_URL has no effect"]
 
 
@@ -60,6 +60,6 @@ def test_a_wrong_redis_parameter_stops_the_start(url, advice):
 )
 def test_rabbitmq_warns_of_parameters_without_effect(url, ignored):
     with capture_logs() as logs:
-        assert broker_at(url).url.query["heartbeat"] == "5"
+        assert broker_at(url).urls[0].query["heartbeat"] == "5"
 
     assert [line["parameter"] for line in logs] == ignored

@@ -8,6 +8,7 @@ import httpx
 
 from common.adapters.accounts import Accounts, login_of, rights, to_make
 from common.errors import Unavailable, WrongConfiguration
+from common.runtime.amqp_urls import node_urls
 from common.runtime.connections import DIRECT, trusting
 
 NOTHING = {"configure": "^$", "write": "^$", "read": "^$"}
@@ -20,6 +21,9 @@ class RabbitMqAccounts(Accounts):
         api, self._admin = urlsplit(api_url), login_of(api_url)
         if api.scheme not in ("http", "https"):
             raise WrongConfiguration("RABBITMQ_ADMIN_URL", "must be that of the management API: http[s]://USER:PASSWORD@HOST:PORT")
+        url, *others = node_urls(url)
+        if any((login_of(other), _vhost(other)) != (login_of(url), _vhost(url)) for other in others):
+            raise WrongConfiguration("RABBITMQ_URL", "must have the same account and virtual host for every node")
         self._api = f"{api.scheme}://{api.netloc.rpartition('@')[2]}/api/"
         self._seconds, self._trust, self._vhost = time_limit_seconds, trusting(ca_file), _vhost(url)
         self._app = to_make("RABBITMQ_URL", login_of(url), self._admin.name)

@@ -5,44 +5,65 @@ publisher waits without a limit while the broker is unavailable, and an upload m
 """
 
 import asyncio
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from aio_pika import Connection, Message
 from aio_pika.abc import AbstractChannel
 from aio_pika.connection import make_url
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
-from aiormq.exceptions import InvalidFrameError
+from aiormq.exceptions import ChannelAccessRefused, InvalidFrameError
 from yarl import URL
 
+from common.adapters import addresses
 from common.adapters.rabbitmq.lenient_decoding import accept_any_properties
 from common.adapters.rabbitmq.topology import declare
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
+from common.runtime.amqp_urls import node_urls
 
 # Without a response the client closes the connection after 3 * (this + 1) seconds, and the broker after two heartbeats.
-# A consumer has no other way to notice silence, and must receive again within 35 seconds.
 HEARTBEAT_SECONDS = 5
 CLOSE_SECONDS = 5.0
+# A node or a queue that takes longer to respond to a check counts as lost.
+CHECK_SECONDS = 5.0
 # The parameters of a URL that name the trusted certificates.
 CERTIFICATE_PARAMETERS = {"cafile", "capath", "cadata"}
 # The SDK ignores all parameters but these.
 TLS_PARAMETERS = CERTIFICATE_PARAMETERS | {"certfile", "keyfile", "no_verify_ssl"}
-OTHER_PARAMETERS = {"auth", "happy_eyeballs_delay", "heartbeat", "interleave"}
+OTHER_PARAMETERS = {"auth", "heartbeat"}
+# The SDK would pass these to the event loop, and uvloop refuses them.
+ADDRESS_PARAMETERS = {"happy_eyeballs_delay", "interleave"}
 
 
 @dataclass(frozen=True, slots=True)
 class BrokerAddress:
-    """`declares`: whether this program declares the exchanges and queues, or an operator has."""
+    """`urls`: one for each node. `declares`: whether this program declares the exchanges and queues, or an operator has."""
 
-    url: URL
+    urls: list[URL]
     declares: bool = True
+    _ranks: dict[URL | str, float] = field(default_factory=dict)
+
+    def rank(self, url_or_ip: URL | str) -> float:
+        """Sorts the node that worked last to the front, and the one that failed last to the end.
+
+        A node that is cut off from its cluster may accept connections, so connecting alone doesn't earn it the first place."""
+        return self._ranks.get(url_or_ip, 0)
+
+    def record(self, url: URL, ip: str, *, works: bool) -> None:
+        self._ranks[url] = self._ranks[ip] = -time.monotonic() if works else time.monotonic()
 
 
 def broker_at(text: str, ca_file: Path | None = None, *, declares: bool = True) -> BrokerAddress:
     """Reads the broker's URL. `ca_file`: see common/runtime/connections.py. Raises WrongConfiguration."""
+    return BrokerAddress([_node_at(each, ca_file) for each in node_urls(text)], declares)
+
+
+def _node_at(text: str, ca_file: Path | None) -> URL:
     try:
         url = make_url(text, heartbeat=HEARTBEAT_SECONDS)
     except ValueError as error:
@@ -54,12 +75,14 @@ def broker_at(text: str, ca_file: Path | None = None, *, declares: bool = True) 
             log.warning("a parameter of RABBITMQ_URL has no effect", parameter=name, reason=reason)
     if url.scheme == "amqps" and ca_file is not None and not CERTIFICATE_PARAMETERS & url.query.keys():
         url = url.update_query(cafile=str(ca_file))
-    return BrokerAddress(url, declares)
+    return url.without_query_params(*ADDRESS_PARAMETERS)
 
 
 def _why_ignored(parameter: str, value: str, scheme: str) -> str | None:
     if parameter == "heartbeat" and value != str(HEARTBEAT_SECONDS):
         return f"it is always {HEARTBEAT_SECONDS} seconds, so that workers soon notice a silent broker"
+    if parameter in ADDRESS_PARAMETERS:
+        return "all addresses of a name are always tried"
     if parameter in TLS_PARAMETERS:
         return None if scheme == "amqps" else "it needs amqps://"
     return None if parameter in OTHER_PARAMETERS else "it isn't supported"
@@ -93,7 +116,8 @@ def translated() -> Iterator[None]:
 class Session:
     """An open connection and its channel."""
 
-    def __init__(self, connection: Connection, channel: AbstractChannel) -> None:
+    def __init__(self, connection: Connection, channel: AbstractChannel, on_close: Callable[[], None]) -> None:
+        self._on_close = on_close
         self._connection = connection
         self.channel = channel
 
@@ -128,7 +152,28 @@ class Session:
             results = [(await channel.declare_queue(name, passive=True)).declaration_result for name in queues]
             return [result.message_count or 0 for result in results]
 
+    async def check(self, queues: Sequence[str]) -> None:
+        """Raises Unavailable if the node is silent, or one of the queues can't be used.
+
+        RabbitMQ describes a quorum queue without a leader as empty, and tells its consumers nothing. So this asks each empty queue
+        for a message, which only succeeds with most of its members. If one has just arrived, closing the channel requeues it."""
+        suspect = None
+        try:
+            # An account that only publishes may not ask.
+            with translated(), suppress(ChannelAccessRefused):
+                async with asyncio.timeout(CHECK_SECONDS), self._connection.channel(publisher_confirms=False) as channel:
+                    for suspect in queues:
+                        if not (await channel.declare_queue(suspect, passive=True)).declaration_result.message_count:
+                            await (await channel.get_underlay_channel()).basic_get(suspect)
+        except Unavailable as error:
+            if suspect is None:
+                raise
+            raise Unavailable(
+                "queue", f"{suspect} can't be used: are most of its members running? ({error.reason:.200})"
+            ) from error
+
     async def close(self) -> None:
+        self._on_close()
         await _close(self._connection)
 
 
@@ -137,16 +182,49 @@ async def open_session(broker: BrokerAddress, name: str, time_limit_seconds: flo
 
     Leaves nothing open if it fails. Raises Unavailable or WrongConfiguration."""
     accept_any_properties()
-    connection = Connection(broker.url, client_properties={"connection_name": name})
+    deadline = asyncio.get_running_loop().time() + time_limit_seconds
+    with translated():
+        async with asyncio.timeout_at(deadline):
+            url, ip, connection = await _connect_to_any(broker, name)
+    try_others_first = partial(broker.record, url, ip, works=False)
     try:
         with translated():
-            async with asyncio.timeout(time_limit_seconds):
-                await connection.connect()
+            async with asyncio.timeout_at(deadline):
                 await declare(connection, passive=not broker.declares)
-                return Session(connection, await connection.channel(on_return_raises=True))
+                channel = await connection.channel(on_return_raises=True)
     except BaseException:
+        try_others_first()
         await _close(connection)
         raise
+    broker.record(url, ip, works=True)
+    return Session(connection, channel, try_others_first)
+
+
+async def _connect_to_any(broker: BrokerAddress, name: str) -> tuple[URL, str, Connection]:
+    """Returns the first connection on which the login succeeds, with its node's URL and address."""
+
+    async def try_address(url: URL, ip: str) -> tuple[URL, str, Connection]:
+        connection = Connection(url.with_host(ip), client_properties={"connection_name": name})
+        if url.scheme == "amqps":
+            connection.kwargs["server_hostname"] = url.host
+        with translated():
+            try:
+                await connection.connect()
+                return url, ip, connection
+            except OSError as error:
+                if not isinstance(cause := error.__cause__, OSError):
+                    raise
+        # Left untranslated, so that `race` rather reports another node's refusal, such as of the password.
+        raise cause
+
+    def discard(late: tuple[URL, str, Connection]) -> object:
+        return asyncio.create_task(_close(late[2]))
+
+    async def try_node(url: URL) -> tuple[URL, str, Connection]:
+        ips = await addresses.look_up(url.host or "", url.port or 0)
+        return await addresses.race(sorted(ips, key=broker.rank), partial(try_address, url), discard)
+
+    return await addresses.race(sorted(broker.urls, key=broker.rank), try_node, discard)
 
 
 async def _close(connection: Connection) -> None:

@@ -24,6 +24,8 @@ from common.observability.telemetry import log
 # The longest pause before connecting again.
 RECONNECT_SECONDS = 3.0
 CANCEL_SECONDS = 0.5
+# The pause between two checks of a queue that is being consumed.
+WATCH_SECONDS = 4.0
 
 
 class RabbitMqDelivery:
@@ -124,10 +126,21 @@ class Consumer:
                 await asyncio.sleep(pause)
 
     async def _consume(self, session: Session, priority: Priority, capacity: int, put: Callable[[RabbitMqDelivery], None]) -> None:
-        """Raises Unavailable when the connection is lost, or the broker cancels the consumer because the queue was deleted.
+        """Raises Unavailable when the connection is lost, or the queue was deleted or can't be used.
 
         If this is cancelled, the session stays open, so that what was delivered can still be acknowledged."""
         lost = asyncio.Event()
+        reason = "the connection was closed, or the queue was deleted"
+
+        async def watch() -> None:
+            nonlocal reason
+            try:
+                while True:
+                    await asyncio.sleep(WATCH_SECONDS)
+                    await session.check([queue_name(priority)])
+            except Unavailable as error:
+                reason = error.reason
+                lost.set()
 
         async def receive(message: DeliveredMessage) -> None:
             put(RabbitMqDelivery(message, priority, self._limit))
@@ -142,6 +155,7 @@ class Consumer:
                 tag = uuid4().hex
                 await channel.basic_consume(queue_name(priority), receive, consumer_tag=tag)
         self._receiving.add(priority)
+        watching = asyncio.create_task(watch())
         try:
             await lost.wait()
         except asyncio.CancelledError:
@@ -150,5 +164,6 @@ class Consumer:
                     await channel.basic_cancel(tag)
             raise
         finally:
+            watching.cancel()
             self._receiving.discard(priority)
-        raise Unavailable("queue", "the connection was closed, or the queue was deleted")
+        raise Unavailable("queue", reason)

@@ -38,6 +38,7 @@ RENEW_SECONDS = 10.0
 # Nothing needs dead letters: the rows say what failed, and why. Damaged files that somebody sends without end must not fill the
 # broker's disk.
 DEAD_LETTER_TTL = timedelta(hours=1)
+QUEUES = {str(priority): queue_name(priority) for priority in Priority} | {"dead": DEAD_QUEUE}
 RESULTS = ((PublishError, "unroutable"), (DeliveryError, "refused"))
 # Gets a message's image, why it is there, and for how long.
 Choice = Callable[[UUID | None, str, timedelta | None], bool]
@@ -70,16 +71,19 @@ class RabbitMqQueue:
         await self._publish(DEAD_LETTERS, "", message)
 
     async def depths(self) -> dict[str, int]:
-        queues = {str(priority): queue_name(priority) for priority in Priority} | {"dead": DEAD_QUEUE}
         async with self._ready() as session:
-            return dict(zip(queues, await session.depths(list(queues.values())), strict=True))
+            return dict(zip(QUEUES, await session.depths(list(QUEUES.values())), strict=True))
 
     async def check(self) -> None:
         """Raises Unavailable if the broker can't be used, or WrongConfiguration if a wrong setting is the reason. `publish` treats
         both as an outage."""
         try:
             async with self._ready() as session:
-                await session.depths([])
+                try:
+                    await session.check(list(QUEUES.values()))
+                except Unavailable as error:
+                    await self._leave(session, error)
+                    raise
         except Unavailable:
             if isinstance(self._error, WrongConfiguration):
                 raise self._error.with_traceback(None) from None
@@ -128,11 +132,15 @@ class RabbitMqQueue:
                     yield session
             except TimeoutError:
                 if session is not None:
-                    await _check_not_blocked(session)
-                    if self._session is session:
-                        self._drop(session)
-                        self._error = Unavailable("queue", "the broker did not respond before the timeout")
+                    await self._leave(session, Unavailable("queue", "the broker did not respond before the timeout"))
                 raise
+
+    async def _leave(self, session: Session, error: Unavailable) -> None:
+        """Drops a connection that has failed. Raises Full instead if the broker has only blocked it."""
+        await _check_not_blocked(session)
+        if self._session is session:
+            self._drop(session)
+            self._error = error
 
     async def _connected(self) -> Session:
         """Returns the connection, and connects if there is none. All callers wait for the same connect, which goes on when one of
