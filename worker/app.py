@@ -27,7 +27,7 @@ from common.usecases.fetch_file import MarkFiles
 from common.usecases.finish_deletion import finish_due_deletions
 from common.usecases.free_results import delete_expired_results
 from common.usecases.guard_database import sleep_or_stop, wait_for_database
-from worker.consume import consume
+from worker.consume import BrokerOutage, consume
 from worker.jobs.capacity import Capacity
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, refill_queues
 from worker.jobs.end_attempt import ProcessPolicy
@@ -99,6 +99,8 @@ async def run_worker(
 
 async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyncio.Event) -> None:
     capacity, marks = Capacity(settings.worker_processes), MarkFiles()
+    watcher = DueWatcher(ports.upkeep)
+    outage = BrokerOutage(ports.messages, watcher.wakeups(DueWork.WAITING))
     reporter = Reporter(ports, renderer, capacity.renders)
     health = StoreWatcher(ports, reporter)
     async with reporter.reporting(), asyncio.TaskGroup() as tasks:
@@ -112,7 +114,7 @@ async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyn
             capacity.surplus_messages = await measure(ports)
 
         tasks.create_task(stop.wait()).add_done_callback(lambda _: capacity.stop())
-        tasks.create_task(_do_due_work(settings, ports, capacity, stop))
+        tasks.create_task(_do_due_work(settings, ports, capacity, watcher, outage, stop))
         tasks.create_task(_repeat(stop, settings.measure_interval_seconds, measure_surplus))
         upkeep, pause = upkeep_policy(settings), partial(_pause, stop)
         often = min(LONGEST_TICK_SECONDS, settings.sweep_interval_seconds / 2)
@@ -124,7 +126,7 @@ async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyn
         )
         doing_chores = [tasks.create_task(_repeat(stop, often, chore)) for chore in chores]
         try:
-            await _consume(settings, ports, renderer, capacity, marks, stop)
+            await _consume(settings, ports, renderer, capacity, marks, outage, stop)
         finally:
             stop.set()
             # A sweep may take longer than a worker has to stop. Like a crash, this does no harm.
@@ -132,8 +134,10 @@ async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyn
                 task.cancel()
 
 
-async def _do_due_work(settings: Settings, ports: Ports, capacity: Capacity, stop: asyncio.Event) -> None:
-    watcher, polls = DueWatcher(ports.upkeep), count()
+async def _do_due_work(
+    settings: Settings, ports: Ports, capacity: Capacity, watcher: DueWatcher, outage: BrokerOutage, stop: asyncio.Event
+) -> None:
+    polls = count()
     policy = DispatchPolicy(stale_after=timedelta(seconds=settings.stale_seconds), retry=retry_policy(settings))
 
     async def whenever(kind: DueWork, work: Callable[[], Awaitable[None]]) -> None:
@@ -147,7 +151,7 @@ async def _do_due_work(settings: Settings, ports: Ports, capacity: Capacity, sto
     async def dispatch() -> None:
         # At once, to give up a picture that kills workers before its old message makes this one claim it.
         await dispatch_due(ports, policy, stop.is_set)
-        await whenever(DueWork.JOBS, lambda: dispatch_due(ports, policy, stop.is_set))
+        await whenever(DueWork.JOBS, lambda: dispatch_due(ports, policy, stop.is_set, outage.is_ongoing))
 
     async with asyncio.TaskGroup() as tasks:
         often = policy.stale_after / 10
@@ -165,7 +169,13 @@ async def _do_due_work(settings: Settings, ports: Ports, capacity: Capacity, sto
 
 
 async def _consume(
-    settings: Settings, ports: Ports, renderer: Renderer, capacity: Capacity, marks: MarkFiles, stop: asyncio.Event
+    settings: Settings,
+    ports: Ports,
+    renderer: Renderer,
+    capacity: Capacity,
+    marks: MarkFiles,
+    outage: BrokerOutage,
+    stop: asyncio.Event,
 ) -> None:
     lease = timedelta(seconds=settings.lease_seconds)
     stale_after = timedelta(seconds=settings.stale_seconds)
@@ -175,7 +185,7 @@ async def _consume(
         await process_job(ports, renderer, policy, message, capacity, marks, on_claim)
 
     log.info("worker started", processes=settings.worker_processes, capacity=capacity.prefetch)
-    await consume(ports.messages, handle, capacity.prefetch, stop, settings.shutdown_seconds)
+    await consume(ports.messages, handle, capacity.prefetch, stop, settings.shutdown_seconds, outage)
 
 
 async def _repeat(stop: asyncio.Event, seconds: float, work: Callable[[], Awaitable[None]]) -> None:

@@ -1,8 +1,11 @@
-"""Receives messages, runs their jobs, and acknowledges, requeues or rejects each message."""
+"""Receives messages, runs their jobs, and acknowledges, requeues or rejects each message.
+
+A message only wakes the worker. While none can arrive, the poll for due work wakes it instead.
+"""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import aclosing
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from contextlib import aclosing, suppress
 from enum import StrEnum
 
 import structlog
@@ -13,11 +16,14 @@ from common.observability.telemetry import DELIVERIES, log
 from common.observability.tracing import span
 from common.ports.broker import Delivery, JobSource
 from worker.jobs.capacity import FOR_NEXT_CLAIMS, NotBegun
+from worker.jobs.claim_job import NO_MESSAGE
 
 # Gets the message, and a function to call once it has claimed a job for it.
 Handle = Callable[[JobMessage, Callable[[], None]], Awaitable[None]]
 # After an outage the next message would most likely meet the same outage.
 PAUSE_SECONDS = 1.0
+# A worker that has just started gets this long to connect to the broker.
+CONNECT_SECONDS = 5.0
 
 
 class MessageOutcome(StrEnum):
@@ -28,20 +34,40 @@ class MessageOutcome(StrEnum):
     REJECT = "reject"
 
 
-async def consume(source: JobSource, handle: Handle, prefetch: int, stop: asyncio.Event, shutdown_seconds: float) -> None:
+class BrokerOutage:
+    """Tells when a worker has to do without messages. `polls` yields whenever a poll has found waiting jobs."""
+
+    def __init__(self, source: JobSource, polls: AsyncIterator[None]) -> None:
+        self._source, self.polls = source, polls
+        self._not_before = asyncio.get_running_loop().time() + CONNECT_SECONDS
+
+    def is_ongoing(self) -> bool:
+        return not self._source.is_receiving and asyncio.get_running_loop().time() >= self._not_before
+
+
+async def consume(
+    source: JobSource,
+    handle: Handle,
+    prefetch: int,
+    stop: asyncio.Event,
+    shutdown_seconds: float,
+    outage: BrokerOutage | None = None,
+) -> None:
     """Handles messages, of which up to `prefetch` are unacknowledged, until `stop` is set.
 
     Then receives no more messages, lets the running jobs finish for `shutdown_seconds`, and cancels and requeues the rest."""
     messages = _Messages(handle, prefetch)
     running = messages.running
     receiving = asyncio.create_task(messages.receive(source))
-    stopping = asyncio.create_task(stop.wait())
+    tasks: list[asyncio.Task[object]] = [receiving, asyncio.create_task(stop.wait())]
+    if outage:
+        tasks.append(asyncio.create_task(messages.claim_during(outage)))
     try:
-        await asyncio.wait([receiving, stopping], return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for task in (receiving, stopping):
+        for task in tasks:
             task.cancel()
-        await asyncio.wait([receiving, stopping])
+        await asyncio.wait(tasks)
         if running:
             log.info("stopping: waiting for running jobs", jobs=len(running), limit_seconds=shutdown_seconds)
             await asyncio.wait(running, timeout=shutdown_seconds)
@@ -70,6 +96,26 @@ class _Messages:
             async for delivery in deliveries:
                 self._start(self._run(delivery))
                 await self._free.acquire()
+
+    async def claim_during(self, outage: BrokerOutage) -> None:
+        """Claims one job after another without a message, until none waits. Each claim waits for capacity, as a message's does."""
+        async for _ in outage.polls:
+            while outage.is_ongoing():
+                has_claimed: asyncio.Queue[bool] = asyncio.Queue()
+                self._start(self._run_without_message(has_claimed.put_nowait))
+                if not await has_claimed.get():
+                    break
+
+    async def _run_without_message(self, report_claim: Callable[[bool], None]) -> None:
+        try:
+            with suppress(NotBegun):
+                await self._handle(NO_MESSAGE, lambda: report_claim(True))
+        except Unavailable as error:
+            log.warning("job postponed", service=error.service, reason=error.reason)
+        except Exception as error:  # noqa: BLE001 - the lease brings the job back
+            log.error("job not processed", exc_info=error)
+        finally:
+            report_claim(False)
 
     def _start(self, work: Coroutine[None, None, None]) -> None:
         self.running.add(task := asyncio.create_task(work))

@@ -54,7 +54,7 @@ class JobSource(Protocol):
 
     @property
     def is_receiving(self) -> bool:
-        """Whether messages can arrive now."""
+        """Whether messages can arrive now. While they can't, the worker claims jobs from the rows."""
 
     def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
         """Yields messages without end, and connects again after an outage. No priority waits behind the backlog of another, and no

@@ -5,7 +5,9 @@ import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext, suppress
 from datetime import timedelta
+from uuid import UUID
 
+from common.domain.image import Priority
 from common.domain.job import Job
 from common.domain.message import JobMessage
 from common.observability.tracing import span
@@ -14,6 +16,8 @@ from worker.jobs.capacity import MAX_POLL_SECONDS, POLL_SECONDS, Capacity, Claim
 
 # Deleted images leave their messages behind. A busy worker drops those beyond this number, which take 10 MB in the broker.
 ALLOWED_SURPLUS = 10_000
+# Takes a message's place while the worker can't receive any. It names no job.
+NO_MESSAGE = JobMessage(job_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
 
 
 @asynccontextmanager
@@ -38,7 +42,7 @@ async def _claim(store: JobStore, capacity: Capacity, message: JobMessage, lease
             with span("claim"):
                 # The named job may be locked by its sender, or have no turn yet.
                 return await store.claim_next(lease, newest_link=newest_link, otherwise=message.job_id), False
-        if capacity.surplus_messages > ALLOWED_SURPLUS:
+        if capacity.surplus_messages > ALLOWED_SURPLUS and message is not NO_MESSAGE:
             capacity.surplus_messages -= 1
             return None, False
         # Each job's progress wakes this loop too, which is no reason to poll much earlier.

@@ -2,6 +2,7 @@
 a loop, and no two get the same job.
 
 A message only wakes a worker. So a waiting job gets another only if the workers could run out, or if it is quarantined.
+A worker that can't receive messages sends none. It only marks the jobs as queued, and claims them from the rows.
 """
 
 import asyncio
@@ -38,11 +39,16 @@ class DispatchPolicy:
     retry: RetryPolicy
 
 
-async def dispatch_due(ports: Ports, policy: DispatchPolicy, is_stopping: Callable[[], bool] = lambda: False) -> None:
+async def dispatch_due(
+    ports: Ports,
+    policy: DispatchPolicy,
+    is_stopping: Callable[[], bool] = lambda: False,
+    lacks_broker: Callable[[], bool] = lambda: False,
+) -> None:
     """Dispatches until nothing is due, a service is unavailable, or the worker stops."""
     try:
         async for taken in _due_batches(ports):
-            if not await _dispatch_all(ports, policy, taken) or is_stopping():
+            if not await _dispatch_all(ports, policy, taken, lacks_broker) or is_stopping():
                 return
     except Unavailable as error:
         DISPATCHED.labels("unavailable").inc()
@@ -84,18 +90,18 @@ async def _due_batches(ports: Ports) -> AsyncIterator[list[Job]]:
             owner = of_owner[0].owner
 
 
-async def _dispatch_all(ports: Ports, policy: DispatchPolicy, jobs: list[Job]) -> bool:
+async def _dispatch_all(ports: Ports, policy: DispatchPolicy, jobs: list[Job], lacks_broker: Callable[[], bool]) -> bool:
     """Returns whether all queues took their messages. One that is full or too slow doesn't delay the others."""
     closed: set[str] = set()
     sent: set[Hashable] = set()
     # Images that may kill workers come last, after the images that were processed beside them.
     for job in sorted(jobs, key=lambda job: job.crashes):
         queue = "dead" if job.state.has_outcome else job.queue
-        if queue in closed:
+        if queue in closed or (queue == "dead" and lacks_broker()):
             continue
         with about(job), span("dispatch", parent=job.upload.traceparent):
             try:
-                await _dispatch(ports, policy, job, sent)
+                await _dispatch(ports, policy, job, sent, lacks_broker=lacks_broker())
             except Unavailable as error:
                 DISPATCHED.labels("unavailable").inc()
                 log.warning("image not dispatched", service=error.service, reason=error.reason, queue=queue)
@@ -103,7 +109,7 @@ async def _dispatch_all(ports: Ports, policy: DispatchPolicy, jobs: list[Job]) -
     return not closed
 
 
-async def _dispatch(ports: Ports, policy: DispatchPolicy, job: Job, sent: set[Hashable]) -> None:
+async def _dispatch(ports: Ports, policy: DispatchPolicy, job: Job, sent: set[Hashable], *, lacks_broker: bool) -> None:
     """`sent`: the groups that already have a message. One message covers all of a group's renditions, except quarantined ones."""
     if job.state.has_outcome:
         if job.failure is not None:
@@ -118,10 +124,13 @@ async def _dispatch(ports: Ports, policy: DispatchPolicy, job: Job, sent: set[Ha
         log.warning("a worker died while it processed the image", deaths=job.crashes, alone_next=job.is_quarantined)
     if job.message_group in sent and not job.is_quarantined:
         return
-    await send_job(ports, job)
+    if not lacks_broker:
+        await send_job(ports, job)
+    elif job.is_quarantined:  # only its own message makes a worker run it alone
+        return
     if not job.is_quarantined:
         sent.add(job.message_group)
     if queued := await ports.dispatch.mark_queued(job.id, job.fence, policy.stale_after):
         await announce(ports, queued)
-    DISPATCHED.labels("published").inc()
+    DISPATCHED.labels("unavailable" if lacks_broker else "published").inc()
     log.info("image dispatched", attempts=job.attempts)

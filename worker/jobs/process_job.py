@@ -21,7 +21,7 @@ from common.ports.blob_store import Bucket
 from common.ports.renderer import Renderer, ResultBuffer
 from common.usecases.fetch_file import MarkFiles, NewPath
 from worker.jobs.capacity import Capacity, Claim
-from worker.jobs.claim_job import claim_job
+from worker.jobs.claim_job import NO_MESSAGE, claim_job
 from worker.jobs.claimed_image import ClaimedImage
 from worker.jobs.end_attempt import ProcessPolicy, complete_job
 from worker.jobs.source_files import SourceFiles
@@ -42,8 +42,9 @@ async def process_job(
     `marks`: the worker's cache of watermarks. Raises Unavailable if a job's next status can't be stored, and NotBegun at a stop."""
     async with claim_job(ports.jobs, capacity, message, policy.lease) as claim:
         if claim is None:
-            PROCESSED.labels("not-claimed").inc()
-            log.info("job not claimed: the image is gone, final, claimed by another worker, or has enough other messages")
+            if message is not NO_MESSAGE:
+                PROCESSED.labels("not-claimed").inc()
+                log.info("job not claimed: the image is gone, final, claimed by another worker, or has enough other messages")
             return
         on_claim()
         # The message's log and trace fit only if the job is of the image that it names.
@@ -91,7 +92,7 @@ async def _store_and_complete(ports: Ports, image: ClaimedImage, job: Job, resul
 
 async def _replace_message(ports: Ports, capacity: Capacity, message: JobMessage, claim: Claim) -> None:
     """A job without a message uses up another job's. So a worker that runs out of messages in a backlog publishes one more."""
-    if claim.job.id != message.job_id and message.queue and capacity.lacks_messages:
+    if message is not NO_MESSAGE and claim.job.id != message.job_id and message.queue and capacity.lacks_messages:
         with suppress(Unavailable):  # the dispatcher sends messages again, too
             if await ports.jobs.next_accounts() and capacity.lacks_messages:
                 # The message names a job that no longer waits, so its receiver runs this check too.
