@@ -76,6 +76,7 @@ def quiet_settings(data: Path | None) -> "Settings":
 
 def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]], *, only_reads: bool = False) -> T:
     """Runs a command's work, on a replica too if it `only_reads`. Raises NotMigrated if the database is at an earlier revision."""
+    from common.domain.confirmed_reads import confirmed_reads
     from common.errors import READ_ONLY, Unavailable
     from common.wiring import open_ports
 
@@ -86,6 +87,7 @@ def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]]
             except Unavailable as error:
                 if not (only_reads and error.reason == READ_ONLY):
                     raise
-            return await work(ports)
+            with confirmed_reads(enabled=not only_reads):
+                return await work(ports)
 
     return asyncio.run(session())

@@ -10,6 +10,7 @@ from fastapi import Depends, Request
 from fastapi.openapi.models import HTTPBearer
 from fastapi.security.base import SecurityBase
 
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.principal import Principal, Role
 from common.errors import Forbidden, Unauthorized
 from gateway.rate_limit import check_rate
@@ -35,7 +36,8 @@ async def caller_of(request: Request) -> Principal:
     """Returns who sent the request. Raises Unauthorized, RateLimited, and Unavailable if the token can't be checked."""
     token = bearer_of(request)
     gateway = await gateway_of(request)
-    principal = await gateway.ports.tokens.verify(token)
+    with confirmed_reads(enabled=False):  # no success rests on the list of API keys
+        principal = await gateway.ports.tokens.verify(token)
     await check_rate(gateway.ports, gateway.limits, principal.subject)
     return gateway.trial_access.granted_to(principal)
 

@@ -26,6 +26,7 @@ from common.config.settings import Settings
 from common.dialects.imgproxy.info import INFO
 from common.dialects.url_parser import IMGPROXY, THUMBOR
 from common.domain.cloudinary import API_PREFIX
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.erasure import WRITER, Writer
 from common.domain.ids import uuid7
 from common.domain.ticket import TICKET_PREFIX
@@ -130,10 +131,11 @@ class RequestRecord:
                 timings.sent_bytes += len(message.get("body", b""))
             await send(message)
 
-        started = time.perf_counter()
-        with _span(scope, request_id) as traced:
+        started, may_write = time.perf_counter(), scope["method"] not in ("GET", "HEAD")
+        # A repeated change may find that it is done already, and say so.
+        with _span(scope, request_id) as traced, confirmed_reads(enabled=may_write):
             bound = structlog.contextvars.bind_contextvars(request_id=request_id)
-            writer = WRITER.set(None if scope["method"] in ("GET", "HEAD") else Writer())
+            writer = WRITER.set(Writer() if may_write else None)
             try:
                 await self._app(scope, receive, send_with_id)
             finally:

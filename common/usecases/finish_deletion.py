@@ -2,7 +2,9 @@
 
 import asyncio
 from functools import partial
+from uuid import UUID
 
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.job import MIN_COMPLETED_FENCE, Job
 from common.errors import Unavailable
 from common.observability.telemetry import DELETED, about, log
@@ -17,6 +19,14 @@ from common.usecases.free_results import delete_retired
 GRACE = DELETION_GRACE
 # Removed at the same time, so that an object store that hangs costs one time limit for all of them.
 BATCH = 10
+
+
+async def is_deleted(ports: Ports, job_id: UUID) -> bool:
+    """Returns whether a job's row is gone so durably that its files may go too. Raises Unavailable."""
+    if await ports.images.job(job_id) is not None:
+        return False
+    with confirmed_reads():
+        return await ports.images.job(job_id) is None
 
 
 async def finish_due_deletions(ports: Ports) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from functools import partial
 
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.processing import parse
 from common.domain.remake import KEEP_RETIRED_FOR
 from common.domain.steps import Text
@@ -41,7 +42,8 @@ async def delete_expired_results(ports: Ports) -> None:
     """Deletes the results that were retired KEEP_RETIRED_FOR ago. One of the workers begins that each minute."""
     try:
         if await ports.upkeep.claim_chore("retired", KEEP_RETIRED_FOR / 60):
-            while keys := await ports.remakes.retired_for(KEEP_RETIRED_FOR, BATCH):
-                await delete_retired(ports, keys)
+            with confirmed_reads():
+                while keys := await ports.remakes.retired_for(KEEP_RETIRED_FOR, BATCH):
+                    await delete_retired(ports, keys)
     except Unavailable as error:
         log.warning("deletion of old results postponed", service=error.service, reason=error.reason)

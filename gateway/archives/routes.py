@@ -12,6 +12,7 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
 
 from common.domain.api_key import hash_of
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_TAGS, checked_key, checked_tags, checked_words
 from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
@@ -83,8 +84,9 @@ async def issue_archive(caller: CallerOrReader, gateway: InGateway, request: Req
     """Get an address at which the originals of these images download as one ZIP, for five minutes."""
     await admit_writer(gateway.ports, gateway.limits, caller.subject)
     async with gateway.limits.new_archives.slot(caller.subject):
-        selection = await _selection(gateway, caller, await json_body(request, ArchiveRequest, MAX_BODY_BYTES))
-        archive, _, size_bytes = await _planned(gateway, selection)
+        with confirmed_reads(enabled=False):  # this changes no row
+            selection = await _selection(gateway, caller, await json_body(request, ArchiveRequest, MAX_BODY_BYTES))
+            archive, _, size_bytes = await _planned(gateway, selection)
         key_hash = hash_of(bearer_of(request)) if caller.key_name else None
         selection = replace(selection, key_hash=key_hash, trashed_until=archive.trashed_until)
         secret, expires_at = await gateway.selections.issue(selection)

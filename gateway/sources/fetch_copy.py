@@ -28,6 +28,7 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.origin import LocalOrigin, OriginFile
 from common.ports.work_limits import ReceivedFile, WorkLimits
+from common.usecases.finish_deletion import is_deleted
 from gateway.images.copy_files import announce_discarded
 from gateway.images.get_image import wait_until_final
 from gateway.sources.opt_in_formats import measure_for_source
@@ -159,7 +160,7 @@ class CopyFetcher:
             attempt = file.storing = asyncio.create_task(self._put(copy, file.content))
         with suppress(Unavailable):  # the sweep removes an object without a row
             async with self._limits.reads.slot(account):
-                is_gone = await ports.images.job(copy.id) is None
+                is_gone = await is_deleted(ports, copy.id)
             if is_gone:
                 await ports.blobs.delete(Bucket.RAW, copy.raw_key)
 

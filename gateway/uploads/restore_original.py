@@ -13,6 +13,7 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.usecases.announce import notify
 from common.usecases.fetch_file import matches_checksum
+from common.usecases.finish_deletion import is_deleted
 from common.usecases.publish_job import publish
 from common.usecases.retry_jobs import retry_jobs
 from gateway.images.retry_images import MAX_JOBS
@@ -39,7 +40,7 @@ async def restore_original(
         if is_lost := not await matches_checksum(ports, stored):
             await write_original(ports, stored, source)
             # A deletion marks the row before it removes the object, so one of the two removes this file.
-            if await ports.images.job(stored.id) is None:
+            if await is_deleted(ports, stored.id):
                 await ports.blobs.delete(Bucket.RAW, stored.raw_key)
                 return None
             log.warning("original restored", image_id=str(stored.id))

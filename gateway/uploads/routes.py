@@ -5,6 +5,7 @@ from typing import Any
 from fastapi import APIRouter, Request, Response
 
 from common.domain import labels
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import Image, Priority
 from common.formats import Format
 from common.resources import IMAGES, ImageResource
@@ -50,7 +51,8 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
         async with received_form(request, gateway, owner, form_fields(settings), policy.max_form_bytes) as form:
             return await accept_upload(ports, limits, policy, owner, form, options_of(form, caller, settings), key, request_id)
 
-    return await accepted(request, gateway, caller, accept)
+    with confirmed_reads(enabled=False):  # an upload commits, also when it is repeated
+        return await accepted(request, gateway, caller, accept)
 
 
 def _form_documentation() -> dict[str, Any]:

@@ -8,6 +8,7 @@ from datetime import timedelta
 from pathlib import Path
 from uuid import UUID
 
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import JobState, jobs_of
 from common.domain.processing import DEFAULT
@@ -142,8 +143,9 @@ async def resolve_unknown(ports: Ports, image: Image) -> Image | None:
     """For an insert that got no response. Returns the image if its row is there. If not, it never will be, so this
     removes the object."""
     try:
-        if stored := await ports.images.resolve_add(image, LONGEST_STATEMENT):
-            return stored
+        with confirmed_reads():
+            if stored := await ports.images.resolve_add(image, LONGEST_STATEMENT):
+                return stored
     except AccountErasing:
         pass  # the erasure removes the row, if there is one
     except Unavailable as error:

@@ -19,6 +19,7 @@ from common.ports.blob_store import Bucket
 from common.ports.job_store import EndedJob
 from common.ports.renderer import FACE_MODELS
 from common.usecases.announce import announce, announce_images
+from common.usecases.finish_deletion import is_deleted
 from worker.jobs.capacity import NotBegun
 from worker.jobs.end_remake import complete_remake, fail_remake
 
@@ -197,7 +198,7 @@ async def _drop_result_of_deleted(ports: Ports, job: Job) -> None:
     If the row is still there, it may name the result after all, because only the response to `complete` was lost. Deleting the
     image removes the results of all attempts."""
     try:
-        if await ports.images.job(job.id) is None:
+        if await is_deleted(ports, job.id):
             await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
     except Unavailable as error:
         log.warning("result left for the sweeper", service=error.service, reason=error.reason)

@@ -9,6 +9,7 @@ The images go first, as if each were deleted through the API. The webhooks go la
 import asyncio
 from datetime import datetime
 
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.erasure import MIN_DURATION
 from common.errors import Unavailable
 from common.observability.telemetry import log
@@ -28,7 +29,8 @@ async def erase_accounts(ports: Ports, stop: asyncio.Event) -> None:
     try:
         is_busy = True
         while is_busy and not stop.is_set():
-            erasures = await ports.accounts.erasures()
+            with confirmed_reads():
+                erasures = await ports.accounts.erasures()
             results = [await _advance(ports, account, began_at, stop) for account, began_at in erasures.items()]
             is_busy = any(results)
     except Unavailable as error:

@@ -23,6 +23,7 @@ from functools import partial
 from itertools import groupby
 from uuid import UUID
 
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.job import Job
 from common.domain.ticket import INCOMING
 from common.domain.variant import NAME_PATTERN, VariantId
@@ -113,8 +114,9 @@ async def sweep(
 
     async def remove(candidate: tuple[Bucket, str]) -> tuple[Bucket, str] | None:
         bucket, key = candidate
-        if not await _is_still_superfluous(ports, bucket, key):
-            return None
+        with confirmed_reads(enabled=not dry_run):
+            if not await _is_still_superfluous(ports, bucket, key):
+                return None
         if not dry_run:
             await ports.blobs.delete(bucket, key)
             SWEPT.labels(bucket).inc()
@@ -137,7 +139,7 @@ async def sweep(
 
 async def _is_still_superfluous(ports: Ports, bucket: Bucket, key: str) -> bool:
     if key.startswith(INCOMING):
-        return True
+        return await _upload_has_ended(ports, key)
     job = await ports.images.job(_id_in(key))
     if job and _VARIANT_KEY.fullmatch(key):
         return all(each.key != key for each in await ports.variants.of_image(job.id))

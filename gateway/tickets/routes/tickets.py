@@ -11,6 +11,7 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from common.config.settings import Settings
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import Image
 from common.domain.principal import Principal
 from common.domain.ticket import MAX_UPLOADS, TICKET_PREFIX, Ticket
@@ -119,12 +120,13 @@ async def upload_by_ticket(secret: str, gateway: InGateway, request: Request, ke
         return received_form(request, gateway, sender, _ONLY_THE_FILE, max_bytes)
 
     request_id = request.state.request_id
-    ticket, image = await accept_by_ticket(gateway.ports, gateway.limits, gateway.uploads, secret, receive, key, request_id)
-    try:
-        response = await _awaited_response(request, gateway, ticket, image)
-    except (Unavailable, ImageNotFound):
-        # The upload is accepted, whatever happens during the wait.
-        response = await _response(gateway, ticket, image, {})
+    with confirmed_reads(enabled=False):  # an upload commits, also when it is repeated
+        ticket, image = await accept_by_ticket(gateway.ports, gateway.limits, gateway.uploads, secret, receive, key, request_id)
+        try:
+            response = await _awaited_response(request, gateway, ticket, image)
+        except (Unavailable, ImageNotFound):
+            # The upload is accepted, whatever happens during the wait.
+            response = await _response(gateway, ticket, image, {})
     response.status_code = 202
     response.headers["Location"] = f"{ticket_url(gateway.settings, secret)}/images/{image.id}"
     return response

@@ -18,6 +18,8 @@ from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.engine import cause_of
 from common.adapters.sql.connections.postgres_pool import PostgresPool, is_read_only
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Script
+from common.adapters.sql.connections.standby import Standby
+from common.domain.confirmed_reads import reads_are_confirmed
 
 T = TypeVar("T")
 CLOSE_SECONDS = 2
@@ -45,6 +47,7 @@ class PostgresExecutor:
         self._pool = PostgresPool(engine, pool_size)
         self._time_limit_seconds = time_limit_seconds
         self._retries = MAX_RETRIES
+        self._standby = Standby()
 
     async def close(self) -> None:
         self._pool.close()
@@ -56,8 +59,10 @@ class PostgresExecutor:
         try:
             pooled.close()  # SQLAlchemy takes the one that was returned last
             async with self._engine.connect() as connection:
-                with self._watched((await connection.get_raw_connection()).driver_connection, attempt):
+                driver: Any = (await connection.get_raw_connection()).driver_connection
+                with self._watched(driver, attempt):
                     yield connection
+                await self._confirm(driver)
         finally:
             self._pool.release(None)
 
@@ -114,16 +119,33 @@ class PostgresExecutor:
         driver: Any = pooled.driver_connection
         try:
             with self._watched(driver, attempt):
-                return await call(driver, attempt)
+                result = await call(driver, attempt)
         except BaseException as error:
-            # Closing first cancels the statement on the server, and rolls back. The pool replaces a closed connection.
-            with self._pool.using(driver), suppress(Exception):
-                if not isinstance(error, asyncpg.PostgresError) or driver.is_in_transaction():
-                    async with asyncio.timeout(CLOSE_SECONDS):
-                        await driver.close()
+            await self._close_after(driver, error)
             raise
+        else:
+            await self._confirm(driver)
+            return result
         finally:
             self._pool.release(pooled)
+
+    async def _confirm(self, driver: Any) -> None:
+        """Ends a call that has succeeded. A failure here doesn't repeat the call, which may have written."""
+        self._standby.check_commit(driver)
+        if reads_are_confirmed():
+            try:
+                with self._watched(driver, _Attempt()):
+                    await self._standby.confirm(driver)
+            except BaseException as error:
+                await self._close_after(driver, error)
+                raise
+
+    async def _close_after(self, driver: Any, error: BaseException) -> None:
+        """Closing first cancels the statement on the server, and rolls back. The pool replaces a closed connection."""
+        with self._pool.using(driver), suppress(Exception):
+            if not isinstance(error, asyncpg.PostgresError) or driver.is_in_transaction():
+                async with asyncio.timeout(CLOSE_SECONDS):
+                    await driver.close()
 
     async def _tested(self, attempt: _Attempt, *, writes: bool) -> PoolProxiedConnection:
         """Acquires a connection, and skips an old one on which the attempt would probably fail."""
@@ -131,6 +153,8 @@ class PostgresExecutor:
             pooled = await self._pool.acquire()
             driver: Any = pooled.driver_connection
             idle_seconds = self._pool.idle_seconds(driver)
+            if idle_seconds is None:
+                self._standby.watch(driver)
             if idle_seconds is None or attempt.is_quick:
                 return pooled
             is_good = False

@@ -62,6 +62,7 @@ class SqlImageStore:
             async with slot:
                 await self._db.rows(self._add, new_rows(self._db, jobs_of(image), due_in)[0])
             return AddedImage(image, [])
+        # A repeat locks the row that it finds. That is a write, so its commit waits for a synchronous standby too.
         async with slot, self._db.transaction() as connection:
             holder = await lock_holder(self._db, connection, image.owner, image.key)
             if image_keys.defers_to_waiting(image, holder):
