@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, TypeVar
 K = TypeVar("K")
 T = TypeVar("T")
 
-HEAD_START_SECONDS = 0.5
+HEAD_START_SECONDS = 0.25
 
 
 class Address(NamedTuple):
@@ -38,8 +38,8 @@ class Address(NamedTuple):
 class Addresses:
     """The hosts and ports of one service. Keep the instance, because it begins with the address that worked last."""
 
-    def __init__(self, hosts: Sequence[tuple[str, int]]) -> None:
-        self._hosts = hosts
+    def __init__(self, hosts: Sequence[tuple[str, int]], head_start_seconds: float = HEAD_START_SECONDS) -> None:
+        self._hosts, self._seconds = hosts, head_start_seconds
         self._last = Address("", 0, "")
 
     async def connect(self, attempt: Callable[[Address], Coroutine[Any, Any, T]], discard: Callable[[T], object]) -> T:
@@ -49,11 +49,11 @@ class Addresses:
             return address, await attempt(address)
 
         async def try_host(host: tuple[str, int]) -> tuple[Address, T]:
-            addresses = [Address(*host, ip) for ip in await look_up(*host)]
-            return await race(sorted(addresses, key=lambda each: each != self._last), try_address, lambda late: discard(late[1]))
+            addresses = sorted([Address(*host, ip) for ip in await look_up(*host)], key=lambda each: each != self._last)
+            return await race(addresses, try_address, lambda late: discard(late[1]), self._seconds)
 
         hosts = sorted(self._hosts, key=lambda each: each != self._last[:2])
-        self._last, connection = await race(hosts, try_host, lambda late: discard(late[1]))
+        self._last, connection = await race(hosts, try_host, lambda late: discard(late[1]), self._seconds)
         return connection
 
 
@@ -63,7 +63,12 @@ async def look_up(host: str, port: int) -> list[str]:
     return list(dict.fromkeys(socket.getnameinfo(each[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0] for each in found))
 
 
-async def race(candidates: Sequence[K], attempt: Callable[[K], Coroutine[Any, Any, T]], discard: Callable[[T], object]) -> T:
+async def race(
+    candidates: Sequence[K],
+    attempt: Callable[[K], Coroutine[Any, Any, T]],
+    discard: Callable[[T], object],
+    head_start_seconds: float = HEAD_START_SECONDS,
+) -> T:
     """Returns the first result, and cancels the other attempts. `discard` closes a result that came too late.
 
     The caller limits the time. If all attempts fail, this raises a server's refusal rather than an error of the network."""
@@ -77,7 +82,7 @@ async def race(candidates: Sequence[K], attempt: Callable[[K], Coroutine[Any, An
             if waiting:
                 calls.append(asyncio.create_task(attempt(waiting.pop(0))))
                 pending.add(calls[-1])
-            seconds = HEAD_START_SECONDS if waiting else None
+            seconds = head_start_seconds if waiting else None
             ended, pending = await asyncio.wait(pending, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
             for call in calls:
                 if call in ended and not call.cancelled() and not call.exception():

@@ -9,10 +9,10 @@ from minio import Minio
 from minio.credentials.providers import StaticProvider
 from minio.error import MinioAdminException
 from minio.minioadmin import MinioAdmin
-from urllib3 import PoolManager
 
 from common.adapters.accounts import Accounts, Login, rights, to_make
 from common.adapters.minio.retries import FAILURES
+from common.adapters.minio.sdk_connections import SdkConnections
 from common.errors import Unavailable, WrongConfiguration
 from common.runtime.connections import trusting
 
@@ -39,7 +39,7 @@ class MinioAccounts(Accounts):
         self.in_use = app.name, admin.name
         address, secure = endpoint.rpartition("://")[2], endpoint.startswith("https:")
         keys = StaticProvider(access_key=admin.name, secret_key=admin.password)
-        http = PoolManager(timeout=seconds, retries=False, ssl_context=trusting(ca_file) if secure else None)
+        http = SdkConnections(timeout=seconds, retries=False, ssl_context=trusting(ca_file) if secure else None)
         try:
             self._store = Minio(endpoint=address, credentials=keys, region=region, secure=secure, http_client=http)
             self._admin = MinioAdmin(endpoint=address, credentials=keys, region=region, secure=secure, http_client=http)

@@ -13,6 +13,7 @@ from urllib.parse import unquote, urlsplit
 import asyncpg
 
 from common.adapters.accounts import Accounts, login_of, to_make
+from common.adapters.sql.connections.postgres_hosts import PostgresHosts
 from common.adapters.sql.connections.postgres_url import read_url
 from common.adapters.sql.schema.metadata import METADATA
 from common.errors import Unavailable, WrongConfiguration
@@ -38,7 +39,8 @@ TABLE_RIGHTS = "ALTER TABLE %1$I OWNER TO %2$I; REVOKE ALL ON %1$I FROM %3$I; GR
 
 class PostgresAccounts(Accounts):
     def __init__(self, admin_url: str, owner_url: str, url: str, time_limit_seconds: float, ca_file: Path | None) -> None:
-        self._url, self._admin, self._seconds = read_url(admin_url, ca_file), login_of(admin_url).name, time_limit_seconds
+        self._hosts = PostgresHosts(read_url(admin_url, ca_file))
+        self._admin, self._seconds = login_of(admin_url).name, time_limit_seconds
         self._owner = to_make("POSTGRES_OWNER_URL", login_of(owner_url))
         self._app = to_make("POSTGRES_URL", login_of(url), self._admin, self._owner.name)
         self._database = unquote(urlsplit(url).path[1:])
@@ -91,16 +93,14 @@ class PostgresAccounts(Accounts):
     @asynccontextmanager
     async def _session(self, database: str | None) -> AsyncIterator[Any]:
         try:
-            connection = await asyncpg.connect(
-                self._url.dsn, database=database, ssl=self._url.tls, timeout=self._seconds, command_timeout=self._seconds
-            )
+            connection = await self._hosts.connect(self._seconds, database=database, command_timeout=self._seconds)
             try:
                 yield connection
             finally:
                 await connection.close()
         except (asyncpg.InsufficientPrivilegeError, asyncpg.ClientConfigurationError) as error:
             raise WrongConfiguration("POSTGRES_ADMIN_URL", str(error.args[0])) from None
-        except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError) as error:
+        except (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.TargetServerAttributeNotMatched, OSError) as error:
             raise Unavailable("database", f"{type(error).__name__}: {error}") from error
 
 

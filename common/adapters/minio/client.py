@@ -13,7 +13,7 @@ from contextlib import aclosing, suppress
 from functools import cached_property, partial
 from http import HTTPStatus
 from ssl import SSLContext
-from typing import NamedTuple, cast
+from typing import Any, NamedTuple, cast
 from urllib.parse import SplitResult
 
 from aiohttp import ClientResponse, ClientSession, ClientTimeout, DummyCookieJar, Payload, TCPConnector
@@ -141,7 +141,7 @@ class S3Client:
         if self._session is None:
             self._session = ClientSession(
                 # Without a cache of addresses, a store that has moved is found at once.
-                connector=TCPConnector(limit=0, ssl=self._tls or True, use_dns_cache=False),
+                connector=_LastAddressFirst(limit=0, ssl=self._tls or True, use_dns_cache=False),
                 timeout=ClientTimeout(total=None),
                 headers={"Accept-Encoding": "identity"},
                 auto_decompress=False,
@@ -150,6 +150,18 @@ class S3Client:
                 read_bufsize=CHUNK_BYTES // 2,  # aiohttp stops reading ahead at twice this size
             )
         return self._session
+
+
+class _LastAddressFirst(TCPConnector):
+    """aiohttp overlaps its attempts at a name's addresses, but has no public way to begin with the one that worked last."""
+
+    _last: object = None
+
+    async def _wrap_create_connection(self, *arguments: Any, addr_infos: list[Any], **named: Any) -> Any:
+        addr_infos.sort(key=lambda each: each[4] != self._last)  # in place, because aiohttp drops the first after a failure
+        transport, protocol = await super()._wrap_create_connection(*arguments, addr_infos=addr_infos, **named)
+        self._last = transport.get_extra_info("peername")
+        return transport, protocol
 
 
 class _WatchedPayload(Payload):

@@ -28,7 +28,7 @@ from minio.credentials.credentials import Credentials
 from minio.credentials.providers import StaticProvider
 from minio.error import S3Error
 from minio.helpers import BaseURL, check_object_name
-from urllib3 import BaseHTTPResponse, PoolManager, Timeout
+from urllib3 import BaseHTTPResponse, Timeout
 from urllib3.exceptions import HTTPError
 
 from common.adapters.minio.addressing import base_url
@@ -37,6 +37,7 @@ from common.adapters.minio.cors import allow_uploads
 from common.adapters.minio.credentials import AwsCredentials
 from common.adapters.minio.response import S3Response
 from common.adapters.minio.retries import FAILURES, NO_BUCKET, RETRIES, ErrorResponse, translated
+from common.adapters.minio.sdk_connections import SdkConnections
 from common.adapters.minio.signing import presigned_get, presigned_put, signed_headers
 from common.adapters.minio.transfers import Transfers
 from common.adapters.slow_line import silence_timeout
@@ -82,7 +83,7 @@ class MinioBlobStore:
         self._threads = ThreadPoolExecutor(concurrency, thread_name_prefix="object-store")
         self._writes: set[asyncio.Task[None]] = set()
         tls = trusting(ca_file) if endpoint.startswith("https://") else None
-        self._http = PoolManager(
+        self._http = SdkConnections(
             maxsize=concurrency, timeout=Timeout(total=self._timeout_seconds), retries=RETRIES, ssl_context=tls
         )
         self._s3 = S3Client(region, self._credentials_for_request, self._timeout_seconds, tls)

@@ -11,6 +11,7 @@ from typing import Any
 import asyncpg
 from sqlalchemy import Dialect
 
+from common.adapters.sql.connections.postgres_hosts import PostgresHosts
 from common.adapters.sql.connections.postgres_url import PostgresUrl
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
@@ -27,7 +28,7 @@ class _PoolerFound(Exception):
 
 class Connector:
     def __init__(self, url: PostgresUrl) -> None:
-        self._url = url
+        self._url, self._hosts = url, PostgresHosts(url)
         self._prepares = url.prepares is not False
         for parameter, reason in url.without_effect.items():
             log.warning("a parameter of POSTGRES_URL has no effect", parameter=parameter, reason=reason)
@@ -61,8 +62,7 @@ class Connector:
     async def _open(self, **arguments: Any) -> Any:
         url = self._url
         try:
-            # asyncpg reads the URL itself, because SQLAlchemy doesn't pass `sslmode` on as libpq understands it.
-            connection = await asyncpg.connect(url.dsn, ssl=url.tls, timeout=url.connect_seconds, **arguments)
+            connection = await self._hosts.connect(url.connect_seconds, **arguments)
         except TimeoutError as error:
             raise Unavailable("database", f"no connection in {url.connect_seconds} s") from error
         except asyncpg.PostgresError as error:

@@ -10,7 +10,9 @@ import socket
 import ssl
 from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import parse_qsl, quote, urlencode
+from urllib.parse import parse_qsl, quote, urlencode, urlsplit
+
+from asyncpg import connect_utils
 
 from common.errors import WrongConfiguration
 from common.runtime.connections import trusting
@@ -46,9 +48,12 @@ WITHOUT_EFFECT = {
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
 class PostgresUrl:
     """`dsn`, `tls` and `connect_seconds` are for asyncpg, and `socket_options` for `setsockopt`. `prepares`: whether connections
-    may keep prepared statements, if the URL says so. `without_effect`: the parameters that do nothing, and why."""
+    may keep prepared statements, if the URL says so. `without_effect`: the parameters that do nothing, and why.
+    `hosts`: names and ports, or none if asyncpg has to find the server. `target`: the `target_session_attrs`, if any."""
 
     dsn: str
+    hosts: list[tuple[str, int]]
+    target: str | None
     tls: ssl.SSLContext | None
     connect_seconds: float
     socket_options: list[tuple[int, int, int]]
@@ -69,12 +74,27 @@ def read_url(url: str, ca_file: Path | None) -> PostgresUrl:
     is_pooled, prepares = _take_switch(asked, "pgbouncer"), _take_switch(asked, "prepared_statements")
     return PostgresUrl(
         dsn=f"{server}?{urlencode(asked, safe='/', quote_via=quote)}" if asked else server,
+        hosts=_hosts(server, asked),
+        target=asked.get("target_session_attrs") or os.environ.get("PGTARGETSESSIONATTRS"),
         tls=tls,
         connect_seconds=connect_seconds,
         socket_options=socket_options,
         prepares=False if is_pooled and prepares is None else prepares,
         without_effect=without_effect,
     )
+
+
+def _hosts(server: str, asked: dict[str, str]) -> list[tuple[str, int]]:
+    """Uses asyncpg's private parser, so that both agree. Leaves Unix sockets, service files and mistakes to asyncpg."""
+    parse = connect_utils._parse_hostlist  # type: ignore[attr-defined]  # the stubs lack private names
+    try:
+        if listed := urlsplit(server).netloc.split("@", 1)[-1]:
+            hosts, ports = parse(listed, None, unquote=True)
+        else:
+            hosts, ports = parse(asked["host"], [int(port) for port in asked["port"].split(",")] if "port" in asked else None)
+    except (ValueError, LookupError):
+        return []
+    return [] if "service" in asked or any(host[:1] in ("", "/") for host in hosts) else list(zip(hosts, ports, strict=True))
 
 
 def _take_synonyms(asked: dict[str, str]) -> None:

@@ -1,0 +1,161 @@
+"""One silent address hides no other: of PostgreSQL, the object store or the issuer."""
+
+import asyncio
+import socket
+from unittest.mock import AsyncMock
+from urllib.parse import urlsplit
+
+import aiohappyeyeballs
+import pytest
+import uvloop
+
+from common.adapters.accounts.postgres import PostgresAccounts
+from common.adapters.addresses import Address, Addresses, race
+from common.adapters.keycloak import RemoteJwks
+from common.adapters.minio import MinioBlobStore
+from common.adapters.sql.schema.migrate import upgrade
+from common.errors import Unavailable
+from common.ports.blob_store import Bucket
+from tests.contract.scripted_s3 import store_at
+from tests.support.databases import opened
+from tests.support.key_sets import OLD
+from tests.support.replicas import replicated_database
+from tests.support.silent_addresses import give_addresses, silent_address
+from tests.support.sockets import Server, proxy_to
+
+pytestmark = pytest.mark.slow
+NAME, OTHER = "localhost", "127.0.0.2"
+
+
+@pytest.fixture(scope="module")
+def ports():
+    with replicated_database() as (primary, replica), silent_address() as silent:
+        yield {"primary": primary.port, "replica": replica.port, "silent": silent}
+
+
+@pytest.fixture(autouse=True)
+def two_addresses(monkeypatch):
+    give_addresses(monkeypatch, NAME, OTHER, "127.0.0.1")
+
+
+def url_of(ports, hosts, login="test"):
+    return f"postgresql://{login}@{','.join(f'127.0.0.1:{ports[each]}' for each in hosts.split())}/postgres"
+
+
+def port_of(server):
+    return int(server.address.rpartition(":")[2])
+
+
+async def reached_port(url):
+    async with opened(url, 1, 20) as store, store.connected() as connection:
+        return (await connection.exec_driver_sql("SELECT inet_server_port()")).scalar()
+
+
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
+async def test_the_address_that_worked_is_tried_first(run):
+    async def attempt(address):
+        tried.append((address.ip, address.port))
+        return await Address.open_socket(address)
+
+    with silent_address() as silent, socket.create_server(("127.0.0.1", 0)) as good:
+        service = Addresses([("127.0.0.1", silent), (NAME, good.getsockname()[1])])
+        for first in (("127.0.0.1", silent), good.getsockname()):
+            tried = []
+            (await asyncio.to_thread(run, service.connect(attempt, socket.socket.close))).close()
+            assert tried[0] == first
+
+
+async def test_a_slow_attempt_goes_on_and_a_late_result_is_closed():
+    both, closed = asyncio.Barrier(2), asyncio.Queue()
+
+    async def attempt(name):
+        await both.wait()
+        return name
+
+    async with asyncio.timeout(20):
+        assert (await race(["slow", "late"], attempt, closed.put_nowait), await closed.get()) == ("slow", "late")
+
+
+@pytest.mark.parametrize(
+    ("hosts", "target", "expected"),
+    [
+        ("silent replica primary", "", "primary"),
+        ("replica primary", "", "primary"),
+        ("replica", "", "replica"),
+        ("silent replica", "any", "replica"),
+        ("silent primary replica", "standby", "replica"),
+        ("primary replica", "prefer-standby", "replica"),
+        ("primary", "prefer-standby", "primary"),
+    ],
+)
+async def test_which_host_of_postgres_is_used(ports, hosts, target, expected):
+    assert await reached_port(f"{url_of(ports, hosts)}?target_session_attrs={target}") == ports[expected]
+
+
+async def test_hosts_may_be_parameters(ports):
+    url = "postgresql:///postgres?user=test&host=127.0.0.1,127.0.0.1&port={replica},{primary}".format(**ports)
+    assert await reached_port(url) == ports["primary"]
+
+
+@pytest.mark.parametrize(("hosts", "login", "reason"), [("silent replica", "test", "read-only"), ("silent primary", "bob", "bob")])
+async def test_a_silent_host_hides_no_refusal(ports, monkeypatch, hosts, login, reason):
+    monkeypatch.setattr("common.adapters.sql.connections.postgres_hosts.AFTER_REFUSAL_SECONDS", 0)
+    with pytest.raises(Unavailable) as raised:
+        await reached_port(url_of(ports, hosts, login))
+    assert reason in raised.value.reason
+
+
+async def test_a_statement_is_cancelled_at_the_address_that_runs_it(ports):
+    with silent_address(OTHER, ports["primary"]):
+        async with opened(f"postgresql://test@{NAME}:{ports['primary']}/postgres", 1, 20) as store, store.connected() as connection:
+            driver = (await connection.get_raw_connection()).driver_connection
+            with pytest.raises(TimeoutError):
+                await driver.execute("SELECT pg_sleep(60)", timeout=1)
+            assert await driver.fetchval("SELECT 1") == 1
+
+
+async def test_migrate_and_accounts_find_the_primary(ports):
+    admin, owner, app = (url_of(ports, "silent replica primary", login) for login in ("test", "owner:a", "app:b"))
+    await asyncio.to_thread(upgrade, f"{admin}?connect_timeout=20")
+    await asyncio.to_thread(PostgresAccounts(admin, owner, app, 20, None).apply, None)
+    assert await reached_port(app) == ports["primary"]
+
+
+async def test_the_object_store_is_reached_before_any_timeout(minio_endpoint):
+    async with Server(proxy_to("127.0.0.1", urlsplit(f"//{minio_endpoint.rpartition('/')[2]}").port)) as server:
+        store = MinioBlobStore(f"{NAME}:{port_of(server)}", "minioadmin", "minioadmin", "us-east-1", 50)
+        try:
+            with silent_address(OTHER, port_of(server)):
+                async with asyncio.timeout(20):
+                    await store.check()
+                    await store.delete(Bucket.RAW, "never-stored")
+        finally:
+            await store.close()
+
+
+async def test_transfers_begin_with_the_address_that_worked(monkeypatch):
+    async def serve(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
+        await writer.drain()
+
+    monkeypatch.setattr(aiohappyeyeballs, "start_connection", start := AsyncMock(wraps=aiohappyeyeballs.start_connection))
+    async with Server(serve) as server, store_at(f"{NAME}:{port_of(server)}") as store:
+        for first in (OTHER, "127.0.0.1"):
+            await store.delete(Bucket.RAW, "any")
+            assert start.call_args.kwargs["addr_infos"][0][4][0] == first
+
+
+async def test_the_issuers_keys_are_fetched():
+    async def serve(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%b" % (len(OLD), OLD))
+        await writer.drain()
+
+    async with Server(serve) as server:
+        keys = RemoteJwks(f"http://{NAME}:{port_of(server)}/certs", 300, 10, 20)
+        try:
+            with silent_address(OTHER, port_of(server)):
+                assert await keys.find("old")
+        finally:
+            await keys.close()
