@@ -29,6 +29,7 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.origin import Origin
 from common.ports.renderer import INSTALL_MODELS
+from common.runtime.amqp_urls import node_urls
 from common.runtime.connections import DIRECT, is_loopback, trusting, trusting_also
 from common.runtime.face_models import are_installed
 from common.runtime.plugins import plugin_names
@@ -207,9 +208,9 @@ async def examine_encryption(settings: Settings) -> Finding:
         addresses["OIDC_ISSUER" if settings.oidc_issuer else "KEYCLOAK_URL"] = settings.oidc_issuer or settings.keycloak_url
     if settings.storage_type == "s3":
         addresses["MINIO_ENDPOINT"] = settings.minio_endpoint
-    if settings.broker == "rabbitmq":
-        addresses["RABBITMQ_URL"] = settings.rabbitmq_url.get_secret_value()
     plain = [variable for variable, address in addresses.items() if not _is_safe(address)]
+    if settings.broker == "rabbitmq" and not all(map(_is_safe, node_urls(settings.rabbitmq_url.get_secret_value()))):
+        plain.append("RABBITMQ_URL")
     if settings.broker == "kafka" and not (settings.kafka_tls or all(map(_is_safe, settings.kafka_brokers))):
         plain.append("KAFKA_BROKERS")
     if not plain:
@@ -254,14 +255,17 @@ async def examine_public_store(settings: Settings) -> Finding:
 
 def _is_safe(address: str) -> bool:
     """Whether the address is on this machine, or uses TLS and checks the host's name."""
+    # urlsplit refuses an IPv6 address in a list of hosts.
+    address = address.replace("[::1]", "localhost").replace("[", "ipv6-").replace("]", "")
     parts = urlsplit(address if "://" in address else f"http://{address}")
     if "ssl_cert_reqs=none" in parts.query or "no_verify_ssl=" in parts.query:
         return False
     # PostgreSQL's URL may name several hosts, or name them in the parameter `host`.
     names_others = "," in parts.netloc or "host=" in parts.query.replace("host=/", "")  # a folder with a socket
-    is_here = parts.hostname in (None, "localhost", "127.0.0.1", "::1") and not names_others
+    # A sentinel on this machine may name a primary on another.
+    is_here = parts.hostname in (None, "localhost", "127.0.0.1") and not names_others and "sentinel" not in parts.scheme
     is_verified = "sslmode=verify-full" in parts.query or "sslrootcert=system" in parts.query
-    return is_here or parts.scheme in ("rediss", "amqps", "https") or is_verified
+    return is_here or parts.scheme in ("rediss", "rediss+sentinel", "amqps", "https") or is_verified
 
 
 def _say(finding: Finding, *, as_json: bool) -> None:

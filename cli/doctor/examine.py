@@ -20,6 +20,7 @@ CLOCK_SECONDS = 2.0
 # Workers look for due images every second.
 OVERDUE_SECONDS = 60.0
 FEW_CONNECTIONS = 5
+STANDBY_SECONDS = 5.0
 # Some thousands of jobs, whose old row versions every claim has to skip.
 OLD_SNAPSHOT_TRANSACTIONS = 20_000
 
@@ -65,7 +66,11 @@ async def examine(
         ("backlog", lambda: _backlog(ports)),
         *more,
     ]
-    advice = ADVICE | {"queue": f"{ports.queue.advice} Uploads go on without it; work waits."} | dict(other_advice or {})
+    advice = (
+        ADVICE
+        | {"queue": f"{ports.queue.advice} Uploads go on without it, and workers that lack it claim jobs from the database."}
+        | dict(other_advice or {})
+    )
     examinations = [each for each in examinations if each[0] not in without]
 
     async def run(name: str, examination: Examination) -> Finding:
@@ -106,6 +111,10 @@ REASONS = {
     "set MINIO_REGION=": "Set MINIO_REGION for the gateways and the workers, and start them again.",
     "is the virtual host wrong": "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
     "docs/operations/security.md lists them.",
+    "most of its members": "Start the RabbitMQ nodes that hold this queue. docs/operations/brokers.md says how to add members.",
+    "cluster mode": "Name a Redis without cluster mode in REDIS_URL. For failover, use Sentinel: redis+sentinel://.",
+    "the sentinel refuses": "Give the sentinels' account in REDIS_URL, as the parameters sentinel_password and sentinel_username.",
+    "knows no working primary": "Is the name in REDIS_URL the one after `sentinel monitor`? If it is, a failover may be under way.",
     "CERTIFICATE_VERIFY_FAILED": "Is its certificate by a CA in TLS_CA_FILE, and for the host name in the setting?",
     "WRONG_VERSION_NUMBER": "It responds, but not in TLS: is this its TLS port, and TLS turned on there?",
     "rejected SSL upgrade": "It responds, but has no TLS: is ssl turned on there?",
@@ -159,6 +168,13 @@ async def _responds(check: Callable[[], Awaitable[None]], detail: str) -> Findin
 
 async def _database(ports: Ports) -> Finding:
     await ports.images.check()
+    if (standby := await ports.upkeep.probe_standby(STANDBY_SECONDS)) and not standby.confirms:
+        return Finding(
+            level=Grade.FAILED,
+            detail=f"responds, but commits hang: they wait for a synchronous standby ({standby.names}), which doesn't confirm them",
+            advice="Start the standby, or repair its network. If it was promoted, let POSTGRES_URL lead to it. "
+            "If it is gone for good, change PostgreSQL's synchronous_standby_names.",
+        )
     if usage := await ports.upkeep.connection_usage():
         used, allowed = usage
         if allowed - used < max(FEW_CONNECTIONS, allowed / 10):
@@ -172,7 +188,8 @@ async def _database(ports: Ports) -> Finding:
             advice="Let a backup finish. For a replica, end its long query. "
             f"Otherwise, end the session as PostgreSQL's administrator: SELECT pg_terminate_backend({old.pid})",
         )
-    return Finding(detail="responds, and is migrated to this program's revision or a later one")
+    waits = f"; commits wait for a synchronous standby ({standby.names}), which confirms them" if standby else ""
+    return Finding(detail=f"responds, and is migrated to this program's revision or a later one{waits}")
 
 
 async def _clock(ports: Ports) -> Finding:

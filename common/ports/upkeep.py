@@ -25,6 +25,14 @@ class Backlog:
     is_exact: bool = True
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Standby:
+    """The standbys that commits wait for, as the server's configuration `names` them, and whether a commit was confirmed."""
+
+    names: str
+    confirms: bool
+
+
 class DueWork(StrEnum):
     """JOBS: a job is due, for a message or to be removed. WAITING: a job waits for a worker, so its message may be lost."""
 
@@ -74,6 +82,9 @@ class Upkeep(Protocol):
 
     async def connection_usage(self) -> tuple[int, int] | None:
         """Returns how many connections the database's server has, and how many it allows. None if there is no server."""
+
+    async def probe_standby(self, seconds: float) -> Standby | None:
+        """Waits up to `seconds` for a commit that changes nothing. Returns None at once if commits wait for no standby."""
 
     async def backlog(self) -> Backlog:
         """Measures the backlog, in several transactions. All programs share the count of a large one.

@@ -963,6 +963,9 @@ class FakeUpkeep:
         is_due = any(row.due and self._db.is_due(row) for row in self._db.rows.values())
         return {kind for kind, found in ((DueWork.JOBS, is_due), (DueWork.WAITING, self._db.waiting())) if found}
 
+    async def probe_standby(self, seconds):
+        return None
+
     async def connection_usage(self):
         return None
 

@@ -28,6 +28,8 @@ def settings(**changed: Any) -> Settings:
     "changed",
     [
         {},
+        {"redis_url": "rediss+sentinel://:p@a:26379,[fd00::2]:26379/main", "rabbitmq_url": "amqps://u:p@a:5671,[fd00::2]:5671/"},
+        {"postgres_url": "postgresql://u:p@a:5432,[fd00::2]:5432/d?sslmode=verify-full"},
         {
             "postgres_url": "postgresql://u:p@localhost:5433/d",
             "redis_url": "redis://127.0.0.1:6380",
@@ -53,6 +55,8 @@ async def test_tls_that_is_verified_and_this_machine_are_safe(changed: dict[str,
         ({"redis_url": "rediss://:p@cache.internal/0?ssl_cert_reqs=none"}, "REDIS_URL"),
         ({"rabbitmq_url": "amqps://u:p@queue.internal/?no_verify_ssl=1"}, "RABBITMQ_URL"),
         ({"rabbitmq_url": "amqp://u:p@queue.internal/"}, "RABBITMQ_URL"),
+        ({"rabbitmq_url": "amqp://u:p@localhost/;amqp://u:p@queue.internal/"}, "RABBITMQ_URL"),
+        ({"redis_url": "redis+sentinel://u:p@localhost:26379/main"}, "REDIS_URL"),
         ({"minio_endpoint": "objects.internal:9000"}, "MINIO_ENDPOINT"),
         ({"keycloak_url": "http://keys.internal"}, "KEYCLOAK_URL"),
     ],

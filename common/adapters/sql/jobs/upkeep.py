@@ -12,6 +12,7 @@ from common.adapters.sql.accounts.tables import ERASURES
 from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
+from common.adapters.sql.connections.standby_probe import probe_standby
 from common.adapters.sql.events.tables import DELIVERIES, WEBHOOKS
 from common.adapters.sql.events.webhooks import select_due_webhooks
 from common.adapters.sql.images.conversions import to_job
@@ -26,7 +27,7 @@ from common.adapters.sql.sources.tables import VARIANTS
 from common.domain.job import Job
 from common.domain.rendition import ImageStatus
 from common.domain.variant import VariantId
-from common.ports.upkeep import Backlog, DueWork
+from common.ports.upkeep import Backlog, DueWork, Standby
 
 _C = IMAGES.c
 _UNFINISHED = (ImageStatus.UPLOADED, ImageStatus.QUEUED, ImageStatus.PROCESSING)
@@ -133,6 +134,9 @@ class SqlUpkeep:
             return None
         row = (await self._db.scan(_CONNECTIONS)).one()
         return row.used, row.allowed
+
+    async def probe_standby(self, seconds: float) -> Standby | None:
+        return await probe_standby(self._db, seconds)
 
     async def backlog(self) -> Backlog:
         counted = await count_backlog(self._db)
