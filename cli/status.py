@@ -1,6 +1,8 @@
 """`image-processor status`: prints the overview."""
 
+import asyncio
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 
 import typer
@@ -8,20 +10,35 @@ import typer
 from cli.installation import run_with_ports
 from cli.messages import RequestFailed, counted, printable
 from common.config.settings import Settings
-from common.errors import Unavailable
+from common.errors import Unavailable, WrongConfiguration
+from common.ports import Ports
 from gateway.overview.read_overview import Overview, read_overview
+
+BROKER_SECONDS = 5.0
 
 
 def run_status(settings: Settings, *, as_json: bool) -> None:
     """Prints the overview. Raises NotMigrated, or RequestFailed if the database is unavailable."""
     try:
-        overview = run_with_ports(settings, partial(read_overview, is_one_process=settings.is_one_process), only_reads=True)
+        overview = run_with_ports(settings, partial(_read_status, is_one_process=settings.is_one_process), only_reads=True)
     except Unavailable as error:
         other = "" if settings.is_one_process else " For `serve` or `standalone`, give --data DIR."
         raise RequestFailed(
             f"The database can't be read ({error.reason}). `image-processor doctor` says what to do.{other}"
         ) from error
     typer.echo(overview.model_dump_json() if as_json else "\n".join(map(printable, _lines(overview))))
+
+
+async def _read_status(ports: Ports, *, is_one_process: bool) -> Overview:
+    """Also asks the broker. Workers go on without it, so the jobs don't show its outage."""
+    overview = await read_overview(ports, is_one_process=is_one_process)
+    try:
+        await asyncio.wait_for(ports.queue.check(), BROKER_SECONDS)
+    except (Unavailable, WrongConfiguration, TimeoutError):
+        summary = overview.summary
+        advice = f"{summary.advice or ''} `image-processor doctor` says what is wrong with the broker.".lstrip()
+        overview.summary = replace(summary, text=f"{summary.text}; the broker can't be used", advice=advice)
+    return overview
 
 
 def _lines(overview: Overview) -> Iterator[str]:

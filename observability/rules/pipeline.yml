@@ -73,6 +73,18 @@ groups:
             {{ $value | humanize }} messages wait. Check `consumer` in a worker's `/health/ready`, and the worker's log. You can restart
             the workers without losing anything.
           runbook: docs/operations/runbook.md#probes
+      - alert: WorkerLacksBroker
+        # The depth is NaN while the worker can't measure it.
+        expr: |
+          count by (instance) (image_processor_queue_depth{job="worker"} unless image_processor_queue_depth >= 0)
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The worker {{ $labels.instance }} can't use the broker"
+          description: >-
+            While it receives no messages, it claims jobs from the database. Dead letters and quarantined jobs may wait. Run
+            `image-processor doctor` where this worker runs.
+          runbook: docs/operations/runbook.md#probes
       - alert: RabbitMQTakesNothing
         expr: sum by (result) (rate(image_processor_publishes_total{result!="confirmed"}[5m])) > 0
         for: 2m
@@ -80,7 +92,7 @@ groups:
         annotations:
           summary: "The broker doesn't accept messages: {{ $labels.result }}"
           description: >-
-            Uploads go on, but their images start later. `blocked`: its memory or disk is full. `refused`: a queue has reached its
+            Uploads go on, but their images may start later. `blocked`: its memory or disk is full. `refused`: a queue has reached its
             maximum length, or Kafka's account may not write. `unroutable`: a queue, binding or topic was deleted; restart a worker, which
             creates them. `timed-out`, `unavailable`: the broker is unavailable.
           runbook: docs/operations/runbook.md#messages-and-upkeep

@@ -143,6 +143,26 @@ tests:
         eval_time: 15m
         exp_samples: []
 
+  - name: "WorkerLacksBroker fires: one of two can't measure the queues"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_queue_depth{job="worker",queue="normal",instance="a"}', values: '0 NaN NaN NaN NaN' }
+      - { series: 'image_processor_queue_depth{job="worker",queue="normal",instance="b"}', values: '0x4' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="WorkerLacksBroker",alertstate="firing"}
+        eval_time: 4m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="WorkerLacksBroker",alertstate="firing",severity="warning",instance="a"}', value: 1 }
+  - name: "WorkerLacksBroker is silent: a short outage, and a gateway, which never measures"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_queue_depth{job="worker",queue="normal",instance="a"}', values: '0 0 0 NaN NaN' }
+      - { series: 'image_processor_queue_depth{job="gateway",queue="normal",instance="b"}', values: 'NaN NaN NaN NaN NaN' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="WorkerLacksBroker",alertstate="firing"}
+        eval_time: 4m
+        exp_samples: []
+
   - name: "RabbitMQTakesNothing fires: by its memory alarm"
     interval: 1m
     input_series:

@@ -10,7 +10,8 @@ import pytest
 
 from common.adapters.sql.accounts.issuer_keys import SqlIssuerKeyStore
 from common.config.settings import Settings
-from tests.e2e.conftest import own_services
+from tests.e2e.conftest import migrate, own_services
+from tests.support.commands import run_command
 from tests.support.databases import opened
 from tests.support.forked import ForkedProcess, ForkedStack
 from tests.support.oidc_issuer import API, mint, running_issuer
@@ -65,6 +66,25 @@ def test_without_the_broker_uploads_and_reads_go_on_and_are_processed_later(stac
 
     # then workers that reach the broker do it
     assert services_stack.final(stack_without.as_user(), image_id)["status"] == "completed"
+
+
+@pytest.mark.parametrize(
+    ("broker", "variable", "scheme"),
+    [("rabbitmq", "RABBITMQ_URL", "amqp://"), ("redis", "REDIS_URL", "redis://"), ("kafka", "KAFKA_BROKERS", "")],
+)
+def test_a_worker_that_starts_without_the_broker_works_and_the_outage_shows(settings, tmp_path, broker, variable, scheme):
+    missing, port = {"BROKER": broker, variable: f"{scheme}127.0.0.1:{free_port()}", "WORKER_PROCESSES": "1"}, free_port()
+    with own_services(settings) as services, closing(ForkedStack(tmp_path, services | missing, settings.issuer)) as stack:
+        migrate(services)
+        stack.workers.append(ForkedProcess(["worker"], stack.environment | {"WORKER_PORT": str(port)}, tmp_path / "worker.log"))
+        stack.start_gateway()
+
+        assert stack.final(stack.as_user(), upload_and_read(stack))["status"] == "completed"
+
+        assert stack.http.get(f"http://127.0.0.1:{port}/health/ready").json()["checks"]["consumer"] == "unavailable"
+        assert 'image_processor_queue_depth{queue="normal"} NaN' in stack.http.get(f"http://127.0.0.1:{port}/metrics").text
+        assert "; the broker can't be used" in run_command("status", environment=stack.environment).stdout
+        assert stack.stop() == [0, 0]
 
 
 @pytest.mark.parametrize("stack_without", ["POSTGRES_URL", "MINIO_ENDPOINT"], indirect=True)
