@@ -151,7 +151,7 @@ services:
       interval: 5s
       timeout: 5s
       retries: 12
-      start_period: 60s
+      start_period: 180s
     sysctls:
       # By default, the kernel holds megabytes of this container's memory for each client that doesn't read.
       net.ipv4.tcp_notsent_lowat: 65536

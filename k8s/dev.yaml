@@ -446,7 +446,7 @@ spec:
             - ALL
           readOnlyRootFilesystem: true
         startupProbe:
-          failureThreshold: 30
+          failureThreshold: 90
           httpGet:
             path: /health
             port: http
@@ -561,7 +561,7 @@ spec:
             - ALL
           readOnlyRootFilesystem: true
         startupProbe:
-          failureThreshold: 30
+          failureThreshold: 90
           httpGet:
             path: /health
             port: http

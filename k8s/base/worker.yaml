@@ -72,7 +72,7 @@ spec:
             httpGet: { path: /health, port: http }
             periodSeconds: 2
             timeoutSeconds: 5
-            failureThreshold: 30
+            failureThreshold: 90
           livenessProbe:
             httpGet: { path: /health, port: http }
             periodSeconds: 10

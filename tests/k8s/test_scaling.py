@@ -55,7 +55,7 @@ def test_in_production_gateway_and_worker_have_one_autoscaler_each(name: str) ->
     gateway, worker = found["gateway"][0]["spec"], found["worker"][0]["spec"]
     assert 2 <= gateway["minReplicas"] < gateway["maxReplicas"]
     least, most = ("minReplicas", "maxReplicas") if "minReplicas" in worker else ("minReplicaCount", "maxReplicaCount")
-    assert 1 == worker[least] < worker[most]
+    assert 2 == worker[least] < worker[most]
 
 
 def test_an_upgrade_at_the_maxima_fits_100_connections() -> None:
@@ -139,7 +139,8 @@ def test_the_backlog_that_the_plain_autoscaler_reads_is_the_one_that_workers_exp
 
 
 def test_the_script_that_reads_what_keda_reads_asks_for_the_same() -> None:
-    scaled = autoscalers("prod")["worker"][0]["spec"]
+    *_, component = yaml.safe_load_all((K8S / "components" / "keda" / "scaled-object.yaml").read_text())
+    scaled = component["spec"]
     trigger = scaled["triggers"][0]["metadata"]
     script = runpy.run_path(str(K8S.parent / "scripts" / "lib" / "queue_length.py"), run_name="read")
 

@@ -15,6 +15,12 @@ components:
   # ../../components/private-ca, and ../../components/kafka-broker or redis-broker. ../../components/gateway-api puts an HTTPRoute in
   # the place of the Ingress. ../../components/origins lets gateways reach the origins of sources, on the ports 80 and 443.
   - ../../components/keda
+patches:
+  # With either autoscaler, two workers stay, so that one is left when a node is lost.
+  - target: { kind: ScaledObject, name: worker }
+    patch: '[{ "op": "replace", "path": "/spec/minReplicaCount", "value": 2 }]'
+  - target: { kind: HorizontalPodAutoscaler, name: worker }
+    patch: '[{ "op": "replace", "path": "/spec/minReplicas", "value": 2 }]'
 images:
   - { name: image-processor-api, newName: registry.example.com/image-processor-api }
   - { name: image-processor-worker, newName: registry.example.com/image-processor-worker }
