@@ -19,7 +19,8 @@ SECONDS = 120
 
 @pytest.mark.parametrize(("slow_jobs", "per_second"), [(0, 2.8), (1, 2.9), (10, 5.8)])
 @in_virtual_time
-async def test_a_waiting_worker_makes_few_queries(tmp_path, slow_jobs, per_second):
+async def test_a_waiting_worker_makes_few_queries(tmp_path, slow_jobs, per_second, monkeypatch):
+    monkeypatch.setattr("random.uniform", lambda low, high: (low + high) / 2)  # or the count would vary with the pauses
     world, stop = World(tmp_path), asyncio.Event()
     world.renderer.meanwhile = stop.wait
     for _ in range(slow_jobs):
