@@ -31,6 +31,8 @@ HEARTBEAT_SECONDS = 5
 CLOSE_SECONDS = 5.0
 # A node or a queue that takes longer to respond to a check counts as lost.
 CHECK_SECONDS = 5.0
+# If a login takes longer, the next address is tried beside it.
+LOGIN_SECONDS = 0.5
 # The parameters of a URL that name the trusted certificates.
 CERTIFICATE_PARAMETERS = {"cafile", "capath", "cadata"}
 # The SDK ignores all parameters but these.
@@ -222,9 +224,11 @@ async def _connect_to_any(broker: BrokerAddress, name: str) -> tuple[URL, str, C
 
     async def try_node(url: URL) -> tuple[URL, str, Connection]:
         ips = await addresses.look_up(url.host or "", url.port or 0)
-        return await addresses.race(sorted(ips, key=broker.rank), partial(try_address, url), discard)
+        return await addresses.race(
+            sorted(ips, key=broker.rank), partial(try_address, url), discard, head_start_seconds=LOGIN_SECONDS
+        )
 
-    return await addresses.race(sorted(broker.urls, key=broker.rank), try_node, discard)
+    return await addresses.race(sorted(broker.urls, key=broker.rank), try_node, discard, head_start_seconds=LOGIN_SECONDS)
 
 
 async def _close(connection: Connection) -> None:
