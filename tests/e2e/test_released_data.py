@@ -1,6 +1,7 @@
 """Today's programs open what each release wrote, and respond as it did. See tests/data/released/README.md."""
 
 import asyncio
+import hashlib
 import json
 import sqlite3
 import tarfile
@@ -13,10 +14,19 @@ from tests.e2e.conftest import migrate, own_services
 from tests.support.commands import run_command
 from tests.support.databases import execute
 from tests.support.forked import ForkedStack
-from tests.support.released.record import ENVIRONMENT, LINK_KEYS, PHOTO, RECORDS, object_store, response_of
+from tests.support.polling import wait_until
+from tests.support.released.record import ENVIRONMENT, LINK_KEYS, PHOTO, RECORDS, library_of, object_store, response_of
 
 # These releases stored a source's pictures with the quality 85, which was their default.
 WITH_QUALITY_85 = {"5206dc02", "998a3b2e", "501dec95", "6786d11c"}
+WITH_EXPORT = ["8243ece6"]
+
+
+def unpack(archive, folder):
+    """Returns what the release saw."""
+    with tarfile.open(archive) as packed:
+        packed.extractall(folder, filter="data")
+    return json.loads((folder / "seen.json").read_text())
 
 
 def restored(folder, settings, cleanup):
@@ -73,9 +83,7 @@ def push_again(stack, notes):
 @pytest.mark.parametrize("archive", sorted(RECORDS.glob("*/*.tar.xz")), ids=lambda path: f"{path.parent.name}-{path.name}")
 def test_the_data_of_a_release_opens_whole(archive, settings, keycloak_url, tmp_path):
     """The owners are Keycloak's demo users."""
-    with tarfile.open(archive) as packed:
-        packed.extractall(tmp_path, filter="data")
-    seen, is_embedded = json.loads((tmp_path / "seen.json").read_text()), (tmp_path / "data").exists()
+    seen, is_embedded = unpack(archive, tmp_path), (tmp_path / "data").exists()
     with ExitStack() as cleanup:
         services = {} if is_embedded else restored(tmp_path, settings, cleanup)
         if ticket := seen.get("ticket"):
@@ -99,7 +107,47 @@ def test_the_data_of_a_release_opens_whole(archive, settings, keycloak_url, tmp_
         finished = stack.final(user, seen["unfinished"])
         assert (finished["result"]["width"], finished["key"]) == (30, seen.get("wanted_key"))
         assert stack.final(user, stack.upload(user, PHOTO).json()["id"])["status"] == "completed"
+        if remade := seen.get("remade"):
+            wait_until(lambda: stack.final(user, remade)["result"]["width"] == 30, "the waiting remake", 60)
+        if quota := seen.get("quota"):
+            assert stack.http.get("/api/v1/usage", headers=user).json()["max_stored_bytes"] == quota
         if ticket:
             assert [stack.http.post(ticket, files={"file": PHOTO}).status_code for _ in range(2)] == [202, 410]
         if (notes := tmp_path / "pushed/.image-processor/notes.db").exists():
             assert push_again(stack, notes) == "done-before"
+
+
+def run_on_export(command, stack, export):
+    ended = run_command(command, export.name, "--url", stack.url, cwd=export.parent)
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    return ended.stdout
+
+
+def pictures_in(export):
+    files = (path for path in export.rglob("*") if path.is_file() and path.suffix != ".jsonl")
+    return {str(file.relative_to(export)): hashlib.sha256(file.read_bytes()).hexdigest() for file in files}
+
+
+@pytest.mark.parametrize("release", WITH_EXPORT)
+def test_the_export_of_a_release_is_imported_exactly(release, tmp_path):
+    images = unpack(RECORDS / release / "embedded.tar.xz", tmp_path / "release")["exported"]
+    with closing(ForkedStack(tmp_path, ENVIRONMENT, None)) as stack:
+        stack.start()
+        for outcome in ("imported", "there already"):
+            assert f"{len(images)} {outcome}" in run_on_export("import", stack, tmp_path / "release/exported")
+            assert library_of(stack, stack.as_user()) == images
+
+
+@pytest.mark.parametrize("release", WITH_EXPORT)
+def test_the_export_of_a_release_is_continued(release, tmp_path):
+    """The unfinished image takes the key of an exported one, whose file must move aside."""
+    seen, export = unpack(RECORDS / release / "embedded.tar.xz", tmp_path), tmp_path / "exported"
+    before, key = pictures_in(export), seen["wanted_key"]
+    lines = (export / "image-processor-export.jsonl").read_text(encoding="utf-8").splitlines()
+    [old] = [line for line in map(json.loads, lines) if line["key"] == key]
+    with closing(ForkedStack(tmp_path, ENVIRONMENT, None)) as stack:
+        stack.start()
+        new = stack.final(stack.as_user(), seen["unfinished"])
+
+        assert f"1 copied, {len(before) - 1} there already" in run_on_export("export", stack, export)
+        assert pictures_in(export) == before | {key: new["sha256"], f"{old['id']}/{old['filename']}": before[key]}

@@ -35,6 +35,8 @@ PHOTO = photo_jpeg(96, 64)
 DAMAGED = PHOTO[: len(PHOTO) * 2 // 3] + PHOTO[-2:]
 LOGO = b'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="20"><rect width="40" height="20"/></svg>'
 SOURCES = "sources: {photos: {origin: ./origin, public: true}}\n"
+SLOW_STEPS = "resize:3000|blur:5|resize:30"
+QUOTA_BYTES = 5 * 2**30
 
 
 def object_store(settings):
@@ -54,6 +56,13 @@ def response_of(stack, user, path):
         return {name: urlsplit(value).path if name == "url" else value for name, value in fields if name != "download_url"}
 
     return response.json(object_pairs_hook=lasting)
+
+
+def library_of(stack, user):
+    """Returns what an export and an import must keep of each image."""
+    images = stack.http.get("/api/v1/images?earlier=false&limit=100", headers=user).json()["items"]
+    fields = ("key", "sha256", "filename", "tags", "metadata", "focus")
+    return sorted(({name: image[name] for name in fields} for image in images), key=repr)
 
 
 def install(commit, folder):
@@ -133,6 +142,32 @@ def use_svg_and_trash(stack, user):
     return [*links, image, f"{image}/content", f"{image}/original"]
 
 
+def remake(stack, headers, image_id, steps):
+    path = f"/api/v1/images/{image_id}/renditions/default"
+    return stack.http.put(path, headers=headers, json={"processing": steps, "remake": True}).raise_for_status().json()
+
+
+def use_remake(stack, user):
+    """Returns the id of an image that has a retired result, and labels but no key."""
+    labels = {"tag": ["remade", "Öl"], "metadata": '{"sizes": [1, 2.5], "by": {"name": "猫"}}'}
+    sent = stack.upload(user, photo_jpeg(120, 64), processing="resize:32", **labels).json()["id"]
+    assert stack.final(user, sent)["status"] == "completed"
+    stack.http.patch(f"/api/v1/images/{sent}", headers=user, json={"focus": [0.25, 1]}).raise_for_status()
+    assert remake(stack, user | {"Prefer": "wait=30"}, sent, "resize:24")["result"]["width"] == 24
+    return sent
+
+
+def use_quota(stack):
+    account, admin = f"/api/v1/accounts/{stack.account()}", stack.as_user("admin-user")
+    return stack.http.patch(account, headers=admin, json={"max_stored_bytes": QUOTA_BYTES}).json()["max_stored_bytes"]
+
+
+def use_export(stack, user):
+    """Returns the exported images, as the API describes them."""
+    subprocess.run([*stack.program, "export", "exported", "--url", stack.url], cwd=stack.folder, check=True)
+    return library_of(stack, user)
+
+
 def use(stack, offer):
     """Leaves a completed, a failed, a deleted and an unfinished image, and `kill -9`s the service."""
     user = stack.as_user()
@@ -147,10 +182,15 @@ def use(stack, offer):
     paths += use_svg_and_trash(stack, user) if "trashed" in offer else []
     replacement = {"key": "drafts/next.jpg", "replace": "true"} if "/folders" in offer else {}
     paths += [f"/api/v1/images/{each}{part}" for each in ids for part in ("", "/status", "/content", "/original")]
+    remade = use_remake(stack, user) if "renditions remake" in offer else None
+    quota = use_quota(stack) if "accounts quota" in offer else None
+    exported = use_export(stack, user) if "image-processor export" in offer and stack.embedded else None
     responses = {path: response_of(stack, user, path) for path in paths}
     for worker in stack.workers:
         worker.stop()
-    unfinished = stack.upload(user, PHOTO, processing="resize:3000|blur:5|resize:30", **replacement).json()["id"]
+    unfinished = stack.upload(user, PHOTO, processing=SLOW_STEPS, **replacement).json()["id"]
+    if remade:
+        assert remake(stack, user, remade, SLOW_STEPS)["remaking"]
     stack.kill()
     seen = {
         "answers": responses,
@@ -158,6 +198,9 @@ def use(stack, offer):
         "unfinished": unfinished,
         "ticket": ticket,
         "wanted_key": replacement.get("key"),
+        "remade": remade,
+        "quota": quota,
+        "exported": exported,
     }
     (stack.folder / "seen.json").write_text(json.dumps(seen, indent=1))
 
