@@ -34,6 +34,7 @@ from tests.support.chaos.servers import ROOT, Servers, running_servers
 from tests.support.chaos.system import System, running_system, wait_until_idle
 from tests.support.chaos.versions import versions, versions_of_serve
 from tests.support.chaos.visitors import OWNER, OWNERS_NAME, Visitors, source_settings
+from tests.support.machines.launch import launch
 
 GATEWAYS = 2
 # For what was accepted in the run's last second, and for the clients who wait for it.
@@ -272,6 +273,7 @@ def chaos(options: Options, servers: Servers, folder: Path, console: Console) ->
 
 
 def main(
+    context: typer.Context,
     minutes: Annotated[float, typer.Option(min=0.2, help="how long load and faults go on")] = 2,
     seed: Annotated[int | None, typer.Option(help="of faults and pictures: the same for the same; default: by the clock")] = None,
     rate: Annotated[float, typer.Option(min=0.1, help="uploads a second, on average")] = 6,
@@ -282,6 +284,9 @@ def main(
     serve: Annotated[
         Literal["folder", "bucket"] | None, typer.Option(help="run `serve` instead of the full stack, with its pictures there")
     ] = None,
+    machines: Annotated[
+        int | None, typer.Option(min=3, max=3, help="instead, run clusters on so many machines, and lose each in turn; needs root")
+    ] = None,
     report: Annotated[
         Path | None, typer.Option(metavar="FILE.md", help="write the outcome as markdown, into a page's place for it")
     ] = None,
@@ -290,7 +295,7 @@ def main(
     """Random faults under a steady load of good and bad pictures, on real processes and services; then an audit of every promise.
 
     Exits with 1 if any accepted image was lost, stuck or wrong, or a picture by path was amiss.
-    Ctrl-C ends it early, with the audit and the table.
+    Ctrl-C ends it early, with the audit and the table. With --machines, it ends at once.
     """
     # As Ctrl-C, from the first moment on: nothing is to be left running.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -298,11 +303,17 @@ def main(
     configure_logging("error", "text")
     if serve and (only_broker or broker != "rabbitmq"):
         raise typer.BadParameter("`serve` has no broker", param_hint="--serve")
+    changed = {each.name for each in context.command.params if context.params.get(each.name, each.default) != each.default}
+    if machines and changed - {"machines", "seed", "logs"}:
+        raise typer.BadParameter("it goes only with --seed and --logs", param_hint="--machines")
     seed = int(time.time()) if seed is None else seed
     options = Options(minutes=minutes, seed=seed, rate=rate, workers=workers, only_broker=only_broker, serve=serve, cloud=cloud)
-    folder = logs or ROOT / "chaos-results" / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{serve or broker}-seed-{options.seed}"
+    kind = "machines" if machines else serve or broker
+    folder = logs or ROOT / "chaos-results" / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{kind}-seed-{options.seed}"
     folder.mkdir(parents=True)
     console.print(f"seed {options.seed}; logs in {folder}", markup=False, highlight=False, soft_wrap=True)
+    if machines:
+        raise typer.Exit(launch(machines, seed, folder))
     only = {"folder": (), "bucket": ("minio",)}.get(serve)
     with running_servers("memory" if serve else broker, only) as servers:
         outcome = chaos(options, servers, folder, console)
